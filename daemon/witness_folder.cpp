@@ -1,5 +1,7 @@
 #include "witness_folder.hpp"
 
+#include <strings.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -29,15 +31,19 @@ constexpr std::size_t file_threads = 8;
 // As many saves may wait for the disk at a time, and share its syncs.
 constexpr std::size_t store_threads = 16;
 
+// Not the copies of editors and package managers: shop.yaml~, .shop.yaml.swp, shop.yaml.dpkg-old.
+bool is_configuration(const fs::path& file) {
+    const std::string ending = file.extension().string();
+    const bool yaml =
+        ::strcasecmp(ending.c_str(), ".yaml") == 0 || ::strcasecmp(ending.c_str(), ".yml") == 0;
+    return yaml && file.filename().string().front() != '.';
+}
+
 result<std::vector<fs::path>> files_in(const fs::path& folder) {
     std::vector<fs::path> files;
     std::error_code failed;
-    for (fs::directory_iterator at(folder, failed), end; !failed && at != end;
-         at.increment(failed)) {
-        const fs::path& file = at->path();
-        if (file.extension() == ".yaml" && file.filename().string().front() != '.')
-            files.push_back(file);
-    }
+    for (fs::directory_iterator at(folder, failed), end; !failed && at != end; at.increment(failed))
+        if (is_configuration(at->path())) files.push_back(at->path());
     if (failed)
         return error{errc::io, "could not read folder \"" + folder.string() + "\"",
                      failed.message()};

@@ -79,7 +79,9 @@ task<std::optional<error>> prepare_typed(node_parts& here, const command& row, s
                                          json& args) {
     if (row.runs == command::place::leader_for_change && !row.is_for_leader(args))
         co_return std::nullopt;
-    if (row.is_for(command::member) && !here.is_member()) co_return no_member_here();
+    const bool needs_others =
+        row.is_for(command::member) || row.needs == command::condition::admitted;
+    if (needs_others && !here.is_member()) co_return no_member_here();
     if (row.needs == command::condition::led) co_await wait_for_leader_after_start(here);
     // Filled in by the daemon of the node where the command was typed, never by the person.
     std::string by = co_await name_of_asker(here, user);

@@ -34,7 +34,8 @@ struct command {
         none,        // also on a host that is in no cluster
         anywhere,    // the same for people there, who are named; in a cluster like in_cluster
         in_cluster,  // this node has heard of the cluster's state
-        led,         // the same, and a daemon that was started lately waits for a leader first
+        admitted,    // the same, and it has not left: the others answer members only
+        led,         // like in_cluster; a daemon that was started lately waits for a leader first
     };
     enum class place {
         here,               // some ask others on the way

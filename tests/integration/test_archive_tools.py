@@ -10,6 +10,7 @@ from archived import (fail_a_promotion, history_is_archived, promote_by_hand, st
 from conftest import with_all
 from hosts import folder, lose_and_return
 from lab.lab import wait_for
+from upgraded import programs
 
 trio_shelf = archived.trio_shelf
 
@@ -48,10 +49,14 @@ def last_after_all(lab):
     return archived_by_tool(lab)
 
 
+def pgbackrests():
+    """That of this machine, then the newer one that came with other versions of PostgreSQL."""
+    found = [shutil.which("pgbackrest", path=place) for place in (None, *programs().values())]
+    return [program for program in found if program]
+
+
 @with_all
 def test_pgbackrest(trio):
-    if shutil.which("pgbackrest") is None:
-        pytest.skip("pgbackrest is not installed")
     repository = folder(trio, "pgbackrest")
 
     def tool(host):
@@ -60,12 +65,15 @@ def test_pgbackrest(trio):
             file.write(f"[global]\nrepo1-path={repository}\nlog-level-file=off\nlock-path={host.dir}/lock\nstart-fast=y\n"
                        f"[main]\npg1-path={host.data}\npg1-socket-path={host.run_dir}\npg1-port={host.port}\n"
                        "pg1-user=postgres\n")
-        return ["pgbackrest", f"--config={path}", "--stanza=main"]
+        return [program, f"--config={path}", "--stanza=main"]
 
     primary = trio.primary()
-    made = primary.run(*tool(primary), "stanza-create", check=False)
-    if "VersionNotSupportedError" in made.err + made.out:
-        pytest.skip("this pgBackRest does not know this version of PostgreSQL")
+    for program in pgbackrests():
+        made = primary.run(*tool(primary), "stanza-create", check=False)
+        if "VersionNotSupportedError" not in made.err + made.out:
+            break
+    else:
+        pytest.skip("no pgBackRest that knows this version of PostgreSQL is installed")
     assert made.code == 0, made
     archive_by(trio, lambda host: " ".join([*tool(host), "archive-push", "%p"]),
                lambda host: " ".join([*tool(host), "archive-get", "%f", "%p"]))

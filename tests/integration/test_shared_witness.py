@@ -9,10 +9,11 @@ from lab.lab import wait_for
 from lab.settings import write_file
 
 CLUSTERS = {"shop": ("n1", "n2"), "blog": ("m1", "m2")}
+FILES = {"shop": "shop.yaml", "blog": "blog.YML"}
 
 
 def configuration(witness, cluster):
-    return os.path.join(witness.config, f"{cluster}.yaml")
+    return os.path.join(witness.config, FILES[cluster])
 
 
 def write_configuration(witness, cluster):

@@ -163,7 +163,10 @@ def test_a_node_that_left_commands_nobody(trio):
     witness = trio["w"]
     left = witness.replctl("node", "leave")
     assert witness.key_file in left.out + left.err, "says what stays on the host"
-    for words in (["cluster", "pause"], ["cluster", "settings", "max_lag", "1MB"], ["cluster", "password", "--generate"]):
+    changes = (["cluster", "pause"], ["cluster", "settings", "max_lag", "1MB"], ["cluster", "password", "--generate"])
+    # Nobody answers this node: it would report trouble of a healthy cluster.
+    checks = (["doctor"], ["cluster", "matrix"], ["cluster", "crosscheck"])
+    for words in changes + checks:
         outcome = witness.replctl(*words, check=False)
         assert outcome.code == 2 and "not a member" in outcome.err, outcome
     shown = trio.show(trio["n1"])

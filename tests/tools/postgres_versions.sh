@@ -19,6 +19,7 @@ known="13 debian bullseye
 16 ubuntu noble
 17 debian trixie
 18 debian forky sid"
+newest=$(tail -n 1 <<<"$known" | cut -d' ' -f1)
 
 if [ -n "${REPLD_PG_DIR:-}" ]; then
     folder=$REPLD_PG_DIR
@@ -167,8 +168,10 @@ bind_to_own_libraries() {
 
 # fetch VERSION DISTRIBUTION RELEASE: into the folder, or a reason on standard error.
 fetch() {
-    local version=$1 release=$3 root packages
+    local version=$1 release=$3 root packages backup_tool=""
     root=$(root_of "$version")
+    # A pgBackRest knows no PostgreSQL that is newer than itself.
+    [ "$version" != "$newest" ] || backup_tool=pgbackrest
     if ! use_release "$2" "$release"; then
         say "$version: the package lists of $2 $release cannot be fetched (no network?)"
         return 1
@@ -179,9 +182,10 @@ fetch() {
     fi
     # Libraries only: other dependencies serve a package's installation. Neither Perl's nor LLVM's, which are
     # large and not needed without their modules.
-    packages=$(apt-get install -s -q --no-install-recommends "postgresql-$version" 2>/dev/null |
+    # shellcheck disable=SC2086  # no word or one
+    packages=$(apt-get install -s -q --no-install-recommends "postgresql-$version" $backup_tool 2>/dev/null |
         sed -n 's/^Inst \([^ ]*\) .*/\1/p' |
-        grep -E "^(lib.*|zlib1g.*|postgresql-(client-)?$version)\$" |
+        grep -E "^(lib.*|zlib1g.*|pgbackrest|postgresql-(client-)?$version)\$" |
         grep -v -E '^lib(perl|llvm|z3-|systemd-shared|pam-modules|pam-runtime|pam-systemd|.*-perl$)')
     rm -rf "$root"
     # shellcheck disable=SC2086  # a list of words
@@ -192,6 +196,7 @@ fetch() {
     fi
     rm -rf "$root"/usr/lib/postgresql/*/lib/*llvmjit* "$root"/usr/lib/postgresql/*/lib/bitcode \
         "$root"/usr/share/{doc,man,locale,lintian,postgresql/*/man} "${root:?}"/etc
+    [ -z "$backup_tool" ] || mv "$root/usr/bin/$backup_tool" "$(bin_of "$version")" || return 1
     if ! bind_to_own_libraries "$root" "$version" ||
         ! quietly "$(bin_of "$version")/postgres" --version || ! quietly "$(bin_of "$version")/initdb" --version; then
         say "$version: the programs of $2 $release do not run here"
