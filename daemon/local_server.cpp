@@ -2,8 +2,7 @@
 // has.
 #include "local_node.hpp"
 #include "postgres/programs.hpp"
-#include "postgres/wal_file.hpp"
-#include "server/archived_copy.hpp"
+#include "server/foreign_timeline.hpp"
 #include "server/look_pace.hpp"
 #include "server/own_server.hpp"
 #include "upgrade/new_home.hpp"
@@ -71,15 +70,8 @@ void local_node::make_server(const node_hooks& hooks) {
     settings.archived_history = [this] { return archive->known(); };
     settings.foreign_timeline = [this](std::string command) -> task<timeline_id> {
         if (state() == nullptr) co_return 0;
-        const timeline_id living = state()->last_timeline();
-        foreign_timeline once;
-        co_await once.look(server->server(), command, living, config.paths.state);
-        if (once.above(living) == 0) co_return 0;
-        // A node that was away does not know how far the cluster has come meanwhile.
-        const auto newer =
-            co_await archive_has(server->server(), std::move(command),
-                                 postgres::history_name(living + 2), config.paths.state);
-        co_return newer.value_or(true) ? 0 : once.above(living);
+        co_return co_await foreign_timeline_at_start(server->server(), std::move(command),
+                                                     state()->last_timeline(), config.paths.state);
     };
     server.emplace(loop.get_executor(), std::move(settings), config.postgres->conninfo,
                    server_context(hooks));
@@ -93,9 +85,12 @@ void local_node::make_server(const node_hooks& hooks) {
         return server->doing().empty() && !joining.under_way() && !upgrading.under_way;
     };
     around.data = [this] { return core.core().durable().system_identifier; };
-    around.is_foreign = [this](timeline_id timeline) {
-        // A value from a backup of the state directory knows less than the data.
-        return leader() != 0 && state() != nullptr && state()->is_foreign(timeline);
+    around.maker = [this](timeline_id timeline) {
+        if (state() == nullptr) return timeline_maker::cluster;
+        const node_view v = core.core().view();
+        const bool of_leader =
+            v.has_quorum && v.leader == state()->leader && !core.core().durable().went_back;
+        return maker_of(*state(), timeline, of_leader);
     };
     around.last = [this] { return server->last(); };
     around.rest = [this](asio::steady_timer& timer, duration time) {

@@ -13,6 +13,7 @@
 
 #include "async/asio.hpp"
 #include "core/action.hpp"
+#include "core/cluster_state.hpp"
 #include "core/time.hpp"
 #include "core/types.hpp"
 #include "postgres/archive_order.hpp"
@@ -35,7 +36,7 @@ public:
         // PostgreSQL's number of the cluster's data. What is known of another cluster counts no
         // more.
         std::function<std::uint64_t()> data;
-        std::function<bool(timeline_id)> is_foreign;  // certainly not the cluster's
+        std::function<timeline_maker(timeline_id)> maker;
         std::function<postgres::observation()> last;
         std::function<void(const note&)> tell;
         // Waits on the timer for about that time, until the process is awake anyway.

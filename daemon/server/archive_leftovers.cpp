@@ -95,21 +95,32 @@ task<duration> archive_keeper::archive_leftovers(boot_time deadline) {
 }
 
 // A person has promoted this server without repld. A restore would follow that timeline if it were
-// in the archive. The numbers that the register left out have a history file as well.
+// in the archive. The numbers that the register left out have a history file as well. Files
+// of which it is not known yet whose they are wait.
 task<void> archive_keeper::leave_out_foreign(std::vector<std::string>& waiting) {
     std::vector<std::string> theirs;
-    for (const std::string& name : waiting)
-        if (around_.is_foreign(postgres::timeline_of_file(name))) theirs.push_back(name);
+    std::erase_if(waiting, [&](const std::string& name) {
+        const timeline_maker maker = around_.maker(postgres::timeline_of_file(name));
+        if (maker == timeline_maker::stranger) theirs.push_back(name);
+        return maker == timeline_maker::unknown;
+    });
+    std::vector<std::string> left_out;
     for (const std::string& name : theirs) {
         const auto history = postgres::parse_history_name(name);
         std::function<result<bool>()> look = [data = server_.settings().data_directory, history] {
             return result<bool>(history && postgres::is_reserved(data, *history));
         };
         const auto ours = co_await server_.read_disk(std::move(look), look_limit);
-        if (!ours || *ours) continue;
+        if (ours && *ours) continue;
+        std::erase(waiting, name);
+        if (!ours) continue;
         const bool marked = co_await mark(name, archive_state::done);
-        if (marked) std::erase(waiting, name);
+        if (marked) left_out.push_back(name);
     }
+    if (!left_out.empty())
+        say(severity::warning, "not_archived",
+            "does not archive " + in_list(left_out) +
+                ": this server was promoted to that timeline without repld");
 }
 
 task<archive_answer> archive_keeper::archive_one(std::string name) {

@@ -16,8 +16,6 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr duration fetch_limit = std::chrono::seconds(10);
-// A server that starts waits for it, and asks the archive itself.
-constexpr duration ask_limit = std::chrono::seconds(2);
 constexpr duration compare_limit = std::chrono::seconds(10);
 // The state directory needs it: a daemon that cannot write there leads no longer.
 constexpr std::uintmax_t room_left = 64U * 1024 * 1024;
@@ -124,14 +122,14 @@ task<archived_copy> compare_with_archive(postgres::local_server& server,
 }
 
 task<std::optional<bool>> archive_has(postgres::local_server& server, std::string restore_command,
-                                      std::string name, fs::path scratch) {
+                                      std::string name, fs::path scratch, duration limit) {
     const fs::path got = scratch / "asked-for";
     if (restore_command.empty() || needs_quotes(got.string())) co_return false;
     std::function<result<void>()> prepare = [got] { return make_room(0, got); };
     const auto prepared = co_await server.on_disk(std::move(prepare), compare_limit);
     if (!prepared) co_return std::nullopt;
     const auto given =
-        co_await get_copy(server, std::move(restore_command), std::move(name), got, ask_limit);
+        co_await get_copy(server, std::move(restore_command), std::move(name), got, limit);
     std::function<result<bool>()> look = [got] {
         std::error_code failed;
         return result<bool>(fs::exists(got, failed));

@@ -36,6 +36,6 @@ enum class archived_copy {
 // Whether the archive gives out a file of that name; nothing: it does not answer in time.
 [[nodiscard]] task<std::optional<bool>> archive_has(postgres::local_server& server,
                                                     std::string restore_command, std::string name,
-                                                    std::filesystem::path scratch);
+                                                    std::filesystem::path scratch, duration limit);
 
 }  // namespace repld

@@ -1,5 +1,6 @@
 #include "server/foreign_timeline.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "platform/boottime.hpp"
@@ -13,6 +14,9 @@ namespace {
 // Some commands start a program that takes a tenth of a second.
 constexpr duration look_interval = std::chrono::minutes(2);
 constexpr duration no_answer_pause = std::chrono::seconds(10);
+constexpr duration primary_ask_limit = std::chrono::seconds(10);
+// A server that starts waits for it, and asks the archive itself.
+constexpr duration start_ask_limit = std::chrono::seconds(2);
 
 }  // namespace
 
@@ -23,15 +27,26 @@ bool foreign_timeline::is_due(timeline_id living) const {
 task<void> foreign_timeline::look(postgres::local_server& server, std::string restore_command,
                                   timeline_id living, std::filesystem::path scratch) {
     asked_for_ = living;
-    next_ = platform::boot_now() + look_interval;
     // PostgreSQL takes the next number, and the register leaves that out.
     const timeline_id next = living + 1;
-    const auto there = co_await archive_has(server, std::move(restore_command),
-                                            postgres::history_name(next), std::move(scratch));
-    if (there)
-        found_ = *there ? next : 0;
-    else
-        next_ = platform::boot_now() + no_answer_pause;
+    const auto there =
+        co_await archive_has(server, std::move(restore_command), postgres::history_name(next),
+                             std::move(scratch), primary_ask_limit);
+    if (there) found_ = *there ? next : 0;
+    pause_ = there ? duration::zero() : std::clamp(2 * pause_, no_answer_pause, look_interval);
+    next_ = platform::boot_now() + (there ? look_interval : pause_);
+}
+
+task<timeline_id> foreign_timeline_at_start(postgres::local_server& server,
+                                            std::string restore_command, timeline_id living,
+                                            std::filesystem::path scratch) {
+    const auto there = co_await archive_has(
+        server, restore_command, postgres::history_name(living + 1), scratch, start_ask_limit);
+    if (!there.value_or(false)) co_return 0;
+    // A node that was away does not know how far the cluster has come meanwhile.
+    const auto newer = co_await archive_has(
+        server, restore_command, postgres::history_name(living + 2), scratch, start_ask_limit);
+    co_return newer.value_or(true) ? 0 : living + 1;
 }
 
 }  // namespace repld

@@ -30,6 +30,14 @@ private:
     timeline_id found_ = 0;
     timeline_id asked_for_ = 0;
     boot_time next_{};
+    duration pause_{};  // after a question without an answer
 };
+
+// The same question before a standby starts, which does not wait for a slow archive. 0: none, or
+// not known.
+[[nodiscard]] task<timeline_id> foreign_timeline_at_start(postgres::local_server& server,
+                                                          std::string restore_command,
+                                                          timeline_id living,
+                                                          std::filesystem::path scratch);
 
 }  // namespace repld

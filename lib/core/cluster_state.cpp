@@ -41,8 +41,12 @@ bool cluster_state::gave_out(timeline_id timeline) const {
     return entry_of(*this, timeline) != nullptr;
 }
 
-bool cluster_state::is_foreign(timeline_id timeline) const {
-    return !timelines.empty() && timeline > timelines.front().timeline && !gave_out(timeline);
+timeline_maker maker_of(const cluster_state& state, timeline_id timeline, bool of_leader) {
+    if (state.timelines.empty() || timeline <= state.timelines.front().timeline ||
+        state.gave_out(timeline))
+        return timeline_maker::cluster;
+    return of_leader || timeline < state.last_timeline() ? timeline_maker::stranger
+                                                         : timeline_maker::unknown;
 }
 
 lineage locate(const cluster_state& state, const wal_position& position) {

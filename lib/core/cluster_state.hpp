@@ -141,8 +141,6 @@ struct cluster_state {
         return voters.contains(id) || (next_voters && next_voters->contains(id));
     }
     [[nodiscard]] bool gave_out(timeline_id timeline) const;
-    // Somebody else has made it: a server that was promoted without this cluster's consent.
-    [[nodiscard]] bool is_foreign(timeline_id timeline) const;
     [[nodiscard]] timeline_id last_timeline() const {
         return timelines.empty() ? 0 : timelines.back().timeline;
     }
@@ -180,6 +178,13 @@ struct lineage {
     wal_position counts{};
 };
 [[nodiscard]] lineage locate(const cluster_state& state, const wal_position& position);
+
+// R26. A stranger is a server that was promoted without this cluster's consent. `of_leader`: the
+// value is that of the present leader. An older one, as from a backup of the state directory, knows
+// nothing of later timelines.
+enum class timeline_maker { cluster, stranger, unknown };
+[[nodiscard]] timeline_maker maker_of(const cluster_state& state, timeline_id timeline,
+                                      bool of_leader);
 
 // R26: a timeline has one owner. True when `timeline` belongs to another node than `self`, whose
 // server is writable on it.

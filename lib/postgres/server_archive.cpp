@@ -174,10 +174,12 @@ task<timeline_id> server_starter::foreign_timeline(duration limit) {
 
 // Recovery keeps the history file of its target timeline (readTimeLineHistory in timeline.c). It
 // fails if the server has left that timeline's history.
-task<bool> server_starter::led_astray(duration limit) {
-    std::function<result<bool>()> look = [data = server_.settings.data_directory] {
-        const auto control = stored_control_of(data);
-        return result<bool>(control && newest_history(data) > control->timeline);
+task<bool> server_starter::led_astray(control_data control, duration limit) {
+    std::function<result<bool>()> look = [data = server_.settings.data_directory,
+                                          control]() -> result<bool> {
+        if (newest_history(data) <= control.timeline) return false;
+        if (has_archive(data).value_or(false)) return true;
+        return has_left_newest_timeline(data, control);
     };
     const auto seen = co_await server_.looking.run(std::move(look), limit);
     co_return seen&&* seen;

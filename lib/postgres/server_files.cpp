@@ -88,10 +88,9 @@ result<void> put_history(const fs::path& path, std::string_view text, forced to_
     return platform::os_error("could not write file \"" + path.string() + "\"", failed);
 }
 
-// The placeholders of an earlier promotion are removed whenever the server starts as a standby. A
-// standby that was away since then asks for them. Not forced to disk: after a power cut the server
-// starts as a standby, which removes them and their remains. There may be hundreds of them, before
-// a promotion that clients wait for.
+// A standby that was away asks for the files of earlier promotions, and a clone has none of them.
+// Not forced to disk: after a power cut the server starts as a standby, which writes the missing
+// ones again. There may be hundreds of them, before a promotion that clients wait for.
 result<void> fill_gaps_below(const fs::path& data_directory, timeline_id current,
                              timeline_id above = 1) {
     if (current <= 1) return {};

@@ -18,6 +18,11 @@ constexpr duration settle = 4ms;
 constexpr duration reload_takes = 200ms;
 constexpr duration signal_again = 50ms;
 constexpr duration short_question = 100ms;
+// A setting that waits for a restart keeps no other from being read.
+constexpr const char* files_are_sound =
+    "SELECT NOT EXISTS (SELECT FROM pg_catalog.pg_file_settings f WHERE error IS NOT NULL AND NOT "
+    "EXISTS (SELECT FROM pg_catalog.pg_settings s WHERE s.name = f.name AND s.pending_restart)) AS "
+    "sound";
 
 struct living_process {
     pid_t pid = 0;
@@ -149,8 +154,12 @@ task<result<wal_position>> local_server::freeze(duration limit) {
         }
         // A postmaster that has not read the change yet may start another walreceiver. With an
         // error in the configuration files it never reads it, and somebody has to be elected all
-        // the same.
-        const bool told_all = seen.primary_conninfo.empty() || passed(reads_by);
+        // the same. One that is only slow is waited for.
+        bool told_all = seen.primary_conninfo.empty();
+        if (!told_all && passed(reads_by)) {
+            const auto files = co_await held->statement_until(files_are_sound, deadline);
+            told_all = files ? !files->flag(0, "sound") : !passed(deadline);
+        }
         if (seen.core.position && told_all) {
             held->frozen = held->last_postmaster;
             held->frozen_look.emplace(seen, platform::boot_now());

@@ -274,9 +274,9 @@ task<result<void>> server_starter::start(std::function<result<void>()> prepare_f
     co_return co_await wait_until_up(limit);
 }
 
-task<result<void>> server_starter::start_standby(std::function<result<void>()> prepare_files,
-                                                 duration limit) {
-    if (const timeline_id foreign = co_await foreign_timeline(limits_limit); foreign != 0) {
+task<result<void>> server_starter::try_standby(std::function<result<void>()> prepare_files,
+                                               timeline_id foreign, duration limit) {
+    if (foreign != 0) {
         std::function<result<void>()> without_it = [prepare = std::move(prepare_files),
                                                     file = server_.settings.data_directory /
                                                            "pg_wal" / history_name(foreign)] {
@@ -288,20 +288,25 @@ task<result<void>> server_starter::start_standby(std::function<result<void>()> p
             "the archive has timeline " + std::to_string(foreign) + " of another server");
     }
     auto started = co_await start(prepare_files, limit);
-    if (archive_hangs_) {
-        auto ended = co_await end_failed_start();
-        if (!ended) co_return ended;
-        co_return co_await start_without_archive(std::move(prepare_files), limit,
-                                                 "restore_command hangs");
-    }
+    if (!archive_hangs_) co_return started;
+    auto ended = co_await end_failed_start();
+    if (!ended) co_return ended;
+    co_return co_await start_without_archive(std::move(prepare_files), limit,
+                                             "restore_command hangs");
+}
+
+task<result<void>> server_starter::start_standby(std::function<result<void>()> prepare_files,
+                                                 duration limit) {
+    const timeline_id foreign = co_await foreign_timeline(limits_limit);
+    auto started = co_await try_standby(prepare_files, foreign, limit);
     if (started || started.error().code != errc::io) co_return started;
     const auto raised = co_await raise_limits_after_failure(limits_limit);
-    if (raised && *raised) co_return co_await start(std::move(prepare_files), limit);
-    if (!co_await led_astray(limits_limit)) co_return started;
+    if (raised && *raised) co_return co_await try_standby(std::move(prepare_files), foreign, limit);
     const fs::path data = server_.settings.data_directory;
     const auto control =
         co_await read_control_data(server_.settings.bin_directory, data, limits_limit);
     if (!control) co_return started;
+    if (!co_await led_astray(*control, limits_limit)) co_return started;
     if (auto ended = co_await end_failed_start(); !ended) co_return ended;
     std::function<result<void>()> anew = [prepare = std::move(prepare_files), data,
                                           control = *control] {

@@ -5,6 +5,7 @@
 #include <functional>
 #include <string>
 
+#include "postgres/controldata.hpp"
 #include "postgres/server_archive.hpp"
 #include "postgres/server_handover.hpp"
 #include "postgres/server_link.hpp"
@@ -34,6 +35,9 @@ private:
     task<result<void>> check_fits(duration limit);
     // Switches to the programs of the data's version, if this host has them.
     task<void> fit_programs(duration limit);
+    // One start; two if restore_command hangs. `foreign`: see foreign_timeline().
+    task<result<void>> try_standby(std::function<result<void>()> prepare_files, timeline_id foreign,
+                                   duration limit);
     // server_limits.cpp. True: some were raised.
     task<result<bool>> raise_limits_after_failure(duration limit);
     // server_archive.cpp. Precondition of the second: nothing of the server runs.
@@ -45,7 +49,7 @@ private:
     task<timeline_id> foreign_timeline(duration limit);
     // The archive has led the server to a timeline of another history, which keeps it from
     // starting.
-    task<bool> led_astray(duration limit);
+    task<bool> led_astray(control_data control, duration limit);
 
     server_base& server_;
     kept_link& link_;

@@ -96,27 +96,32 @@ result<void> drop_unborn_timelines(const fs::path& data_directory) {
     return removed ? platform::sync_directory(wal) : result<void>{};
 }
 
-result<void> drop_left_timelines(const fs::path& data_directory, const control_data& control) {
+result<bool> has_left_newest_timeline(const fs::path& data_directory, const control_data& control) {
+    const timeline_id newest = newest_history(data_directory);
+    if (newest <= control.timeline) return false;
+    const auto history = timeline_history(data_directory, newest);
+    if (!history) return history.error();
     // The checkpoint begins there, and recovery has to pass the end of a byte before the other one.
     const std::array<wal_position, 2> reached{
         wal_position{control.timeline, {control.checkpoint.value + 1}},
         wal_position{control.min_recovery_end_timeline, control.min_recovery_end}};
-    for (timeline_id newest = newest_history(data_directory); newest > control.timeline;
-         newest = newest_history(data_directory)) {
-        const auto history = timeline_history(data_directory, newest);
-        if (!history) return history.error();
-        const bool leads_there =
-            std::all_of(reached.begin(), reached.end(), [&](const wal_position& point) {
-                if (!point.end.valid() || point.timeline == newest) return true;
-                return std::any_of(history->begin(), history->end(), [&](const auto& line) {
-                    return line.timeline == point.timeline && point.end <= line.end;
-                });
-            });
-        if (leads_there) break;
-        const fs::path file = data_directory / "pg_wal" / history_name(newest);
+    return !std::all_of(reached.begin(), reached.end(), [&](const wal_position& point) {
+        if (!point.end.valid() || point.timeline == newest) return true;
+        return std::any_of(history->begin(), history->end(), [&](const auto& line) {
+            return line.timeline == point.timeline && point.end <= line.end;
+        });
+    });
+}
+
+result<void> drop_left_timelines(const fs::path& data_directory, const control_data& control) {
+    for (;;) {
+        const auto left = has_left_newest_timeline(data_directory, control);
+        if (!left) return left.error();
+        if (!*left) return {};
+        const fs::path file =
+            data_directory / "pg_wal" / history_name(newest_history(data_directory));
         if (auto gone = platform::remove_file_durably(file); !gone) return gone;
     }
-    return {};
 }
 
 }  // namespace repld::postgres

@@ -18,10 +18,13 @@ namespace repld::postgres {
 
 [[nodiscard]] bool has_wal_of(const std::filesystem::path& data_directory, timeline_id timeline);
 
-// Removes the newest history files as long as they do not lead to where this server has been:
-// somebody promoted another server onto such a timeline, and recovery has got its file from the
-// archive. PostgreSQL then aims at it and refuses to start. The precondition and errors are the
-// same.
+// The newest history file does not lead to where this server has been: somebody promoted another
+// server onto that timeline, and recovery has got its file from the archive. PostgreSQL then aims
+// at it and refuses to start. Errors: corrupt, io.
+[[nodiscard]] result<bool> has_left_newest_timeline(const std::filesystem::path& data_directory,
+                                                    const control_data& control);
+// Removes the newest history files as long as that is so. The precondition and errors are those of
+// drop_unborn_timelines().
 [[nodiscard]] result<void> drop_left_timelines(const std::filesystem::path& data_directory,
                                                const control_data& control);
 

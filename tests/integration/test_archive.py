@@ -79,11 +79,17 @@ def test_a_timeline_of_a_server_that_was_promoted_without_repld(trio, archive):
 
     def told():
         return [each for each in trio.show()["warnings"] if "promoted without repld" in each["text"]]
+    fetch = primary.value("show restore_command")
+    primary.sql(f"alter system set restore_command = $$sleep 3; {fetch}$$")   # as through SSH, or from a cloud
+    primary.sql("select pg_reload_conf()")
     primary.stop_daemon()
     trio.start_daemon(primary)   # it asks the archive after its start, and then every two minutes
     found = wait_for(told, 30, "it is told")
+    primary.sql(f"alter system set restore_command = $${fetch}$$")
+    primary.sql("select pg_reload_conf()")
     assert f"timeline {living + 1}" in found[0]["text"] and f"recovery_target_timeline = {living}" in found[0]["hint"], found
     standby = standby_of(trio)
+    standby.sql("alter system set max_locks_per_transaction = 10")   # its start needs repld's help twice
     standby.kill_postmaster()
     trio.wait_healthy(60)
     switch_over(trio, standby)
@@ -107,6 +113,7 @@ def test_what_a_server_promoted_without_repld_has_left_is_not_archived(trio, arc
         pass
     wait_for(lambda: os.path.exists(done), 30, "it counts as archived")
     assert not os.path.exists(os.path.join(archive.path, name))
+    wait_for(lambda: f'does not archive "{name}"' in standby_of(trio).log_text(), 30, "it is told")
     os.unlink(os.path.join(wal, name))
     os.unlink(done)
 

@@ -44,6 +44,18 @@ TEST_CASE("R26 a timeline has one owner, if it was given out") {
     CHECK_FALSE(is_of_another(s, 1, 6));
 }
 
+TEST_CASE("R26 a value from a backup calls no later timeline a stranger's") {
+    cluster_state s;
+    s.timelines = {{2, 0, lsn{}, {1, 1}}, {4, 2, lsn{100}, {2, 2}}};
+    for (const bool of_leader : {false, true}) {
+        CHECK(maker_of(s, 1, of_leader) == timeline_maker::cluster);  // from before repld
+        CHECK(maker_of(s, 3, of_leader) == timeline_maker::stranger);
+        CHECK(maker_of(s, 4, of_leader) == timeline_maker::cluster);
+    }
+    CHECK(maker_of(s, 5, true) == timeline_maker::stranger);
+    CHECK(maker_of(s, 6, false) == timeline_maker::unknown);
+}
+
 TEST_CASE("a position is compared with the living branch") {
     const cluster_state s = with_dead_ends();
     const auto at = [&](timeline_id timeline, std::uint64_t end) {

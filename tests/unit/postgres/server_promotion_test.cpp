@@ -1,5 +1,6 @@
 // R13: a promotion under way counts as writable, begun by anybody and with any state of the files,
 // also to a daemon that has just been started and knows nothing of it.
+#include <csignal>
 #include <fstream>
 
 #include "server_fixture.hpp"
@@ -167,10 +168,25 @@ TEST_CASE("R14 a mistake in postgresql.conf keeps no standby from being cut off 
     auto a = group.primary("a");
     auto b = group.standby("b", *a);
     b->set({"no_such_setting = 1"});
-    must(group.loop().run(b->server().freeze(2s)));
-    CHECK(b->sql("SELECT count(*) FROM pg_stat_wal_receiver") == "0");
+    // It never reads the empty primary_conninfo, and would stream again from a primary that lives.
     a->kill_postmaster();
+    must(group.loop().run(b->server().freeze(2s)));
+    CHECK(b->sql("SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming'") == "0");
     const auto promoted =
         must(group.loop().run(b->server().promote(3, platform::boot_now() + 20s)));
     CHECK(promoted.timeline == 3);
+}
+
+TEST_CASE("R14 a standby is not frozen before its slow postmaster has read that") {
+    test_group group;
+    auto a = group.primary("a");
+    auto b = group.standby("b", *a);
+    const pid_t postmaster = b->observe().postmaster;
+    REQUIRE(postmaster > 0);
+    REQUIRE(::kill(postmaster, SIGSTOP) == 0);
+    const auto early = group.loop().run(b->server().freeze(1s));
+    REQUIRE(::kill(postmaster, SIGCONT) == 0);
+    CHECK_FALSE(early);
+    must(group.loop().run(b->server().freeze(20s)));
+    CHECK(b->sql("SELECT count(*) FROM pg_stat_wal_receiver") == "0");
 }

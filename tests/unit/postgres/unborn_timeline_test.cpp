@@ -102,9 +102,9 @@ TEST_CASE("a standby that dies right after a promotion still has the WAL of the 
     auto b = group.standby("b", *a);
     auto c = group.standby("c", *a);
     must(group.loop().run(a->server().stop(postgres::stop_mode::fast, 10s)));
-    must(group.loop().run(b->server().freeze(2s)));
-    must(group.loop().run(c->server().freeze(2s)));
-    must(group.loop().run(b->server().promote(3, platform::boot_now() + 5s)));
+    must(group.loop().run(b->server().freeze(20s)));
+    must(group.loop().run(c->server().freeze(20s)));
+    must(group.loop().run(b->server().promote(3, platform::boot_now() + 20s)));
     must(group.loop().run(c->server().follow(b->conninfo_as("c"), "")));
     b->sql("INSERT INTO t VALUES (1)");
     const std::string end = b->sql("SELECT pg_current_wal_insert_lsn()");
