@@ -102,7 +102,8 @@ std::vector<host_trouble> node_parts::troubles() const {
             {"the archive has timeline " + std::to_string(foreign) +
                  " of a server that was promoted without repld: a restore would follow it "
                  "and lack what the cluster has written since",
-             "\"replctl standby switchover\" takes the cluster to a newer timeline. Until "
+             "\"replctl standby switchover\" takes the cluster to a newer timeline; without a "
+             "standby, \"replctl node service --action restart --failover\" does. Until "
              "then restore with recovery_target_timeline = " +
                  std::to_string(foreign - 1) + ".",
              "archive"});

@@ -28,9 +28,10 @@ error forbidden(const std::string& command, const net::request_origin& origin,
 }
 
 // A removed node can still send requests for a while. They are refused.
-error no_member_here() {
+error no_member_here(config::node_role role) {
+    const std::string verb = role == config::node_role::witness ? "witness" : "node";
     return {errc::refused, "this node is not a member of the cluster any more", "",
-            "Type it on a member, or join with \"replctl node join\"."};
+            "Type it on a member, or join with \"replctl " + verb + " join\"."};
 }
 
 // The name of an operating system user; may block (NSS), so it runs beside the loop.
@@ -81,7 +82,7 @@ task<std::optional<error>> prepare_typed(node_parts& here, const command& row, s
         co_return std::nullopt;
     const bool needs_others =
         row.is_for(command::member) || row.needs == command::condition::admitted;
-    if (needs_others && !here.is_member()) co_return no_member_here();
+    if (needs_others && !here.is_member()) co_return no_member_here(here.config.node.role);
     if (row.needs == command::condition::led) co_await wait_for_leader_after_start(here);
     // Filled in by the daemon of the node where the command was typed, never by the person.
     std::string by = co_await name_of_asker(here, user);

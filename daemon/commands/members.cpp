@@ -66,6 +66,16 @@ task<bool> is_waited_for(node_parts& here, node_id id) {
     co_return found.has_value() && *found != "0";
 }
 
+// Its archive_command is the owner's, and stays.
+json notices_of_leaving(const node_parts& here, const member& target) {
+    const std::string& mode = here.server->last().archive_mode;
+    if (target.role != node_role::data || mode.empty() || mode == "off") return json::array();
+    return json::array({"before you promote the PostgreSQL of \"" + target.name +
+                        "\", give it an archive of its own, or archive_mode = off and a restart; "
+                        "otherwise a restore from the cluster's archive follows that server and "
+                        "lacks what the cluster writes"});
+}
+
 const char* way_out_of_primary(const cluster_state& state) {
     const auto data_nodes =
         std::count_if(state.members.begin(), state.members.end(),
@@ -134,11 +144,11 @@ task<json> api_leave(node_parts& here, command_call call) {
             "replication to it ends; its PostgreSQL stays a read-only standby until "
             "somebody promotes it");
     result["steps"] = std::move(steps);
-    if (dry_run) {
-        result["text"] = "would remove \"" + target.name + "\" from the cluster" +
-                         (running ? "; it streams at present" : "");
-        co_return answer(std::move(result));
-    }
+    result["text"] = (dry_run ? "would remove \"" : "removed \"") + target.name +
+                     "\" from the cluster" + (dry_run && running ? "; it streams at present" : "");
+    json reply = answer(std::move(result));
+    reply["notices"] = notices_of_leaving(here, target);
+    if (dry_run) co_return reply;
     here.tell({severity::notice,
                "",
                call.args.value("by", std::string()) + " removes \"" + target.name + "\"",
@@ -157,9 +167,6 @@ task<json> api_leave(node_parts& here, command_call call) {
                           "Its removal is agreed and goes on as soon as neither a vote nor a "
                           "synchronous commit depends on it.",
                           "See \"replctl cluster show\"."});
-    json reply;
-    result["text"] = "removed \"" + target.name + "\" from the cluster";
-    reply = answer(std::move(result));
     if (!witness) {
         co_await here.slots.forget_synchronized();
         const auto dropped = co_await drop_slot_of(here, target.id);

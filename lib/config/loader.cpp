@@ -48,7 +48,8 @@ result<std::string> read_file(const std::string& file) {
     if (S_ISDIR(status.st_mode)) {
         error why = unfit(file, "It is a folder.");
         why.hint =
-            "Name the file of one cluster. Only repld takes a folder, if it has *.yaml files.";
+            "Name the file of one cluster. Only repld takes a folder, and only while it has a "
+            "*.yaml file.";
         return why;
     }
     if (!S_ISREG(status.st_mode)) return unfit(file, "It is not a regular file.");

@@ -113,9 +113,17 @@ def test_what_a_server_promoted_without_repld_has_left_is_not_archived(trio, arc
         pass
     wait_for(lambda: os.path.exists(done), 30, "it counts as archived")
     assert not os.path.exists(os.path.join(archive.path, name))
-    wait_for(lambda: f'does not archive "{name}"' in standby_of(trio).log_text(), 30, "it is told")
+    wait_for(lambda: f"does not archive {name}" in standby_of(trio).log_text(), 30, "it is told")
     os.unlink(os.path.join(wal, name))
     os.unlink(done)
+
+
+def test_a_node_that_leaves_is_told_of_the_archive(trio):
+    """Its server keeps its archive_command, and would bring its own timeline there."""
+    told = standby_of(trio).replctl("node", "leave", "--dry-run")
+    assert "give it an archive of its own" in told.err, told
+    told = trio["w"].replctl("node", "leave", "--dry-run")
+    assert "archive" not in told.err, told
 
 
 def test_a_former_primary_archives_what_it_had_not(trio, archive):

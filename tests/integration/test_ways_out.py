@@ -168,7 +168,7 @@ def test_a_node_that_left_commands_nobody(trio):
     checks = (["doctor"], ["cluster", "matrix"], ["cluster", "crosscheck"])
     for words in changes + checks:
         outcome = witness.replctl(*words, check=False)
-        assert outcome.code == 2 and "not a member" in outcome.err, outcome
+        assert outcome.code == 2 and "not a member" in outcome.err and "witness join" in outcome.err, outcome
     shown = trio.show(trio["n1"])
     assert not shown["paused"] and len(shown["nodes"]) == 3
     trio.join(witness, trio["n1"])

@@ -69,6 +69,8 @@ TEST_CASE("a standby that lets nobody in is frozen, followed and promoted by fil
     auto b = group.standby("b", *a);
     REQUIRE(a->wait_for("SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'", "1"));
     a->sql("INSERT INTO t SELECT generate_series(1, 1000)");
+    // The title of a walreceiver says "streaming" only after its first flush.
+    REQUIRE(b->wait_for("SELECT count(*) FROM t", "1000"));
     ask_for_passwords(*b);
     REQUIRE(group.loop().run_until(
         [&] { return !group.loop().run(b->server().check_login(2s)).has_value(); }, 5s));
