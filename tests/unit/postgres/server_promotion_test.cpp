@@ -1,5 +1,9 @@
 // R13: a promotion under way counts as writable, begun by anybody and with any state of the files,
 // also to a daemon that has just been started and knows nothing of it.
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <csignal>
 #include <fstream>
 
@@ -183,10 +187,22 @@ TEST_CASE("R14 a standby is not frozen before its slow postmaster has read that"
     auto b = group.standby("b", *a);
     const pid_t postmaster = b->observe().postmaster;
     REQUIRE(postmaster > 0);
-    REQUIRE(::kill(postmaster, SIGSTOP) == 0);
-    const auto early = group.loop().run(b->server().freeze(1s));
-    REQUIRE(::kill(postmaster, SIGCONT) == 0);
-    CHECK_FALSE(early);
+    // An earlier reload waits for the end of a file. All other processes find an empty one.
+    const fs::path slow = b->data() / "slow.conf";
+    REQUIRE(::mkfifo(slow.c_str(), 0644) == 0);
+    b->set({"include 'slow.conf'"});
+    REQUIRE(::kill(postmaster, SIGHUP) == 0);
+    int pipe = -1;
+    REQUIRE(group.loop().run_until([&] {
+        if (pipe < 0) pipe = ::open(slow.c_str(), O_WRONLY | O_NONBLOCK | O_CLOEXEC);
+        return pipe >= 0;
+    }));
+    fs::remove(slow);
+    std::ofstream(slow) << "";
+    const auto early = group.loop().run(b->server().freeze(2s));
+    ::close(pipe);
+    REQUIRE_FALSE(early);
+    CHECK(early.error().code == errc::timed_out);
     must(group.loop().run(b->server().freeze(20s)));
     CHECK(b->sql("SELECT count(*) FROM pg_stat_wal_receiver") == "0");
 }
