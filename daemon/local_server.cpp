@@ -68,10 +68,10 @@ void local_node::make_server(const node_hooks& hooks) {
     settings.membership = [this] { return mark_wish(); };
     settings.other_programs = [this](int version) { return program_places(version); };
     settings.archived_history = [this] { return archive->known(); };
-    settings.foreign_timeline = [this](std::string command) -> task<timeline_id> {
+    settings.dead_end = [this](std::string command, timeline_id own) -> task<timeline_id> {
         if (state() == nullptr) co_return 0;
-        co_return co_await foreign_timeline_at_start(server->server(), std::move(command),
-                                                     state()->last_timeline(), config.paths.state);
+        co_return co_await dead_end_in_archive(server->server(), std::move(command), own, *state(),
+                                               config.paths.state);
     };
     server.emplace(loop.get_executor(), std::move(settings), config.postgres->conninfo,
                    server_context(hooks));

@@ -33,6 +33,18 @@ SELECT json_build_object('mode', current_setting('archive_mode'),
   'works', last_archived_time >= coalesce(last_failed_time, '-infinity'))::text
 FROM pg_catalog.pg_stat_archiver)";
 
+std::string other_copy_text(const std::string& name) {
+    return "the archive refuses \"" + name + "\" and takes others: it has a file of that name";
+}
+
+// A server that was promoted by hand has archived a number that the register left out. A restore
+// asks only whether that number has a file.
+bool is_as_good(archived_copy there, const std::string& name, timeline_id living) {
+    const auto timeline = postgres::parse_history_name(name);
+    return there == archived_copy::same ||
+           (there == archived_copy::other && timeline && *timeline < living);
+}
+
 constexpr const char* restore_command_question = R"(
 SELECT coalesce((SELECT setting FROM pg_catalog.pg_file_settings
     WHERE name = 'restore_command' ORDER BY seqno DESC LIMIT 1),
@@ -176,7 +188,7 @@ task<duration> archive_keeper::serve_primary() {
     const duration pause = step.rest ? down_pause : patience_for(step);
     if (step.what == archive_step::act::offer && step.name == order_.asks_for()) {
         const auto there = co_await compare(step.name);
-        order_.compared(step.name, there == archived_copy::same);
+        order_.compared(step.name, is_as_good(there, step.name, living));
         if (!around_.leads()) co_return soon;
     }
     if (step.what != archive_step::act::wait) co_await carry_out(std::move(step), living);
@@ -218,7 +230,7 @@ task<void> archive_keeper::carry_out(archive_step step, timeline_id living) {
     if (!done || told || step.what != archive_step::act::settle) co_return;
     const bool own = step.name == postgres::history_name(living);
     say(own ? severity::error : severity::notice, "archive_refused",
-        "the archive refuses \"" + step.name + "\" and takes others: it has a file of that name" +
+        other_copy_text(step.name) +
             (own ? ", by another server. A restore may not find this timeline: make a base backup, "
                    "and restore with recovery_target_timeline = " +
                        std::to_string(living)
@@ -278,11 +290,15 @@ task<std::optional<bool>> archive_keeper::inquire(std::string name) {
 // all nodes have the same history files.
 task<void> archive_keeper::settle_same(std::string name, bool tell) {
     const auto there = co_await compare(name);
-    const bool same = there == archived_copy::same;
-    order_.compared(name, same);
-    const archive_state wanted = same ? archive_state::done : archive_state::ready;
+    const bool good = is_as_good(there, name, reign_);
+    order_.compared(name, good);
+    const archive_state wanted = good ? archive_state::done : archive_state::ready;
     const bool marked = co_await mark(name, wanted);
-    if (same && marked && tell) say(severity::notice, "archive_refused", same_copy_text(name));
+    if (!good || !marked) co_return;
+    if (there != archived_copy::same)
+        say(severity::notice, "archive_refused", other_copy_text(name));
+    else if (tell)
+        say(severity::notice, "archive_refused", same_copy_text(name));
 }
 
 // Call this before a file that the archive refuses counts as archived. True: there is nothing more

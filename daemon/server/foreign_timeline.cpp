@@ -17,6 +17,7 @@ constexpr duration no_answer_pause = std::chrono::seconds(10);
 constexpr duration primary_ask_limit = std::chrono::seconds(10);
 // A server that starts waits for it, and asks the archive itself.
 constexpr duration start_ask_limit = std::chrono::seconds(2);
+constexpr duration start_search_limit = std::chrono::seconds(4);
 
 }  // namespace
 
@@ -37,16 +38,18 @@ task<void> foreign_timeline::look(postgres::local_server& server, std::string re
     next_ = platform::boot_now() + (there ? look_interval : pause_);
 }
 
-task<timeline_id> foreign_timeline_at_start(postgres::local_server& server,
-                                            std::string restore_command, timeline_id living,
-                                            std::filesystem::path scratch) {
-    const auto there = co_await archive_has(
-        server, restore_command, postgres::history_name(living + 1), scratch, start_ask_limit);
-    if (!there.value_or(false)) co_return 0;
-    // A node that was away does not know how far the cluster has come meanwhile.
-    const auto newer = co_await archive_has(
-        server, restore_command, postgres::history_name(living + 2), scratch, start_ask_limit);
-    co_return newer.value_or(true) ? 0 : living + 1;
+task<timeline_id> dead_end_in_archive(postgres::local_server& server, std::string restore_command,
+                                      timeline_id own, cluster_state known,
+                                      std::filesystem::path scratch) {
+    const boot_time end = platform::boot_now() + start_search_limit;
+    // Beyond that the cluster has gone on while this node was away.
+    for (timeline_id newest = own; newest <= known.last_timeline() + 1; ++newest) {
+        const auto more = co_await archive_has(
+            server, restore_command, postgres::history_name(newest + 1), scratch, start_ask_limit);
+        if (more && !*more) co_return newest > own&& is_dead_end(known, newest) ? newest : 0;
+        if (!more || platform::boot_now() >= end) break;
+    }
+    co_return 0;
 }
 
 }  // namespace repld

@@ -8,6 +8,7 @@
 #include <string>
 
 #include "async/asio.hpp"
+#include "core/cluster_state.hpp"
 #include "core/time.hpp"
 #include "core/types.hpp"
 #include "postgres/server.hpp"
@@ -33,11 +34,11 @@ private:
     duration pause_{};  // after a question without an answer
 };
 
-// The same question before a standby starts, which does not wait for a slow archive. 0: none, or
-// not known.
-[[nodiscard]] task<timeline_id> foreign_timeline_at_start(postgres::local_server& server,
-                                                          std::string restore_command,
-                                                          timeline_id living,
-                                                          std::filesystem::path scratch);
+// Before a standby on timeline `own` starts: searches the archive as its recovery would. The
+// timeline at which that ends, if it is a dead end; 0: it is none, or the archive is too slow.
+[[nodiscard]] task<timeline_id> dead_end_in_archive(postgres::local_server& server,
+                                                    std::string restore_command, timeline_id own,
+                                                    cluster_state known,
+                                                    std::filesystem::path scratch);
 
 }  // namespace repld

@@ -1,5 +1,8 @@
 #include "core/cluster_state.hpp"
 
+#include <algorithm>
+#include <utility>
+
 namespace repld {
 
 const member* cluster_state::find(node_id id) const {
@@ -41,6 +44,11 @@ bool cluster_state::gave_out(timeline_id timeline) const {
     return entry_of(*this, timeline) != nullptr;
 }
 
+bool is_dead_end(const cluster_state& state, timeline_id timeline) {
+    return !state.timelines.empty() && timeline > state.timelines.front().timeline &&
+           !end_on_branch(state, timeline);
+}
+
 timeline_maker maker_of(const cluster_state& state, timeline_id timeline, bool of_leader) {
     if (state.timelines.empty() || timeline <= state.timelines.front().timeline ||
         state.gave_out(timeline))
@@ -76,11 +84,15 @@ bool is_of_another(const cluster_state& known, node_id self, timeline_id timelin
 wal_position by_history(const cluster_state& known, const std::vector<wal_position>& ancestors,
                         const wal_position& position) {
     if (known.timelines.empty()) return position;
-    for (const wal_position& ancestor : ancestors)
+    lsn begin{};
+    for (const wal_position& ancestor : ancestors) {
+        // A standby that only aimed at a timeline when it was promoted names it, without a record.
+        if (std::exchange(begin, ancestor.end) == ancestor.end) continue;
         if (ancestor.timeline > known.timelines.front().timeline &&
             ancestor.timeline < known.last_timeline() && ancestor.timeline < position.timeline &&
             !known.gave_out(ancestor.timeline))
             return ancestor;
+    }
     return position;
 }
 

@@ -179,6 +179,10 @@ struct lineage {
 };
 [[nodiscard]] lineage locate(const cluster_state& state, const wal_position& position);
 
+// Not on the living branch: its promotion failed, its primary was lost before another node had its
+// WAL, or nobody gave it out. Nothing is known of timelines from before the list.
+[[nodiscard]] bool is_dead_end(const cluster_state& state, timeline_id timeline);
+
 // R26. A stranger is a server that was promoted without this cluster's consent. `of_leader`: the
 // value is that of the present leader. An older one, as from a backup of the state directory, knows
 // nothing of later timelines.

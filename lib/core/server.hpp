@@ -58,6 +58,9 @@ struct server_observation {
     // A standby that stays on its timeline (recovery_target_timeline), under any leader, until it
     // is started again.
     bool keeps_timeline = false;
+    // A standby that has an upstream and does not stream: the timelines after its position's of
+    // which it has a history file. Recovery may be aiming at any of them.
+    std::vector<timeline_id> heard_of;
     // Fault D6: a standby whose upstream no longer has the WAL that it needs next.
     bool wal_gone = false;
     // Fault D4: why this standby is to lead only when a person asks for it; empty: it may.

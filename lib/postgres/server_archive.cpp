@@ -147,8 +147,7 @@ task<result<void>> server_starter::start_without_archive(
     co_return started;
 }
 
-task<timeline_id> server_starter::foreign_timeline(duration limit) {
-    if (!server_.settings.foreign_timeline) co_return 0;
+task<std::string> server_starter::command_of_start(duration limit) {
     std::function<result<std::string>()> read =
         [data = server_.settings.data_directory]() -> result<std::string> {
         // It starts without the archive anyway.
@@ -161,15 +160,28 @@ task<timeline_id> server_starter::foreign_timeline(duration limit) {
         return *away && **away ? result<std::string>(***away) : archive_command(data);
     };
     auto command = co_await server_.looking.run(std::move(read), limit);
-    if (!command || command->empty()) co_return 0;
-    const timeline_id foreign = co_await server_.settings.foreign_timeline(std::move(*command));
-    if (foreign == 0) co_return 0;
-    // This server may be the one that was promoted. It needs that history to be rewound.
-    std::function<result<bool>()> look = [data = server_.settings.data_directory, foreign] {
-        return result<bool>(has_wal_of(data, foreign));
+    co_return command ? std::move(*command) : std::string();
+}
+
+task<std::optional<server_starter::shunning>> server_starter::why_without_archive(duration limit) {
+    const bool ended = std::exchange(promotion_ended_, false);
+    std::string command = co_await command_of_start(limit);
+    if (command.empty()) co_return std::nullopt;
+    std::function<result<timeline_id>()> look = [data = server_.settings.data_directory] {
+        return newest_with_wal(data);
     };
     const auto own = co_await server_.looking.run(std::move(look), limit);
-    co_return own && !*own ? foreign : 0;
+    shunning found;
+    if (own && server_.settings.dead_end)
+        found.timeline = co_await server_.settings.dead_end(std::move(command), *own);
+    if (found.timeline != 0)
+        found.why = "the archive ends with timeline " + std::to_string(found.timeline) +
+                    ", which the cluster does not go on with";
+    else if (ended)
+        found.why = "its promotion ended PostgreSQL, as half a file in the archive does";
+    else
+        co_return std::nullopt;
+    co_return found;
 }
 
 // Recovery keeps the history file of its target timeline (readTimeLineHistory in timeline.c). It

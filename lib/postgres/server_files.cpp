@@ -222,6 +222,14 @@ timeline_id newest_history(const fs::path& data_directory) {
     return newest;
 }
 
+std::vector<timeline_id> later_histories(const fs::path& data_directory, timeline_id timeline) {
+    std::vector<timeline_id> later;
+    for (const auto& file : history_files(data_directory / "pg_wal"))
+        if (!file.placeholder && file.timeline > timeline) later.push_back(file.timeline);
+    std::sort(later.begin(), later.end());
+    return later;
+}
+
 result<std::vector<timeline_switch>> timeline_history(const fs::path& data_directory,
                                                       timeline_id timeline) {
     auto text =

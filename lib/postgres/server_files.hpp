@@ -61,6 +61,9 @@ inline constexpr duration file_limit = std::chrono::seconds(10);
                                                    timeline_id from);
 // The highest timeline with a history file in pg_wal, without placeholders; 0 for none.
 [[nodiscard]] timeline_id newest_history(const std::filesystem::path& data_directory);
+// Those above `timeline`, in rising order.
+[[nodiscard]] std::vector<timeline_id> later_histories(const std::filesystem::path& data_directory,
+                                                       timeline_id timeline);
 // The content of the timeline's history file. Errors: refused (no file), corrupt, io.
 [[nodiscard]] result<std::vector<timeline_switch>> timeline_history(
     const std::filesystem::path& data_directory, timeline_id timeline);

@@ -274,6 +274,13 @@ task<void> local_server::state::judge_standby(observation& seen, signal_files fi
     co_await inside.locate(seen, deadline);
     co_await halts.explain_pause(seen, inside.startup(), deadline);
     co_await end_rest(seen, deadline);
+    if (seen.core.streaming || seen.primary_conninfo.empty() || !seen.core.position) co_return;
+    std::function<result<std::vector<timeline_id>>()> read = [directory = settings.data_directory,
+                                                              own = seen.core.position->timeline] {
+        return result<std::vector<timeline_id>>(later_histories(directory, own));
+    };
+    auto later = co_await looking.run(std::move(read), until(deadline));
+    if (later) seen.core.heard_of = std::move(*later);
 }
 
 // At the end of a timeline the walreceiver waits to be told the next one. Recovery tells it at once

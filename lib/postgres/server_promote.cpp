@@ -102,6 +102,7 @@ task<result<void>> local_server::state::wait_until_writable(
             last = rows.error();
             auto alive = co_await find(until(deadline));
             if (alive && !alive->has_value()) {
+                starter.promotion_ended();
                 co_return error{errc::io, "PostgreSQL ended while it was promoted"};
             }
             if (alive && is_shut_out()) {

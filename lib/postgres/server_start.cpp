@@ -275,17 +275,17 @@ task<result<void>> server_starter::start(std::function<result<void>()> prepare_f
 }
 
 task<result<void>> server_starter::try_standby(std::function<result<void>()> prepare_files,
-                                               timeline_id foreign, duration limit) {
-    if (foreign != 0) {
-        std::function<result<void>()> without_it = [prepare = std::move(prepare_files),
-                                                    file = server_.settings.data_directory /
-                                                           "pg_wal" / history_name(foreign)] {
-            auto gone = platform::remove_file_durably(file);
-            return gone ? prepare() : gone;
-        };
-        co_return co_await start_without_archive(
-            std::move(without_it), limit,
-            "the archive has timeline " + std::to_string(foreign) + " of another server");
+                                               std::optional<shunning> shun, duration limit) {
+    if (shun) {
+        std::function<result<void>()> without_it =
+            [prepare = std::move(prepare_files), timeline = shun->timeline,
+             wal = server_.settings.data_directory / "pg_wal"] {
+                if (timeline == 0) return prepare();
+                auto gone = platform::remove_file_durably(wal / history_name(timeline));
+                return gone ? prepare() : gone;
+            };
+        co_return co_await start_without_archive(std::move(without_it), limit,
+                                                 std::move(shun->why));
     }
     auto started = co_await start(prepare_files, limit);
     if (!archive_hangs_) co_return started;
@@ -297,11 +297,11 @@ task<result<void>> server_starter::try_standby(std::function<result<void>()> pre
 
 task<result<void>> server_starter::start_standby(std::function<result<void>()> prepare_files,
                                                  duration limit) {
-    const timeline_id foreign = co_await foreign_timeline(limits_limit);
-    auto started = co_await try_standby(prepare_files, foreign, limit);
+    const auto shun = co_await why_without_archive(limits_limit);
+    auto started = co_await try_standby(prepare_files, shun, limit);
     if (started || started.error().code != errc::io) co_return started;
     const auto raised = co_await raise_limits_after_failure(limits_limit);
-    if (raised && *raised) co_return co_await try_standby(std::move(prepare_files), foreign, limit);
+    if (raised && *raised) co_return co_await try_standby(std::move(prepare_files), shun, limit);
     const fs::path data = server_.settings.data_directory;
     const auto control =
         co_await read_control_data(server_.settings.bin_directory, data, limits_limit);

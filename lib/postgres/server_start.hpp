@@ -26,27 +26,36 @@ public:
     task<result<void>> start_standby(std::function<result<void>()> prepare_files, duration limit);
     // The next start is the second half of a restart.
     void start_by_restart() { restarts_ = true; }
+    // The last record is read once more at the end of recovery, from the archive if that has its
+    // segment. Half a file there, of a primary that died while it archived, is fatal only then.
+    void promotion_ended() { promotion_ended_ = true; }
     task<void> learn_versions();
 
 private:
+    // The reason for a start without the archive.
+    struct shunning {
+        std::string why{};
+        timeline_id timeline = 0;  // recovery would take it for the newest, and wait for it
+    };
+
     task<result<void>> wait_until_up(duration limit);
     // server_fits.cpp. Errors: configuration (another major version), refused (another cluster's
     // data).
     task<result<void>> check_fits(duration limit);
     // Switches to the programs of the data's version, if this host has them.
     task<void> fit_programs(duration limit);
-    // One start; two if restore_command hangs. `foreign`: see foreign_timeline().
-    task<result<void>> try_standby(std::function<result<void>()> prepare_files, timeline_id foreign,
-                                   duration limit);
+    // One start; two if restore_command hangs.
+    task<result<void>> try_standby(std::function<result<void>()> prepare_files,
+                                   std::optional<shunning> shun, duration limit);
     // server_limits.cpp. True: some were raised.
     task<result<bool>> raise_limits_after_failure(duration limit);
     // server_archive.cpp. Precondition of the second: nothing of the server runs.
     task<result<void>> end_failed_start();
     task<result<void>> start_without_archive(std::function<result<void>()> prepare_files,
                                              duration limit, std::string why);
-    // One that recovery would take for the newest; 0: none. Otherwise the server would replay the
-    // archive's WAL of that timeline, or wait for an upstream that has it.
-    task<timeline_id> foreign_timeline(duration limit);
+    // The restore_command that the next start has; empty: none.
+    task<std::string> command_of_start(duration limit);
+    task<std::optional<shunning>> why_without_archive(duration limit);
     // The archive has led the server to a timeline of another history, which keeps it from
     // starting.
     task<bool> led_astray(control_data control, duration limit);
@@ -59,6 +68,7 @@ private:
     int programs_ = 0;            // their major version; 0: not known yet
     bool archive_hangs_ = false;  // at the last start
     bool restarts_ = false;
+    bool promotion_ended_ = false;
 };
 
 }  // namespace repld::postgres

@@ -62,9 +62,9 @@ struct server_settings {
     std::function<mark_wish()> membership{};
     // The archive has the history files up to this timeline's; 0: not known. May be empty.
     std::function<timeline_id()> archived_history{};
-    // A timeline in the archive that a restore_command shows, newer than the cluster's; 0: none.
-    // May be empty.
-    std::function<task<timeline_id>(std::string restore_command)> foreign_timeline{};
+    // The timeline that recovery would find as the newest after `own` by this restore_command, if
+    // the cluster does not go on with that one; 0: none. May be empty.
+    std::function<task<timeline_id>(std::string restore_command, timeline_id own)> dead_end{};
     // Written to postgresql.auto.conf before each start as a standby; see also keep_settings().
     std::map<std::string, std::string> standby{};
 };

@@ -75,8 +75,13 @@ bool has_no_record(const fs::path& data_directory, timeline_id timeline) {
 
 }  // namespace
 
-bool has_wal_of(const fs::path& data_directory, timeline_id timeline) {
-    return segment_size_on(data_directory / "pg_wal", timeline) != 0U;
+result<timeline_id> newest_with_wal(const fs::path& data_directory) {
+    const auto control = stored_control_of(data_directory);
+    if (!control) return control.error();
+    timeline_id newest = control->timeline;
+    for (const timeline_id later : later_histories(data_directory, newest))
+        if (segment_size_on(data_directory / "pg_wal", later) != 0U) newest = later;
+    return newest;
 }
 
 result<void> drop_unborn_timelines(const fs::path& data_directory) {

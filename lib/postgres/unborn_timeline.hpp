@@ -16,7 +16,8 @@ namespace repld::postgres {
 // (pg_control), io.
 [[nodiscard]] result<void> drop_unborn_timelines(const std::filesystem::path& data_directory);
 
-[[nodiscard]] bool has_wal_of(const std::filesystem::path& data_directory, timeline_id timeline);
+// Recovery looks for later timelines from this one on. Errors: corrupt (pg_control), io.
+[[nodiscard]] result<timeline_id> newest_with_wal(const std::filesystem::path& data_directory);
 
 // The newest history file does not lead to where this server has been: somebody promoted another
 // server onto that timeline, and recovery has got its file from the archive. PostgreSQL then aims

@@ -82,12 +82,13 @@ class Archive:
         self.add_row()
 
     def offered_twice(self):
-        """Names that came with more than one content, with the nodes that offered them."""
+        """Names that came with more than one content, with the nodes that offered them. Not the history file of a server
+        that was promoted by hand: its archiver may be quicker than the fence."""
         folder_, found = os.path.join(self.lab.dir, "offered"), {}
         for name in sorted(os.listdir(folder_)):
             with open(os.path.join(folder_, name), encoding="utf-8") as file:
                 lines = set(file.read().splitlines())
-            if len({line.split()[0] for line in lines}) > 1:
+            if len({line.split()[0] for line in lines}) > 1 and name not in getattr(self.lab, "by_hand", ()):
                 found[name] = sorted(lines)
         return found
 
@@ -141,10 +142,15 @@ def standby_of(lab):
     return next(host for host in lab.data_hosts() if host is not primary)
 
 
+def timeline_of(primary):
+    return int(primary.value("select pg_walfile_name(pg_current_wal_lsn())")[:8], 16)
+
+
 def promote_by_hand(lab):
     """Somebody promotes a standby; it archives the history file of a timeline that nobody gave out, and is fenced."""
     rogue = standby_of(lab)
     told = len(rogue.log_text())
+    lab.by_hand = {*getattr(lab, "by_hand", ()), f"{timeline_of(lab.primary()) + 1:08X}.history"}
     rogue.promote_by_hand()
     wait_for(lambda: "writable without a lease" in rogue.log_text()[told:], 30, "fenced")
     lab.wait_healthy(90)

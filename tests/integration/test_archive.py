@@ -5,8 +5,6 @@ import re
 import shutil
 import signal
 
-import pytest
-
 import archived
 from archived import (fail_a_promotion, history_is_archived, promote_by_hand, standby_of, switch_over,
                       unarchived_history)
@@ -55,75 +53,6 @@ def test_a_restore_finds_every_archived_row(trio, archive):
 
     last, _ = archive.add_row()
     assert archive.restored_rows() == list(range(1, last + 1))
-
-
-@pytest.mark.usefixtures("default_timings")
-def test_a_timeline_of_a_server_that_was_promoted_without_repld(trio, archive):
-    """It is in the archive under the number after the cluster's: a restore would follow it, and so would standbys."""
-    archive.add_row()
-    switch_over(trio, standby_of(trio))
-    wait_for(archive.whole, 30, "every timeline number has a history file in the archive")
-    primary = trio.primary()
-
-    def all_have_a_new_row():
-        archive.add_row()
-        end = primary.value("select pg_current_wal_lsn()")
-        standbys = [host for host in trio.data_hosts() if host is not primary]
-        wait_for(lambda: all(host.value("select pg_last_wal_replay_lsn() >= %s::pg_lsn", [end]) for host in standbys), 30, "replayed")
-    all_have_a_new_row()
-    living = int(primary.value("select pg_walfile_name(pg_current_wal_lsn())")[:8], 16)
-    with open(os.path.join(archive.path, f"{living + 1:08X}.history"), "w", encoding="utf-8") as file:
-        file.write(f"{living}\t{primary.value('select pg_current_wal_lsn()')}\tno recovery target specified\n")
-
-    all_have_a_new_row()
-
-    def told():
-        return [each for each in trio.show()["warnings"] if "promoted without repld" in each["text"]]
-    fetch = primary.value("show restore_command")
-    primary.sql(f"alter system set restore_command = $$sleep 3; {fetch}$$")   # as through SSH, or from a cloud
-    primary.sql("select pg_reload_conf()")
-    primary.stop_daemon()
-    trio.start_daemon(primary)   # it asks the archive after its start, and then every two minutes
-    found = wait_for(told, 30, "it is told")
-    primary.sql(f"alter system set restore_command = $${fetch}$$")
-    primary.sql("select pg_reload_conf()")
-    assert f"timeline {living + 1}" in found[0]["text"] and f"recovery_target_timeline = {living}" in found[0]["hint"], found
-    standby = standby_of(trio)
-    standby.sql("alter system set max_locks_per_transaction = 10")   # its start needs repld's help twice
-    standby.kill_postmaster()
-    trio.wait_healthy(60)
-    switch_over(trio, standby)
-    wait_for(lambda: not told(), 30, "the cluster's timeline is newer")
-    last, _ = archive.add_row()
-    wait_for(archive.whole, 60, "every timeline number has a history file in the archive")
-    assert archive.restored_rows() == list(range(1, last + 1))
-
-
-def test_what_a_server_promoted_without_repld_has_left_is_not_archived(trio, archive):
-    """It was fenced before its archiver had stored the history file of a timeline that nobody gave out."""
-    switch_over(trio, standby_of(trio))
-    archive.add_row()
-    living = int(trio.primary().value("select pg_walfile_name(pg_current_wal_lsn())")[:8], 16)
-    name = f"{living + 1:08X}.history"
-    wal = os.path.join(standby_of(trio).data, "pg_wal")
-    done = os.path.join(wal, "archive_status", f"{name}.done")
-    with open(os.path.join(wal, name), "w", encoding="utf-8") as file:
-        file.write(f"{living}\t0/1000028\tno recovery target specified\n")
-    with open(os.path.join(wal, "archive_status", f"{name}.ready"), "w", encoding="utf-8"):
-        pass
-    wait_for(lambda: os.path.exists(done), 30, "it counts as archived")
-    assert not os.path.exists(os.path.join(archive.path, name))
-    wait_for(lambda: f"does not archive {name}" in standby_of(trio).log_text(), 30, "it is told")
-    os.unlink(os.path.join(wal, name))
-    os.unlink(done)
-
-
-def test_a_node_that_leaves_is_told_of_the_archive(trio):
-    """Its server keeps its archive_command, and would bring its own timeline there."""
-    told = standby_of(trio).replctl("node", "leave", "--dry-run")
-    assert "give it an archive of its own" in told.err, told
-    told = trio["w"].replctl("node", "leave", "--dry-run")
-    assert "archive" not in told.err, told
 
 
 def test_a_former_primary_archives_what_it_had_not(trio, archive):

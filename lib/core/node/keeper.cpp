@@ -95,6 +95,7 @@ void keeper::pointed(const follow_upstream& task, const server_task_done& e) {
                  "follows " + durable_.name_of(task.upstream) +
                      (upstream_.reason().empty() ? "" : " (" + upstream_.reason() + ")"));
         postgres_.point_at(task.upstream);
+        stalled_since_ = now_;
         postgres_.explain({});
     } else {
         postgres_.explain("could not follow " + durable_.name_of(task.upstream) + ": " + e.text);
@@ -254,6 +255,8 @@ void keeper::follow_leader() {
         rejoin_failures_ = 0;
         standing_.forget_failed_promotions();
         timeline_released_ = false;
+        stalled_since_.reset();
+        left_dead_end_.reset();
         postgres_.explain({});
         return;
     }
@@ -300,7 +303,7 @@ void keeper::follow_leader() {
         } else if (server_.wal_gone && chosen.upstream == followed_->leader) {
             clone_only(
                 *s, durable_.name_of(followed_->leader) + " no longer has the WAL that it needs");
-        } else {
+        } else if (!leave_dead_end(*s)) {
             postgres_.explain("does not stream from " + durable_.name_of(chosen.upstream) +
                               (server_.reason.empty() ? std::string() : ": " + server_.reason));
             not_before_ = now_ + std::chrono::seconds(1);

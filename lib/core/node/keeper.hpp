@@ -47,6 +47,7 @@ private:
     void pointed(const follow_upstream& task, const server_task_done& e);
     void rejoined(const server_task_done& e);
     void follow_leader();
+    bool leave_dead_end(const cluster_state& known);
     void clone_only(const cluster_state& known, const std::string& why);
     void end_waiting();
     [[nodiscard]] bool waits_in_vain() const;
@@ -76,6 +77,9 @@ private:
 
     unsigned start_failures_ = 0, rejoin_failures_ = 0;
     bool timeline_released_ = false;  // it was started again for that, and has not streamed since
+    // Pointed at its upstream, it does not stream since then.
+    std::optional<boot_time> stalled_since_;
+    std::optional<ballot> left_dead_end_;  // started again under this lead; has not streamed since
     boot_time not_before_{};
     boot_time fence_again_{};  // after a fence without a lease that failed
 };

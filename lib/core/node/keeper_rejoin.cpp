@@ -1,4 +1,6 @@
-// The ladder by which a server comes back under the leader.
+// How a server comes back under the leader: the ladder, and the way out of a dead end.
+#include <algorithm>
+
 #include "core/node/keeper.hpp"
 #include "core/restored.hpp"
 
@@ -164,6 +166,28 @@ void keeper::request(std::uint64_t id, const rejoin_now& r) {
         }
     }
     out_.put(reply{id, {}});
+}
+
+// R26. Recovery aims at the newest timeline that it has heard of, and from then on only at
+// descendants of that one. After a dead end it never streams again, though all its WAL is the
+// cluster's. PostgreSQL does not tell its aim, and a start ends all sessions: so it is given the
+// time to connect by itself, and is started again once.
+bool keeper::leave_dead_end(const cluster_state& known) {
+    // PostgreSQL tries again after wal_retrieve_retry_interval, 5 s by default.
+    constexpr duration patience = std::chrono::seconds(7);
+    if (!stalled_since_) stalled_since_ = now_;
+    const auto dead = std::find_if(server_.heard_of.begin(), server_.heard_of.end(),
+                                   [&](timeline_id t) { return is_dead_end(known, t); });
+    if (dead == server_.heard_of.end() || now_ - *stalled_since_ < patience ||
+        left_dead_end_ == followed_->under)
+        return false;
+    left_dead_end_ = followed_->under;
+    out_.say(severity::warning, "server_start",
+             "its PostgreSQL does not stream, and may be waiting for timeline " +
+                 std::to_string(*dead) +
+                 ", which the cluster does not go on with; starts it again");
+    postgres_.run(start_standby{followed_->leader});
+    return true;
 }
 
 }  // namespace repld

@@ -56,6 +56,14 @@ TEST_CASE("R26 a value from a backup calls no later timeline a stranger's") {
     CHECK(maker_of(s, 6, false) == timeline_maker::unknown);
 }
 
+TEST_CASE("R26 a stranger's timeline in a history counts only with a record on it") {
+    cluster_state s;
+    s.timelines = {{1, 0, lsn{}, {1, 1}}, {3, 1, lsn{100}, {2, 2}}};
+    const wal_position now{3, lsn{500}};
+    CHECK(by_history(s, {{1, lsn{100}}, {2, lsn{100}}}, now) == now);
+    CHECK(by_history(s, {{1, lsn{100}}, {2, lsn{140}}}, now) == wal_position{2, lsn{140}});
+}
+
 TEST_CASE("a position is compared with the living branch") {
     const cluster_state s = with_dead_ends();
     const auto at = [&](timeline_id timeline, std::uint64_t end) {

@@ -117,6 +117,34 @@ TEST_CASE("fault D14: a standby that replays no further is started again") {
     CHECK(gives<start_standby>(n));
 }
 
+TEST_CASE("R26 a standby that may aim at a dead end is started again, once and not at once") {
+    cluster_state value = agreed();
+    value.timelines.push_back({3, 1, lsn{5000}, {1, 1}});
+    value.timelines.push_back({5, 1, lsn{5000}, {1, 1}});
+    server_observation seen = standby_of(1, false);
+    // Living; lost with its primary; left out; a stranger's after the cluster's.
+    const timeline_id other = GENERATE(5U, 3U, 4U, 6U);
+    seen.heard_of = {other};
+    lone_node n(stored(2, value));
+    std::uint64_t round = 0;
+    const auto stalls = [&](int seconds) {
+        for (int i = 0; i < seconds; ++i) {
+            n.receive(1, lone_node::heartbeat_of(1, 1, ++round, true));
+            n.see(seen);
+            n.pass(1s);
+        }
+    };
+    stalls(6);
+    CHECK_FALSE(gives<start_standby>(n));
+    stalls(3);
+    REQUIRE(gives<start_standby>(n) == (other != 5));
+    if (other == 5) return;
+    n.task_done(true);
+    n.forget();
+    stalls(30);
+    CHECK_FALSE(gives<start_standby>(n));
+}
+
 TEST_CASE("B7 a standby that keeps its timeline is started again when another one begins, once") {
     cluster_state value = agreed();
     server_observation seen = standby_of(1, false);

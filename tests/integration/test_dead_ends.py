@@ -1,0 +1,137 @@
+"""What misleads recovery: timelines that the cluster does not go on with, and half a file in the archive."""
+import os
+
+import pytest
+
+import archived
+from archived import history_is_archived, standby_of, switch_over, timeline_of
+from lab import sandbox
+from lab.lab import wait_for
+
+archive = archived.archive
+trio_shelf = archived.trio_shelf
+
+
+def archive_a_fork(archive, primary, fork):
+    """The history file of a standby that was promoted by hand at that position."""
+    living, earlier = timeline_of(primary), ""
+    if living > 1:
+        with open(os.path.join(primary.data, "pg_wal", f"{living:08X}.history"), encoding="utf-8") as file:
+            earlier = file.read()
+    with open(os.path.join(archive.path, f"{living + 1:08X}.history"), "w", encoding="utf-8") as file:
+        file.write(f"{earlier}{living}\t{fork}\tno recovery target specified\n")
+
+
+def test_a_standby_that_aims_at_a_dead_end_streams_again(trio, archive):
+    """It hears of that timeline when its stream breaks, and PostgreSQL never goes back on it."""
+    archive.add_row()
+    history_is_archived(trio)
+    primary = trio.primary()
+    standby, other = [host for host in trio.data_hosts() if host is not primary]
+    told = len(standby.log_text())
+    archive_a_fork(archive, primary, "F/0")   # ahead of the standby, whatever is written meanwhile
+    primary.sql("select pg_terminate_backend(pid) from pg_stat_replication where application_name = %s", [standby.name])
+    heard = os.path.join(standby.data, "pg_wal", f"{timeline_of(primary) + 1:08X}.history")
+    wait_for(lambda: os.path.exists(heard), 30, "it has heard of that timeline")
+    trio.wait_healthy(60)
+    switch_over(trio, other)
+    assert "may be waiting for timeline" in standby.log_text()[told:]
+    last, _ = archive.add_row()
+    history_is_archived(trio)
+    assert archive.restored_rows() == list(range(1, last + 1))
+
+
+def test_half_of_the_last_segment_in_the_archive_prevents_no_failover(trio, archive):
+    """The primary's host dies while `cp` copies it. At the end of recovery PostgreSQL takes the archive's, and ends."""
+    archive.add_row()
+    old = trio.primary()
+    standbys = [host for host in trio.data_hosts() if host is not old]
+    old.replctl("cluster", "settings", "max_lag", "64MB")
+    archive.stop()
+    old.power_off()
+    # Whichever segment has the last record; the election begins only when the lease has ended.
+    ends = {int(host.value("select (pg_last_wal_receive_lsn() - '0/1'::pg_lsn)::bigint")) >> 24 for host in standbys}
+    timeline = standbys[0].value("select timeline_id from pg_control_checkpoint()")
+    timeline = max([timeline] + [int(name[:8], 16) for name in os.listdir(os.path.join(standbys[0].data, "pg_wal")) if len(name) == 24])
+    halves = [os.path.join(archive.path, f"{timeline:08X}{end >> 8:08X}{end & 255:08X}") for end in ends]
+    for half in halves:
+        with open(half, "wb") as file:
+            file.write(bytes(100000))
+        sandbox.give(half)
+    new = trio.wait_healthy(90, members=[host for host in trio.hosts.values() if host is not old])
+    assert "as half a file in the archive does" in new.log_text()
+    for half in halves:
+        os.unlink(half)
+    archive.go_on()
+    trio.start_daemon(old)
+    trio.wait_healthy(90)
+    trio.primary().replctl("cluster", "settings", "max_lag", "16MB")
+
+
+@pytest.mark.usefixtures("default_timings")
+def test_a_timeline_of_a_server_that_was_promoted_without_repld(trio, archive):
+    """It is in the archive under the number after the cluster's: a restore would follow it, and so would standbys."""
+    archive.add_row()
+    switch_over(trio, standby_of(trio))
+    history_is_archived(trio)
+    primary = trio.primary()
+
+    def all_have_a_new_row():
+        archive.add_row()
+        end = primary.value("select pg_current_wal_lsn()")
+        standbys = [host for host in trio.data_hosts() if host is not primary]
+        wait_for(lambda: all(host.value("select pg_last_wal_replay_lsn() >= %s::pg_lsn", [end]) for host in standbys), 30, "replayed")
+    all_have_a_new_row()
+    living = timeline_of(primary)
+    archive_a_fork(archive, primary, primary.value("select pg_current_wal_lsn()"))
+
+    all_have_a_new_row()
+
+    def told():
+        return [each for each in trio.show()["warnings"] if "promoted without repld" in each["text"]]
+    fetch = f"cp {archive.path}/%f %p"
+    primary.sql(f"alter system set restore_command = $$sleep 3; {fetch}$$")   # as through SSH, or from a cloud
+    primary.sql("select pg_reload_conf()")
+    primary.stop_daemon()
+    trio.start_daemon(primary)   # it asks the archive after its start, and then every two minutes
+    found = wait_for(told, 30, "it is told")
+    primary.sql(f"alter system set restore_command = $${fetch}$$")
+    primary.sql("select pg_reload_conf()")
+    assert f"timeline {living + 1}" in found[0]["text"] and f"recovery_target_timeline = {living}" in found[0]["hint"], found
+    standby = standby_of(trio)
+    standby.sql("alter system set max_locks_per_transaction = 10")   # its start needs repld's help twice
+    standby.kill_postmaster()
+    trio.wait_healthy(60)
+    switch_over(trio, standby)
+    wait_for(lambda: not told(), 30, "the cluster's timeline is newer")
+    history_is_archived(trio)   # in a quiet cluster, though the archive has other contents under one name
+    last, _ = archive.add_row()
+    wait_for(archive.whole, 60, "every timeline number has a history file in the archive")
+    assert archive.restored_rows() == list(range(1, last + 1))
+
+
+def test_what_a_server_promoted_without_repld_has_left_is_not_archived(trio, archive):
+    """It was fenced before its archiver had stored the history file of a timeline that nobody gave out."""
+    switch_over(trio, standby_of(trio))
+    archive.add_row()
+    living = timeline_of(trio.primary())
+    name = f"{living + 1:08X}.history"
+    wal = os.path.join(standby_of(trio).data, "pg_wal")
+    done = os.path.join(wal, "archive_status", f"{name}.done")
+    with open(os.path.join(wal, name), "w", encoding="utf-8") as file:
+        file.write(f"{living}\t0/1000028\tno recovery target specified\n")
+    with open(os.path.join(wal, "archive_status", f"{name}.ready"), "w", encoding="utf-8"):
+        pass
+    wait_for(lambda: os.path.exists(done), 30, "it counts as archived")
+    assert not os.path.exists(os.path.join(archive.path, name))
+    wait_for(lambda: f"does not archive {name}" in standby_of(trio).log_text(), 30, "it is told")
+    os.unlink(os.path.join(wal, name))
+    os.unlink(done)
+
+
+def test_a_node_that_leaves_is_told_of_the_archive(trio):
+    """Its server keeps its archive_command, and would bring its own timeline there."""
+    told = standby_of(trio).replctl("node", "leave", "--dry-run")
+    assert "give it an archive of its own" in told.err, told
+    told = trio["w"].replctl("node", "leave", "--dry-run")
+    assert "archive" not in told.err, told
