@@ -47,10 +47,12 @@ bool is_backup(const fs::path& data_directory) {
     return fs::exists(data_directory / "backup_label", failed) || failed;
 }
 
-bool begins_with_zeros(const fs::path& segment) {
+// From `offset` to the end of its page.
+bool has_zeros_at(const fs::path& segment, std::uint64_t offset) {
     std::array<char, wal_page_size> page{};
     std::ifstream file(segment, std::ios::binary);
-    return file.read(page.data(), page.size()) &&
+    const auto rest = static_cast<std::streamsize>(page.size() - offset % page.size());
+    return file.seekg(static_cast<std::streamoff>(offset)) && file.read(page.data(), rest) &&
            std::all_of(page.begin(), page.end(), [](char c) { return c == 0; });
 }
 
@@ -68,9 +70,10 @@ bool has_no_record(const fs::path& data_directory, timeline_id timeline) {
     if (!fs::exists(first, failed)) return false;
     const auto end = find_end_of_wal(data_directory, {timeline, *begin}, size);
     if (end) return end->end <= *begin;
-    // If the timeline begins at the start of a segment, no WAL of the parent was copied into it. A
-    // first byte of zero then means that nothing was written.
-    return begin->value % size == 0 && begins_with_zeros(first);
+    // Not even the parent's WAL before it is there: the timeline begins at the start of a segment,
+    // or a walreceiver, which gets that segment from its start, was cut off. Recovery would prefer
+    // this file to the parent's, and end too early.
+    return has_zeros_at(first, begin->value % size);
 }
 
 }  // namespace
@@ -80,7 +83,7 @@ result<timeline_id> newest_with_wal(const fs::path& data_directory) {
     if (!control) return control.error();
     timeline_id newest = control->timeline;
     for (const timeline_id later : later_histories(data_directory, newest))
-        if (segment_size_on(data_directory / "pg_wal", later) != 0U) newest = later;
+        if (!has_no_record(data_directory, later)) newest = later;
     return newest;
 }
 

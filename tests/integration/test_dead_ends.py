@@ -34,6 +34,7 @@ def test_a_standby_that_aims_at_a_dead_end_streams_again(trio, archive):
     heard = os.path.join(standby.data, "pg_wal", f"{timeline_of(primary) + 1:08X}.history")
     wait_for(lambda: os.path.exists(heard), 30, "it has heard of that timeline")
     trio.wait_healthy(60)
+    os.unlink(os.path.join(archive.path, os.path.basename(heard)))   # as if a primary had told this one alone, and was lost
     switch_over(trio, other)
     assert "may be waiting for timeline" in standby.log_text()[told:]
     last, _ = archive.add_row()

@@ -136,3 +136,23 @@ TEST_CASE("a timeline of which a standby has nothing but the history leads no st
     CHECK(streams(*b) == "streams");
     CHECK(postgres::newest_history(b->data()) == 0);
 }
+
+TEST_CASE("a standby that was cut off within the first segment of a timeline keeps all its WAL") {
+    test_group group;
+    auto a = group.primary("a");
+    auto b = group.standby("b", *a);
+    a->sql("INSERT INTO t SELECT generate_series(1, 1000)");
+    const std::string end = a->sql("SELECT pg_current_wal_insert_lsn()");
+    REQUIRE(b->wait_for("SELECT pg_last_wal_replay_lsn() >= '" + end + "'", "t"));
+    must(group.loop().run(b->server().stop(postgres::stop_mode::fast, 10s)));
+    const auto fork = parse_lsn(end);
+    REQUIRE(fork);
+    leave_half_a_promotion(b->data(), *fork);
+    const auto child = postgres::segment_of(2, *fork, usual_segment);
+    const fs::path first = b->data() / "pg_wal" / postgres::segment_name(child, usual_segment);
+    fs::resize_file(first, 8192);
+    fs::resize_file(first, usual_segment);
+    must(group.loop().run(b->server().start_as_standby(10s)));
+    CHECK(b->wait_for("SELECT count(*) FROM t", "1000"));
+    CHECK(postgres::newest_history(b->data()) == 0);
+}
