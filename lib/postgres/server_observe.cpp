@@ -275,6 +275,9 @@ task<void> local_server::state::judge_standby(observation& seen, signal_files fi
     co_await halts.explain_pause(seen, inside.startup(), deadline);
     co_await end_rest(seen, deadline);
     if (seen.core.streaming || seen.primary_conninfo.empty() || !seen.core.position) co_return;
+    // Replay that is held up is reason enough not to stream, and a start would end a person's
+    // pause.
+    if (seen.replay_paused || inside.startup_wait() == "RecoveryApplyDelay") co_return;
     std::function<result<std::vector<timeline_id>>()> read = [directory = settings.data_directory,
                                                               own = seen.core.position->timeline] {
         return result<std::vector<timeline_id>>(later_histories(directory, own));

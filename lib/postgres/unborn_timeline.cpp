@@ -71,9 +71,26 @@ bool has_no_record(const fs::path& data_directory, timeline_id timeline) {
     const auto end = find_end_of_wal(data_directory, {timeline, *begin}, size);
     if (end) return end->end <= *begin;
     // Not even the parent's WAL before it is there: the timeline begins at the start of a segment,
-    // or a walreceiver, which gets that segment from its start, was cut off. Recovery would prefer
-    // this file to the parent's, and end too early.
+    // or a walreceiver, which gets that segment from its start, was cut off.
     return has_zeros_at(first, begin->value % size);
+}
+
+// Precondition: the timeline has no record. The parent's segment has all that this copy has, and
+// may have more. Recovery prefers the copy as soon as the archive tells it of the timeline again.
+result<void> drop_first_segment(const fs::path& data_directory, timeline_id timeline) {
+    const fs::path wal = data_directory / "pg_wal";
+    const auto history = timeline_history(data_directory, timeline);
+    const std::uint64_t size = segment_size_on(wal, timeline).value_or(0);
+    if (!history || history->empty() || size == 0) return {};
+    const wal_position fork{history->back().timeline, history->back().end};
+    const auto name_on = [&](timeline_id on) {
+        return segment_name(segment_of(on, fork.end, size), size);
+    };
+    std::error_code failed;
+    if (!fs::exists(wal / name_on(fork.timeline), failed) ||
+        find_end_of_wal(data_directory, {timeline, fork.end}, size))
+        return {};
+    return platform::remove_file_durably(wal / name_on(timeline));
 }
 
 }  // namespace
@@ -96,6 +113,7 @@ result<void> drop_unborn_timelines(const fs::path& data_directory) {
     bool removed = false;
     for (; newest > control->timeline && has_no_record(data_directory, newest);
          newest = newest_history(data_directory)) {
+        if (auto gone = drop_first_segment(data_directory, newest); !gone) return gone;
         const fs::path path = wal / history_name(newest);
         if (::unlink(path.c_str()) != 0)
             return platform::os_error("could not remove file \"" + path.string() + "\"", errno);

@@ -47,26 +47,21 @@ def test_half_of_the_last_segment_in_the_archive_prevents_no_failover(trio, arch
     archive.add_row()
     old = trio.primary()
     standbys = [host for host in trio.data_hosts() if host is not old]
-    old.replctl("cluster", "settings", "max_lag", "64MB")
     archive.stop()
+    old.sql("create table in_the_last_segment ()")
+    end, segment = old.sql("select pg_current_wal_lsn(), pg_walfile_name(pg_current_wal_lsn())")[0]
+    wait_for(lambda: all(host.value("select pg_last_wal_replay_lsn() >= %s::pg_lsn", [end]) for host in standbys), 30, "replayed")
+    half = os.path.join(archive.path, segment)
+    with open(half, "xb") as file:
+        file.write(bytes(100000))
+    sandbox.give(half)
     old.power_off()
-    # Whichever segment has the last record; the election begins only when the lease has ended.
-    ends = {int(host.value("select (pg_last_wal_receive_lsn() - '0/1'::pg_lsn)::bigint")) >> 24 for host in standbys}
-    timeline = standbys[0].value("select timeline_id from pg_control_checkpoint()")
-    timeline = max([timeline] + [int(name[:8], 16) for name in os.listdir(os.path.join(standbys[0].data, "pg_wal")) if len(name) == 24])
-    halves = [os.path.join(archive.path, f"{timeline:08X}{end >> 8:08X}{end & 255:08X}") for end in ends]
-    for half in halves:
-        with open(half, "wb") as file:
-            file.write(bytes(100000))
-        sandbox.give(half)
     new = trio.wait_healthy(90, members=[host for host in trio.hosts.values() if host is not old])
     assert "as half a file in the archive does" in new.log_text()
-    for half in halves:
-        os.unlink(half)
+    os.unlink(half)
     archive.go_on()
     trio.start_daemon(old)
     trio.wait_healthy(90)
-    trio.primary().replctl("cluster", "settings", "max_lag", "16MB")
 
 
 @pytest.mark.usefixtures("default_timings")

@@ -240,8 +240,8 @@ void keeper::fence_if_writable() {
 // --- under the leader (R18) ---------------------------------------------------------------------
 
 void keeper::follow_leader() {
-    if (others_.leader_to_follow() == 0) return;
-    if (!others_.knows_its_value()) return;
+    if (others_.leader_to_follow() == 0 || !others_.knows_its_value())
+        return stalled_since_.reset();
     const cluster_state* s = durable_.state();
     if (!server_.start_again.empty()) {
         out_.say(severity::warning, "server_start", server_.start_again + "; starts it again");

@@ -152,7 +152,14 @@ TEST_CASE("a standby that was cut off within the first segment of a timeline kee
     const fs::path first = b->data() / "pg_wal" / postgres::segment_name(child, usual_segment);
     fs::resize_file(first, 8192);
     fs::resize_file(first, usual_segment);
+    const bool archived = GENERATE(false, true);
+    if (archived) {
+        const fs::path archive = group.path() / "archive";
+        fs::create_directory(archive);
+        fs::copy(b->data() / "pg_wal" / postgres::history_name(2), archive);
+        b->set({"restore_command = 'cp \"" + archive.string() + "/%f\" \"%p\"'"});
+    }
     must(group.loop().run(b->server().start_as_standby(10s)));
     CHECK(b->wait_for("SELECT count(*) FROM t", "1000"));
-    CHECK(postgres::newest_history(b->data()) == 0);
+    CHECK(postgres::newest_history(b->data()) == (archived ? 2 : 0));
 }
