@@ -102,10 +102,10 @@ def successor_lets_nobody_in(trial):
     path = os.path.join(closed.data, "pg_hba.conf")
     with changed(closed, path, f"host all all {net} trust\nhost replication all {net} trust\n",
                  f"host all all {closed.address}/32 trust\n"):
-        # The daemons try each other's servers 5 s after a change of the register, else every two minutes.
-        for value in ("8d", "7d"):
-            trial.old.replctl("cluster", "settings", "history_retention", value)
+        # The daemons try each other's servers within 5 s when they find other settings, else every two minutes.
+        trial.old.replctl("cluster", "settings", "history_retention", "8d")
         trial.stand_still(7)
         trial.kill_postmaster(trial.old)
         new = trial.await_successor()
         trial.check(new is good, f"{good.name} is promoted, not {closed.name}, to which nobody can connect")
+        new.replctl("cluster", "settings", "history_retention", "7d")
