@@ -98,8 +98,7 @@ rejoin_outlook keeper::outlook(const rejoin_now& wish) const {
     const upstream_choice chosen = upstream_.choose();
     if (chosen.upstream != 0) found.upstream = chosen.upstream;
     if (server_.streaming && server_.upstream == found.upstream)
-        return climb(std::move(found), rung::none,
-                     "it streams from " + durable_.name_of(found.upstream));
+        return climb(found, rung::none, "it streams from " + durable_.name_of(found.upstream));
     if (!server_.position)
         return refused(std::move(found),
                        "its WAL position is not known: " + server_.position_unknown);
@@ -113,7 +112,7 @@ rejoin_outlook keeper::outlook(const rejoin_now& wish) const {
         return climb(std::move(found), rung::clone, gone);
     }
     if (where.is == lineage::relation::on_branch)
-        return climb(std::move(found), rung::follow,
+        return climb(found, rung::follow,
                      "its WAL (" + to_string(found.own) + ") is on the cluster's branch");
     found.branch = where.counts;
     if (left_by_restore(*durable_.state(), *server_.position)) {
