@@ -19,6 +19,10 @@ namespace {
 
 namespace fs = std::filesystem;
 
+// PF_EXITING and PF_SIGNALED of the kernel's sched.h.
+constexpr unsigned killed_flags = 0x4U | 0x400U;
+constexpr std::size_t file_bytes_max = 65536;
+
 std::string proc_path(pid_t pid, const char* name) {
     return "/proc/" + std::to_string(pid) + "/" + name;
 }
@@ -29,7 +33,7 @@ std::string read_proc(pid_t pid, const char* name) {
     std::string text;
     if (!fd.valid()) return text;
     std::array<char, 4096> chunk{};
-    while (text.size() < 65536) {
+    while (text.size() < file_bytes_max) {
         const ssize_t n = ::read(fd.get(), chunk.data(), chunk.size());
         if (n <= 0) break;  // ESRCH: it ended between open and read
         text.append(chunk.data(), static_cast<std::size_t>(n));
@@ -65,6 +69,29 @@ result<void> for_each_pid(Visit visit) {
     }
 }
 
+// The kernel's own list, where it is certain to be whole. The kernel skips an entry if a child
+// that it has named ends while the list is read. The next reading then lacks that child.
+std::optional<std::vector<pid_t>> listed_children(pid_t pid) {
+    // Each thread has its own list. This folder has two links, and one for each thread.
+    struct stat threads {};
+    if (::stat(proc_path(pid, "task").c_str(), &threads) != 0 || threads.st_nlink != 3)
+        return std::nullopt;
+    const std::string name = "task/" + std::to_string(pid) + "/children";
+    const std::string text = read_proc(pid, name.c_str());
+    // Empty also if the kernel was built without such lists.
+    if (text.empty() || text.size() >= file_bytes_max || read_proc(pid, name.c_str()) != text)
+        return std::nullopt;
+    std::vector<pid_t> pids;
+    for (std::string_view rest = text; !rest.empty();) {
+        const auto blank = rest.find(' ');
+        const auto child = number<pid_t>(rest.substr(0, blank));
+        if (!child || blank == std::string_view::npos) return std::nullopt;
+        pids.push_back(*child);
+        rest.remove_prefix(blank + 1);
+    }
+    return pids;
+}
+
 }  // namespace
 
 std::optional<process_info> parse_stat(const std::string& text) {
@@ -82,7 +109,7 @@ std::optional<process_info> parse_stat(const std::string& text) {
     info.comm = text.substr(open + 1, close - open - 1);
 
     std::string_view rest = std::string_view(text).substr(close + 1);
-    constexpr int state_field = 3, parent_field = 4, start_field = 22;
+    constexpr int state_field = 3, parent_field = 4, flags_field = 9, start_field = 22;
     for (int field = state_field; field <= start_field; ++field) {
         const auto begin = rest.find_first_not_of(" \n");
         if (begin == std::string_view::npos) return std::nullopt;
@@ -97,6 +124,8 @@ std::optional<process_info> parse_stat(const std::string& text) {
             const auto parent = number<pid_t>(word);
             if (!parent) return std::nullopt;
             info.parent = *parent;
+        } else if (field == flags_field) {
+            info.killed = (number<unsigned>(word).value_or(0) & killed_flags) == killed_flags;
         } else if (field == start_field) {
             const auto ticks = number<std::uint64_t>(word);
             if (!ticks) return std::nullopt;
@@ -127,12 +156,16 @@ std::optional<std::uint64_t> start_ticks(pid_t pid) {
 }
 
 result<std::vector<process_info>> children_of(pid_t pid) {
-    // Not /proc/<pid>/task/<tid>/children: it skips entries when a child ends while it is read.
     std::vector<process_info> children;
-    auto scanned = for_each_pid([&](pid_t candidate) {
+    const auto add = [&](pid_t candidate) {
         auto info = look_up(candidate);
         if (info && info->parent == pid) children.push_back(std::move(*info));
-    });
+    };
+    if (const auto listed = listed_children(pid)) {
+        for (const pid_t child : *listed) add(child);
+        return children;
+    }
+    auto scanned = for_each_pid(add);
     if (!scanned) return std::move(scanned).error();
     return children;
 }

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 
 #include "catch.hpp"
 #include "process/child.hpp"
@@ -38,6 +39,40 @@ TEST_CASE("a process held by a signal or a debugger is told from one that waits"
         CHECK(p->state == process_state::alive);
         CHECK(p->held == held);
     }
+}
+
+TEST_CASE("a process is killed once it ends by a signal, not when it ends by itself") {
+    // The flags of one that runs, ends by itself, dumps its core, and is taken apart after SIGKILL.
+    for (const auto& [flags, killed] :
+         {std::pair("4194560", false), {"4194564", false}, {"4196096", false}, {"4195596", true}}) {
+        const auto p = parse_stat("12 (postgres) R 3 12 4 0 -1 " + std::string(flags) +
+                                  " 1 2 3 4 5 6 7 8 20 0 1 0 777 1 2");
+        REQUIRE(p);
+        CHECK(p->killed == killed);
+    }
+}
+
+TEST_CASE("no living child is left out while others end") {
+    // Each that stays comes after one that is about to end: there the kernel's list skips.
+    const testing::temporary_directory dir;
+    auto parent = start(dir.path(), {"sh", "-c",
+                                     "for i in $(seq 150); do sleep 0.$((300 + i * 2)) & "
+                                     "tail -f /dev/null & done; wait"});
+    REQUIRE(parent);
+    const auto staying = [&] {
+        const auto children = children_of(parent->pid());
+        REQUIRE(children);
+        return std::count_if(children->begin(), children->end(),
+                             [](const auto& p) { return p.comm == "tail"; });
+    };
+    const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(30);
+    while (staying() < 150 && std::chrono::steady_clock::now() < end) ::sched_yield();
+    std::ptrdiff_t fewest = 150;
+    while (children_of(parent->pid())->size() > 150 && std::chrono::steady_clock::now() < end)
+        fewest = std::min(fewest, staying());
+    fewest = std::min(fewest, staying());
+    parent->kill_group(SIGKILL);
+    CHECK(fewest == 150);
 }
 
 TEST_CASE("a stat line with a hostile program name is understood") {
