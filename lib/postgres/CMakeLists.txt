@@ -25,6 +25,7 @@ add_library(repld_postgres STATIC
   folder_exchange.cpp
   foreign_folders.cpp
   list_note.cpp
+  life_pipe.cpp
   lost_wal.cpp
   member_mark.cpp
   pq.cpp

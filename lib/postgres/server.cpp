@@ -13,6 +13,7 @@ local_server::local_server(asio::any_io_executor executor, server_settings setti
 
 local_server::~local_server() {
     state_->death.stop();
+    state_->stream_end.stop();
     state_->file_events.stop();
 }
 
@@ -37,6 +38,7 @@ void local_server::watch(std::function<void()> on_death) {
 }
 
 void local_server::watch_files(std::function<void()> on_change) {
+    state_->stream_end.on_death = on_change;
     state_->file_events.on_change = std::move(on_change);
 }
 

@@ -59,8 +59,8 @@ public:
 
     // Calls `on_change` on the event loop within milliseconds when a file appears or vanishes that
     // decides the role of the server (standby.signal, recovery.signal, promote, postmaster.pid),
-    // also if repld did not do it. Replaces an earlier call. observe() arms it, and must still be
-    // called regularly: events may be missed.
+    // also if repld did not do it; and when a walreceiver that streamed has ended. Replaces an
+    // earlier call. observe() arms it, and must still be called regularly: events may be missed.
     void watch_files(std::function<void()> on_change);
     // False: it is not armed, or the system does not offer it.
     [[nodiscard]] bool sees_files() const noexcept;

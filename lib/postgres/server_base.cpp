@@ -27,8 +27,9 @@ task<result<std::optional<std::string>>> server_base::stored_setting(std::string
 std::vector<server_process> server_base::known_processes() const {
     std::vector<server_process> known;
     if (!lives(last_postmaster)) return known;
-    known.push_back({last_postmaster.pid, last_postmaster.start_ticks, "postgres",
-                     server_process_kind::postmaster, true});
+    const auto kind =
+        is_killed(last_postmaster) ? server_process_kind::child : server_process_kind::postmaster;
+    known.push_back({last_postmaster.pid, last_postmaster.start_ticks, "postgres", kind, true});
     if (const auto children = process::children_of(last_postmaster.pid)) {
         for (const auto& child : *children)
             known.push_back(

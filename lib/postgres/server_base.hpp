@@ -43,7 +43,8 @@ struct server_base : std::enable_shared_from_this<server_base> {
     task<result<std::optional<std::string>>> stored_setting(std::string name, duration limit);
     // Also success if no postmaster lives.
     task<result<void>> signal(int number, duration limit);
-    // The postmaster seen last and its children, from /proc alone.
+    // The postmaster seen last and its children, from /proc alone. One that is killed is no
+    // postmaster any more, and has its children for a moment.
     [[nodiscard]] std::vector<server_process> known_processes() const;
     // Runs the command. Kills it with its process group at the limit. Its output goes to the log
     // (server_service.cpp).

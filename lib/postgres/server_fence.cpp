@@ -104,7 +104,11 @@ task<result<void>> local_server::fence(boot_time deadline, std::string why) {
     const duration time = until(deadline);
     const duration share = std::max<duration>(time / 10, 50ms);
 
-    auto noted = co_await note_processes(held->looking, directory, held->known_processes(), share);
+    auto noted = held->known_processes();
+    // The children of a killed postmaster are ended before any search: they end sooner that way
+    // than by themselves, and write no more WAL that has to be salvaged.
+    if (noted.empty() || postmaster_among(noted).pid != 0)
+        noted = co_await note_processes(held->looking, directory, std::move(noted), share);
     // A disk that hangs must not delay the killing. The file is written again afterwards.
     auto put_signal = held->raise_standby_signal(share);
     result<void> first;

@@ -45,21 +45,16 @@ int make_empty(const fs::path& path) {
     return ::fsync(fd.get()) == 0 ? 0 : errno;
 }
 
-// Numbers of all history files in pg_wal, with whether each is a placeholder of ours.
-struct history_file {
-    timeline_id timeline = 0;
-    bool placeholder = false;
-};
-std::vector<history_file> history_files(const fs::path& wal) {
-    std::vector<history_file> found;
+// Numbers of the history files in pg_wal, in rising order. Each failover adds two, so callers read
+// only those that they need.
+std::vector<timeline_id> histories_above(const fs::path& wal, timeline_id above) {
+    std::vector<timeline_id> found;
     std::error_code failed;
     for (fs::directory_iterator it(wal, failed), end; !failed && it != end; it.increment(failed)) {
         const auto timeline = parse_history_name(it->path().filename().string());
-        if (!timeline) continue;
-        const auto text = platform::read_file(it->path(), history_bytes_max);
-        // An empty file is a placeholder after a power cut: no real history is empty.
-        found.push_back({*timeline, text && (text->empty() || *text == reservation)});
+        if (timeline && *timeline > above) found.push_back(*timeline);
     }
+    std::sort(found.begin(), found.end());
     return found;
 }
 
@@ -178,9 +173,9 @@ result<void> reserve_timelines(const fs::path& data_directory, timeline_id curre
 result<void> drop_reservations(const fs::path& data_directory, timeline_id above) {
     const fs::path wal = data_directory / "pg_wal";
     bool removed = false;
-    for (const auto& file : history_files(wal)) {
-        if (!file.placeholder || file.timeline <= above) continue;
-        const fs::path path = wal / history_name(file.timeline);
+    for (const timeline_id timeline : histories_above(wal, above)) {
+        if (!is_reserved(data_directory, timeline)) continue;
+        const fs::path path = wal / history_name(timeline);
         if (::unlink(path.c_str()) != 0 && errno != ENOENT)
             return platform::os_error("could not remove file \"" + path.string() + "\"", errno);
         removed = true;
@@ -189,10 +184,10 @@ result<void> drop_reservations(const fs::path& data_directory, timeline_id above
 }
 
 bool is_reserved(const fs::path& data_directory, timeline_id timeline) {
-    const auto files = history_files(data_directory / "pg_wal");
-    return std::any_of(files.begin(), files.end(), [timeline](const history_file& file) {
-        return file.timeline == timeline && file.placeholder;
-    });
+    const auto text =
+        platform::read_file(data_directory / "pg_wal" / history_name(timeline), history_bytes_max);
+    // An empty file is a placeholder after a power cut: no real history is empty.
+    return text && (text->empty() || *text == reservation);
 }
 
 result<void> lead_to_newest_timeline(const fs::path& data_directory, timeline_id from) {
@@ -215,18 +210,14 @@ std::string earlier_arguments(const fs::path& data_directory) {
 }
 
 timeline_id newest_history(const fs::path& data_directory) {
-    timeline_id newest = 0;
-    for (const auto& file : history_files(data_directory / "pg_wal")) {
-        if (!file.placeholder) newest = std::max(newest, file.timeline);
-    }
-    return newest;
+    auto all = histories_above(data_directory / "pg_wal", 0);
+    while (!all.empty() && is_reserved(data_directory, all.back())) all.pop_back();
+    return all.empty() ? 0 : all.back();
 }
 
 std::vector<timeline_id> later_histories(const fs::path& data_directory, timeline_id timeline) {
-    std::vector<timeline_id> later;
-    for (const auto& file : history_files(data_directory / "pg_wal"))
-        if (!file.placeholder && file.timeline > timeline) later.push_back(file.timeline);
-    std::sort(later.begin(), later.end());
+    auto later = histories_above(data_directory / "pg_wal", timeline);
+    std::erase_if(later, [&](timeline_id each) { return is_reserved(data_directory, each); });
     return later;
 }
 

@@ -17,6 +17,7 @@ constexpr duration patience = 20ms;
 constexpr duration settle = 4ms;
 constexpr duration reload_takes = 200ms;
 constexpr duration signal_again = 50ms;
+constexpr duration look_counts = 20ms;
 constexpr duration short_question = 100ms;
 // A setting that waits for a restart keeps no other from being read.
 constexpr const char* files_are_sound =
@@ -104,12 +105,23 @@ task<result<wal_position>> local_server::freeze(duration limit) {
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + limit;
     held->note(note_level::debug, "freezes the standby");
+    held->stream_end.stop();
     if (const auto still = co_await held->still_frozen(deadline)) co_return *still;
-    observation seen = co_await held->look(limit);
-    if (seen.core.state != server_state::standby) {
-        if (passed(deadline)) co_return time_is_up("freeze the standby", seen.core.reason);
-        co_return not_a_standby(seen);
+    // An early freeze follows the look that called for it. All steps are due then, and the look at
+    // their end decides.
+    const auto [looked_at, when] = held->seen_following;
+    const bool follows = platform::boot_now() - when < look_counts &&
+                         looked_at == held->last_postmaster && lives(looked_at);
+    observation seen;
+    if (!follows) {
+        seen = co_await held->look(limit);
+        if (seen.core.state != server_state::standby) {
+            if (passed(deadline)) co_return time_is_up("freeze the standby", seen.core.reason);
+            co_return not_a_standby(seen);
+        }
     }
+    const pid_t postmaster = follows ? looked_at.pid : seen.postmaster;
+    const bool has_upstream = follows || !seen.primary_conninfo.empty() || seen.walreceiver != 0;
 
     // A statement of repld's that ran out of time continues in its backend, and could set it again
     // later. So could a statement that its backend has not read yet.
@@ -120,8 +132,7 @@ task<result<wal_position>> local_server::freeze(duration limit) {
     auto stored = co_await held->stored_setting("primary_conninfo", until(deadline));
     if (!stored) co_return std::move(stored).error();
     const bool emptied = stored->has_value() && (*stored)->empty();
-    if (emptied && held->frozen == held->last_postmaster && seen.primary_conninfo.empty() &&
-        seen.walreceiver == 0 && seen.core.position) {
+    if (emptied && held->frozen == held->last_postmaster && !has_upstream && seen.core.position) {
         held->frozen_look.emplace(seen, platform::boot_now());
         co_return *seen.core.position;
     }
@@ -129,11 +140,11 @@ task<result<wal_position>> local_server::freeze(duration limit) {
     if (!emptied) {
         setting_changes nobody{{"primary_conninfo", std::string()}};
         told = co_await held->running.change(std::move(nobody), deadline);
-    } else if (!seen.primary_conninfo.empty() || seen.walreceiver != 0) {
+    } else if (has_upstream) {
         told = co_await held->running.reload(deadline);
     }
     if (!told) co_return std::move(told).error();
-    auto gone = co_await wait_until_gone(held->executor, seen.postmaster, deadline);
+    auto gone = co_await wait_until_gone(held->executor, postmaster, deadline);
     if (!gone) co_return std::move(gone).error();
 
     // Read after the end of the walreceiver, which flushes its WAL when it ends. An unknown

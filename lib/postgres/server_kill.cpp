@@ -51,6 +51,11 @@ bool lives(const process_life& process) {
            now->start_ticks == process.start_ticks;
 }
 
+bool is_killed(const process_life& process) {
+    const auto now = process::look_up(process.pid);
+    return now && now->killed && now->start_ticks == process.start_ticks;
+}
+
 result<void> signal_process(const asio::any_io_executor& executor, const process_life& process,
                             int signal) {
     auto handle = process::process_watch::open(executor, process.pid, process.start_ticks);

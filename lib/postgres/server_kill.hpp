@@ -27,6 +27,8 @@ struct process_life {
 };
 // Reads only /proc.
 [[nodiscard]] bool lives(const process_life& process);
+// A signal has ended it: it runs no code any more, though lives() may still be true.
+[[nodiscard]] bool is_killed(const process_life& process);
 // Also success if the process is dead. Errors: io.
 [[nodiscard]] result<void> signal_process(const asio::any_io_executor& executor,
                                           const process_life& process, int signal);

@@ -33,6 +33,8 @@ public:
 
     // False: the next statement logs in first.
     [[nodiscard]] bool is_open() const { return link_ && link_->usable(); }
+    // As 150004; 0: not known.
+    [[nodiscard]] int server_version() const { return is_open() ? link_->server_version() : 0; }
     // The postmaster at the last attempt to open the connection.
     [[nodiscard]] const process_life& life() const { return life_; }
     // When the current login began; zero: there is none.

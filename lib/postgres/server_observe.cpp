@@ -168,6 +168,9 @@ task<observation> local_server::state::look(duration limit) {
     observation seen = co_await look_at_server(deadline, mark_is_read);
     const duration left = mark_is_read ? duration::zero() : until(deadline);
     co_await mark.look(seen, epoch, promoting.pid != 0, left);
+    seen_following = {};
+    if (seen.core.state == server_state::standby && !seen.primary_conninfo.empty())
+        seen_following = {last_postmaster, platform::boot_now()};
     co_return seen;
 }
 
@@ -231,7 +234,10 @@ task<observation> local_server::state::look_at_server(boot_time deadline, bool& 
     rule.note_lists_soon(seen.synchronous_standby_names);
     seen.core.streaming = seen.walreceiver != 0 && seen.walreceiver_status == "streaming" &&
                           is_from_its_upstream(seen, upstreams);
+    if (seen.core.streaming && stream_end.pid() != seen.walreceiver)
+        stream_end.arm({seen.walreceiver, process::start_ticks(seen.walreceiver).value_or(0)});
     if (!seen.in_recovery) {
+        death.arm_closely(life);
         promoting = {};
         seen.core.state = server_state::primary;
         seen.core.standbys = members_seen(seen.senders, members);

@@ -5,6 +5,7 @@
 
 #include "postgres/server_state.hpp"
 #include "postgres/wal_salvage.hpp"
+#include "process/proc_table.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -69,7 +70,13 @@ task<result<void>> local_server::state::take_up(wal_position before, boot_time d
     boot_time wake_at{};
     for (;;) {
         if (platform::boot_now() >= wake_at) {
-            const auto told = co_await signal(SIGHUP, until(deadline));
+            // At first recovery alone: every process that is signalled reads all configuration.
+            const auto recovery = process::look_up(inside.startup());
+            result<void> told;
+            if (wake_at == boot_time{} && recovery && recovery->parent == last_postmaster.pid)
+                told = signal_process(executor, {recovery->pid, recovery->start_ticks}, SIGHUP);
+            else
+                told = co_await signal(SIGHUP, until(deadline));
             if (!told) co_return told;
             wake_at = platform::boot_now() + wake_again;
         }

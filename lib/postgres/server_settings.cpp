@@ -12,6 +12,7 @@ using namespace std::chrono_literals;
 
 constexpr duration look_at_sessions_again = 5ms;
 constexpr duration sessions_limit = 100ms;
+constexpr int may_forbid_alter = 170000;
 
 std::string alter(const std::string& name, const std::optional<std::string>& value) {
     if (!value) return "ALTER SYSTEM RESET " + name;
@@ -41,6 +42,8 @@ task<result<void>> running_settings::reload(boot_time deadline) {
 // everybody, but still reads the file that it writes.
 task<result<bool>> running_settings::alter_system_works(boot_time deadline) {
     if (server_.is_shut_out()) co_return false;
+    if (const int version = link_.server_version(); version != 0 && version < may_forbid_alter)
+        co_return true;
     auto seen = co_await link_.statement_until(
         "SELECT coalesce(current_setting('allow_alter_system', true), 'on') <> 'off' AS yes",
         deadline);

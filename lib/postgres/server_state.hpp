@@ -52,6 +52,7 @@ struct local_server::state : server_base {
     kept_link link{*this};
     mark_keeper mark{*this};
     death_watch death{*this};
+    death_watch stream_end{*this};  // of a walreceiver that streams
     files_watch file_events{*this};
     running_settings running{*this, link};
     cancelled_waits waits{link};
@@ -69,6 +70,8 @@ struct local_server::state : server_base {
     // to the promotion it takes some milliseconds.
     std::optional<std::pair<observation, boot_time>> frozen_look{};
     static constexpr duration frozen_look_counts = std::chrono::seconds(1);
+    // The server and the moment of the last look, if that showed a standby with an upstream.
+    std::pair<process_life, boot_time> seen_following{};
     process_life spare_ready{};              // spare file of standby.signal checked in this life
     std::pair<pid_t, timeline_id> roused{};  // recovery whose rest at that timeline's end was ended
     member_names members{};

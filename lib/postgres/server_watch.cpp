@@ -2,6 +2,9 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
+
+#include "postgres/life_pipe.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -25,31 +28,60 @@ task<void> wait_for_death(process::process_watch watch, stop_timer stop,
     if (watch.dead()) died();
 }
 
+// The pipe is only a hint. A postmaster that ends by itself is left to its pidfd.
+task<void> wait_for_kill(asio::posix::stream_descriptor pipe, process_life life, stop_timer stop,
+                         std::function<void()> died) {
+    auto closed = pipe.async_wait(asio::posix::stream_descriptor::wait_read, as_result);
+    auto stopped = stop->async_wait(as_result);
+    auto either = std::move(closed) || std::move(stopped);
+    co_await std::move(either);
+    if (is_killed(life)) died();
+}
+
 }  // namespace
 
+// A weak reference: a living server must not keep a destroyed object. Each watch has a number: the
+// event of an earlier process must not pass for this one's, and a death is reported once.
+std::function<void()> death_watch::reporter() {
+    return [this, held_by = server_.weak_from_this(), number = number_] {
+        const auto held = held_by.lock();
+        if (!held || number_ != number) return;
+        reported_ = watched_;
+        stop();
+        if (on_death) on_death();
+    };
+}
+
 void death_watch::arm(const process_life& life) {
-    if (life == watched_ || life.pid == 0) return;
+    if (life == watched_ || life == reported_ || life.pid == 0) return;
     auto opened = process::process_watch::open(server_.executor, life.pid, life.start_ticks);
     if (!opened) return;  // it died meanwhile, or the next look tries again
     stop();
     watched_ = life;
     stop_ = std::make_shared<asio::steady_timer>(server_.executor,
                                                  asio::steady_timer::time_point::max());
-    // A weak reference: a living server must not keep a destroyed object. Each watch has a number:
-    // the event of an earlier postmaster must not pass for this one's.
-    auto died = [this, held_by = server_.weak_from_this(), number = number_] {
-        const auto held = held_by.lock();
-        if (!held || number_ != number) return;
-        watched_ = {};
-        if (on_death) on_death();
-    };
-    asio::co_spawn(server_.executor, wait_for_death(std::move(*opened), stop_, std::move(died)),
+    asio::co_spawn(server_.executor, wait_for_death(std::move(*opened), stop_, reporter()),
+                   asio::detached);
+}
+
+void death_watch::arm_closely(const process_life& life) {
+    arm(life);
+    if (life != watched_ || !stop_ || std::exchange(closely_, true)) return;
+    platform::unique_fd fd = open_life_pipe(life.pid);
+    if (!fd.valid()) return;
+    asio::posix::stream_descriptor pipe(server_.executor);
+    boost::system::error_code failed;
+    pipe.assign(fd.get(), failed);
+    if (failed) return;
+    static_cast<void>(fd.release());
+    asio::co_spawn(server_.executor, wait_for_kill(std::move(pipe), life, stop_, reporter()),
                    asio::detached);
 }
 
 void death_watch::stop() {
     ++number_;
     watched_ = {};
+    closely_ = false;
     if (stop_) stop_->cancel();
     stop_.reset();
 }

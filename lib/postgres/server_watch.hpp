@@ -1,4 +1,4 @@
-// Reports the death of the postmaster, and changes of the files that decide the role of a server.
+// Reports the death of a server's process, and changes of the files that decide the server's role.
 #pragma once
 
 #include <functional>
@@ -14,13 +14,20 @@ public:
     explicit death_watch(server_base& server) : server_(server) {}
 
     void arm(const process_life& life);  // does nothing if it is watched already
+    // The same for the postmaster of a running primary. If it is killed, that is reported as soon
+    // as its children know it (life_pipe.hpp).
+    void arm_closely(const process_life& life);
     void stop();
+    [[nodiscard]] pid_t pid() const { return watched_.pid; }
 
     std::function<void()> on_death{};
 
 private:
+    [[nodiscard]] std::function<void()> reporter();
+
     server_base& server_;
-    process_life watched_{};
+    process_life watched_{}, reported_{};
+    bool closely_ = false;
     std::uint64_t number_ = 0;
     std::shared_ptr<asio::steady_timer> stop_{};
 };

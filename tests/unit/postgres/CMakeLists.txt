@@ -50,6 +50,7 @@ add_executable(unit_postgres_server
   server_slots_test.cpp
   server_sync_waits_test.cpp
   server_test.cpp
+  server_watch_test.cpp
   session_settings_test.cpp
   unborn_timeline_test.cpp
 )

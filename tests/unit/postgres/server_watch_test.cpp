@@ -1,0 +1,71 @@
+// The ends of a server's processes that are reported without a look.
+#include <poll.h>
+
+#include "catch.hpp"
+#include "held_process.hpp"
+#include "postgres/life_pipe.hpp"
+#include "process/proc_table.hpp"
+
+using namespace repld;
+using namespace repld::testing;
+
+namespace {
+
+bool is_readable(const platform::unique_fd& fd, int within_ms) {
+    pollfd asked{fd.get(), POLLIN, 0};
+    return ::poll(&asked, 1, within_ms) == 1;
+}
+
+}  // namespace
+
+TEST_CASE("a postmaster's pipe is silent until it is killed, though a child lives on") {
+    test_group group;
+    auto a = group.primary("a");
+    const pid_t postmaster = a->observe().postmaster;
+    const auto pipe = postgres::open_life_pipe(postmaster);
+    REQUIRE(pipe.valid());
+    a->sql("SELECT pg_reload_conf()");
+    CHECK_FALSE(is_readable(pipe, 200));
+    held_process child(checkpointer_of(*a));
+    a->kill_postmaster();
+    CHECK(is_readable(pipe, 5000));
+    child.kill();
+    CHECK_FALSE(postgres::open_life_pipe(::getpid()).valid());
+}
+
+TEST_CASE("a death is told once, and a fence at that moment leaves no process") {
+    test_group group;
+    auto a = group.primary("a");
+    const pid_t postmaster = a->observe().postmaster;
+    const pid_t checkpointer = checkpointer_of(*a);
+    held_process child(checkpointer);
+    int deaths = 0;
+    std::optional<bool> fenced;
+    a->server().watch([&] {
+        ++deaths;
+        asio::co_spawn(group.loop().executor(), a->server().fence(platform::boot_now(), "died"),
+                       [&](const std::exception_ptr& thrown, const result<void>& done) {
+                           fenced = !thrown && done.has_value();
+                       });
+    });
+    REQUIRE(::kill(postmaster, SIGKILL) == 0);
+    REQUIRE(group.loop().run_until([&] { return fenced.has_value(); }, 10s));
+    CHECK(*fenced);
+    CHECK_FALSE(process::is_alive(postmaster));
+    CHECK_FALSE(process::is_alive(checkpointer));
+    CHECK(a->observe().core.state == server_state::stopped);
+    CHECK(deaths == 1);
+}
+
+TEST_CASE("the end of a standby's stream is told without a look") {
+    test_group group;
+    auto a = group.primary("a");
+    auto b = group.standby("b", *a);
+    int changes = 0;
+    b->server().watch_files([&] { ++changes; });
+    REQUIRE(group.loop().run_until([&] { return b->observe().core.streaming; }, 10s));
+    changes = 0;
+    CHECK_FALSE(group.loop().run_until([&] { return changes > 0; }, 200ms));
+    a->kill_postmaster();
+    CHECK(group.loop().run_until([&] { return changes > 0; }, 5s));
+}
