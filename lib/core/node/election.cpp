@@ -16,6 +16,8 @@ constexpr duration freeze_limit = std::chrono::seconds(3);
 constexpr duration promise_limit = std::chrono::milliseconds(800);
 // Counted from the release. Clients wait meanwhile, so the election then goes on without the WAL.
 constexpr duration salvage_limit = std::chrono::milliseconds(1500);
+// After a release the next promise comes within this time. A write before it would hold it up.
+constexpr duration promise_follows = std::chrono::milliseconds(100);
 
 }  // namespace
 
@@ -90,7 +92,10 @@ void election::consider() {
         return;
     if (config_.role != node_role::data || durable_.state() == nullptr || leaving_.is_ending())
         return;
-    if (postgres_.is_busy() || durable_.has_left()) return;
+    // The others are asked while an early freeze goes on.
+    const bool asks_meanwhile =
+        voter_.freezes_early() && postgres_.is_at_rest() && !successor_.has_consent();
+    if ((postgres_.is_busy() && !asks_meanwhile) || durable_.has_left()) return;
     if (const auto why = eligibility_.why_not_candidate(standing_.is_asked())) {
         if (standing_.reason() != *why) {
             standing_.explain(*why);
@@ -124,6 +129,7 @@ void election::start() {
     // protects has agreed, and no node can be ahead of one that has the shutdown checkpoint. The
     // promises check it all the same.
     if (successor_.take_consent()) return freeze_self(candidate_);
+    if (postgres_.is_at_rest()) return ask(candidate_);
     out_.put(observe_now{});
 }
 
@@ -173,6 +179,10 @@ void election::freeze_self(candidacy& c) {
         c.freeze_task = postgres_.run(*missing);
         return;
     }
+    if (postgres_.is_just_frozen()) {
+        c.position = *server_.position;
+        return prepare_frozen(c);
+    }
     c.freeze_task = postgres_.run(freeze_server{});
 }
 
@@ -190,12 +200,16 @@ void election::frozen(const server_task& how, const server_task_done& e) {
         if (const auto why = eligibility_.why_not_candidate())
             return standing_.fail(*why, std::chrono::milliseconds(200));
     }
+    prepare_frozen(*c);
+}
+
+void election::prepare_frozen(candidacy& c) {
     // Another candidate has asked meanwhile. Of two the one with the higher ballot goes first.
     if (const ballot other = voter_.waiting(); other > next_ballot()) {
         voter_.take_waiting();
-        c->refused = other.term;
+        c.refused = other.term;
     }
-    if (standing_.stands()) send_prepare(*c);
+    if (standing_.stands()) send_prepare(c);
 }
 
 // Precondition: the server's position is the one after it.
@@ -298,7 +312,8 @@ void election::hear(const envelope& from, const release& m) {
     const bool covered = voter_.close(
         m.closed,
         durable_.name_of(from.from) + " released its lease under ballot " + to_string(m.closed) +
-            (m.successor != 0 ? ", in favour of " + durable_.name_of(m.successor) : std::string()));
+            (m.successor != 0 ? ", in favour of " + durable_.name_of(m.successor) : std::string()),
+        promise_follows);
     note_unsent(m);
     if (auto* c = candidate(); c && c->at == candidacy::phase::asking) plan_to_ask_again(*c);
     if (covered) successor_.hear(m);

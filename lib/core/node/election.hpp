@@ -80,6 +80,7 @@ private:
     void ask_again(candidacy& c);
     [[nodiscard]] prevote_request question_of(const candidacy& c) const;
     void freeze_self(candidacy& c);
+    void prepare_frozen(candidacy& c);
     void tell_salvaged(const salvage_wal& task, const server_task_done& e);
     void send_prepare(candidacy& c);
     void note_unsent(const release& m);

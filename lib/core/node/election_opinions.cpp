@@ -85,7 +85,8 @@ std::optional<std::string> election::better_candidate(const candidacy& c) const 
 
 void election::judge_opinions() {
     auto* c = candidate();
-    if (c == nullptr) return;
+    // Each task that may follow would end an early freeze.
+    if (c == nullptr || voter_.freezes_early()) return;
     const bool late = now_ >= c->deadline;
     const auto opinion = [&](node_id id) {
         if (id == config_.id) return ballot_answer::yes;

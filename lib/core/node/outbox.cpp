@@ -128,11 +128,16 @@ void outbox::post_all(const std::vector<node_id>& to, const message& body, std::
 
 std::uint64_t outbox::write() {
     ++durable_.generation;
+    write_due_.reset();
     generation_due_ = now_ + generation_interval;
     // Peers have changed their states for the same reason, and tell it soon.
     hurries_ = true;
     settles_ = now_ + config_.memory_write_interval / 2;
     return write_as_it_is();
+}
+
+void outbox::write_within(duration limit) {
+    write_due_ = std::min(write_due_.value_or(boot_time::max()), now_ + limit);
 }
 
 std::uint64_t outbox::write_as_it_is() {
@@ -186,6 +191,7 @@ std::vector<action> outbox::hear(const disk_done& e) {
 }
 
 void outbox::time_passes() {
+    if (write_due_ && now_ >= *write_due_) write();
     if (!disk_ok_ && now_ >= write_again_) {
         write_again_ = now_ + disk_retry_interval;
         write();
@@ -212,6 +218,7 @@ boot_time outbox::late_write_due() const {
 }
 
 void outbox::wake(alarm& next) const {
+    if (write_due_) next.at(*write_due_);
     if (!disk_ok_)
         next.at(write_again_);
     else if (changed_)

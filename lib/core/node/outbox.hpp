@@ -45,6 +45,8 @@ public:
     std::uint64_t write();
     // Without a new generation (R24).
     std::uint64_t write_as_it_is();
+    // For a change that no message waits for: the next write takes it along, or `limit` passes.
+    void write_within(duration limit);
     // Soon: for the memory of peers.
     void write_later() { changed_ = hurries_ = true; }
     // The same for numbers that change all the time. They may rest (node_config::memory_rest).
@@ -80,6 +82,7 @@ private:
     bool hurries_ = true;      // the next change that may be written late may not rest
     boot_time settles_{};      // after the start, or the last write that a decision needed
     std::optional<last_written> written_kept_;  // as the newest write has it
+    std::optional<boot_time> write_due_;        // of write_within()
     boot_time generation_due_;                  // R24: raised then, though nothing has changed
 };
 

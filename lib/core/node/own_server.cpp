@@ -5,6 +5,8 @@ namespace repld {
 namespace {
 
 constexpr duration restart_patience = std::chrono::milliseconds(500);
+// Less than the wait of a candidate that has failed, so its next attempt looks again.
+constexpr duration rest_counts = std::chrono::milliseconds(50);
 
 }  // namespace
 
@@ -17,6 +19,8 @@ void own_server::see(const server_observation& seen, bool leads) {
     if (seen.shut_down_by_person && !seen_.shut_down_by_person)
         left_to_person_until_ = out_.now() + restart_patience;
     seen_ = seen;
+    seen_at_ = out_.now();
+    frozen_at_.reset();
     if (seen_.state != server_state::stopped) stopped_frozen_ = false;
     if (config_.role == node_role::witness) seen_.state = server_state::none;
     const bool by_itself = leads && seen_.state == server_state::primary;
@@ -37,6 +41,7 @@ void own_server::hear_value() {
 std::uint64_t own_server::run(server_task what, std::uint64_t after) {
     if (before_tasks_) before_tasks_();
     running_ = what;
+    frozen_at_.reset();
     if (!std::holds_alternative<freeze_server>(what)) stopped_frozen_ = false;
     ++task_;
     out_.when_durable(after, run_server_task{task_, std::move(what)});
@@ -79,6 +84,12 @@ void own_server::freeze(const std::optional<wal_position>& end) {
     cut_off(end);
 }
 
+void own_server::freeze_early(const std::optional<wal_position>& end) {
+    if (!end) return cut_off();
+    cut_off(end);
+    seen_at_ = frozen_at_ = out_.now();
+}
+
 void own_server::stop_for_good() {
     stop();
     seen_.position.reset();
@@ -104,6 +115,15 @@ void own_server::shut_down() {
 void own_server::distrust(std::string why) {
     seen_.position.reset();
     seen_.position_unknown = std::move(why);
+}
+
+bool own_server::is_at_rest() const {
+    return seen_.state == server_state::standby && seen_.position && !seen_.streaming && seen_at_ &&
+           out_.now() - *seen_at_ <= rest_counts;
+}
+
+bool own_server::is_just_frozen() const {
+    return frozen_at_ == out_.now() && is_at_rest();
 }
 
 bool own_server::must_freeze(node_id for_leader) const {

@@ -46,6 +46,7 @@ public:
     void cut_off();
     void cut_off(const std::optional<wal_position>& end);
     void freeze(const std::optional<wal_position>& end);  // R14, for a promise
+    void freeze_early(const std::optional<wal_position>& end);
     void stop() { seen_.state = server_state::stopped; }
     void stop_for_good();
     void start();
@@ -53,6 +54,12 @@ public:
     void change();
     void shut_down();
     void distrust(std::string why);
+
+    // A look or a freeze has just shown a standby that receives nothing. The next look would tell
+    // the same position.
+    [[nodiscard]] bool is_at_rest() const;
+    // R14: an early freeze has ended in this very moment, and told the position.
+    [[nodiscard]] bool is_just_frozen() const;
 
     // R14: it may still receive WAL from another node than that leader.
     [[nodiscard]] bool must_freeze(node_id for_leader) const;
@@ -94,6 +101,7 @@ private:
     outbox& out_;
     const durable_state& durable_;
     server_observation seen_;
+    std::optional<boot_time> seen_at_, frozen_at_;
     bool stopped_frozen_ = false;  // it is stopped and its configuration names no upstream
     std::uint64_t task_ = 0;       // number of the last task given
     std::optional<server_task> running_;

@@ -45,7 +45,7 @@ void successor::hear(const envelope& from, const postmaster_lost& m) {
 }
 
 bool successor::take_consent() {
-    if (now_ >= consented_until_) return false;
+    if (!has_consent()) return false;
     consented_until_ = {};
     return true;
 }

@@ -20,7 +20,8 @@ public:
     // granted.
     void hear(const release& m);
     void hear(const envelope& from, const postmaster_lost& m);
-    // Once: a leader has closed its ballot in favour of this node.
+    // A leader has closed its ballot in favour of this node. It counts once.
+    [[nodiscard]] bool has_consent() const { return now_ < consented_until_; }
     [[nodiscard]] bool take_consent();
 
     // A candidate has asked this node, which would promise.

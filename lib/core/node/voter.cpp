@@ -196,9 +196,9 @@ void voter::hear(const envelope& from, const prepare& m) {
         return;
     }
     // R14: the position that an early freeze tells at its end is that of a server cut off.
-    if (freezes_early()) return freeze_for({from, m}, m.under);
-    if (postgres_.doing<follow_upstream>() != nullptr ||
-        postgres_.doing<freeze_server>() != nullptr) {
+    const bool is_free = !postgres_.is_busy() || freezes_early();
+    if (!is_free && (postgres_.doing<follow_upstream>() != nullptr ||
+                     postgres_.doing<freeze_server>() != nullptr)) {
         // The task under way is not interrupted: its ALTER SYSTEM could take effect after the
         // freeze. Or the server is already being frozen, for a copy or the own candidacy.
         if (!promise_waiting_ || m.under > waiting_ballot_) {
@@ -207,7 +207,7 @@ void voter::hear(const envelope& from, const prepare& m) {
         }
         return;
     }
-    if (postgres_.is_busy() && !rejoins_in_vain(m.under.node))
+    if (!is_free && !rejoins_in_vain(m.under.node))
         return answer_prepare(from.from, m, "its PostgreSQL is busy");
     if (standing_.stands()) {
         // One with less WAL would not win, and this candidate may.

@@ -58,8 +58,8 @@ public:
     // --- closed ballots (R10)
     void note_closed(const ballot& closed);
     // Records that the ballot is closed and drops its lease, but no other. True when there was such
-    // a lease.
-    bool close(const ballot& closed, const std::string& how);
+    // a lease. The record may wait for a promise, which is written with it, for `patience`.
+    bool close(const ballot& closed, const std::string& how, duration patience = {});
     void drop_closed_lease();
 
     // --- a promise takes a freeze of the own server first (R14)
@@ -70,6 +70,9 @@ public:
     [[nodiscard]] std::optional<message_received> frozen(const server_task_done& e);
     // Before anybody asks for a promise: the next one counts on this freeze while it is under way.
     void freeze_early() { early_freeze_ = postgres_.run(freeze_server{}); }
+    [[nodiscard]] bool freezes_early() const {
+        return postgres_.doing<freeze_server>() != nullptr && postgres_.task() == early_freeze_;
+    }
     // The ballot of a prepare that came during a freeze, if there is one.
     [[nodiscard]] ballot waiting() const { return promise_waiting_ ? waiting_ballot_ : ballot{}; }
     // Handles it.
@@ -94,9 +97,6 @@ private:
     void answer_prepare(node_id to, const prepare& m, std::optional<std::string> refusal,
                         std::uint64_t after = 0);
     void freeze_for(message_received cause, const ballot& to);
-    [[nodiscard]] bool freezes_early() const {
-        return postgres_.doing<freeze_server>() != nullptr && postgres_.task() == early_freeze_;
-    }
     void drop_promise_work();
     [[nodiscard]] bool rejoins_in_vain(node_id leader) const;
     bool raise_promise(const message_received& cause, const ballot& to, nonce attempt, nonce token);

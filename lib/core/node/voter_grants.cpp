@@ -231,10 +231,13 @@ void voter::note_closed(const ballot& closed) {
         wait_until_ = std::min(wait_until_, now_);
 }
 
-bool voter::close(const ballot& closed, const std::string& how) {
+bool voter::close(const ballot& closed, const std::string& how, duration patience) {
     if (!durable_.is_closed(closed)) {
         note_closed(closed);
-        out_.write();
+        if (patience > duration::zero())
+            out_.write_within(patience);
+        else
+            out_.write();
     }
     const bool covers =
         grant_ && (durable_.is_closed(grant_->to) ||

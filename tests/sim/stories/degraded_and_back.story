@@ -25,23 +25,23 @@ expect lost 0
    8.769s  n1    its guard fires: the deadline has passed
    8.775s  n1    released ballot 1.1: the lease could not be renewed; no answer from "n2", "n3"
    8.775s  n1    its PostgreSQL does not run; starts it as a standby
-   8.920s  n2    asks for the lead with ballot 2.2, WAL 0/30C9868 on timeline 1
-   8.924s  n2    was promised ballot 2.2 by a majority
-   8.942s  n2    promotes its PostgreSQL to timeline 3 under ballot 2.2
-   8.982s  n2    PostgreSQL accepts writes on 0/30C98B8 on timeline 3
-   8.984s  n2    is the primary on timeline 3, which begins at 0/30C9868
-   8.992s  n2    archives 00000003.history
-   9.092s  n2    archives 00000002.history
+   8.914s  n2    asks for the lead with ballot 2.2, WAL 0/30C9868 on timeline 1
+   8.918s  n2    was promised ballot 2.2 by a majority
+   8.940s  n2    promotes its PostgreSQL to timeline 3 under ballot 2.2
+   8.972s  n2    PostgreSQL accepts writes on 0/30C98B8 on timeline 3
+   8.973s  n2    is the primary on timeline 3, which begins at 0/30C9868
+   8.982s  n2    archives 00000003.history
+   9.082s  n2    archives 00000002.history
    9.453s  n1    is no leader yet: no majority would promise (1 of 3 voters)
-   9.485s  n2    an election asks of n1, n2, 2 of them
-   9.489s  n2    a commit waits for nobody
-   9.496s  n2    commits wait for 0 standbys instead of 1; only these can be elected now: n2, 1 of them
-  12.001s  n1    its WAL (0/30D2414 on timeline 1) left the cluster's history at 0/30C9868 on timeline 1; rejoins
-  12.200s  n1    throws away its WAL from 0/30D2414 on timeline 1, is now at 0/311907C on timeline 3
-  12.313s  n1    was rewound
-  12.620s  n2    an election asks of n1, n2, 2 of them
-  12.623s  n2    a commit waits for any 1 of n1
-  12.974s  n2    commits are held by the primary and 1 of n1, n2, 1 of them
+   9.475s  n2    an election asks of n1, n2, 2 of them
+   9.478s  n2    a commit waits for nobody
+   9.486s  n2    commits wait for 0 standbys instead of 1; only these can be elected now: n2, 1 of them
+  12.240s  n1    its WAL (0/30D2414 on timeline 1) left the cluster's history at 0/30C9868 on timeline 1; rejoins
+  12.439s  n1    throws away its WAL from 0/30D2414 on timeline 1, is now at 0/3121D41 on timeline 3
+  12.552s  n1    was rewound
+  12.742s  n2    an election asks of n1, n2, 2 of them
+  12.745s  n2    a commit waits for any 1 of n1
   13.000s  world all faults end
+  13.001s  n2    commits are held by the primary and 1 of n1, n2, 1 of them
   14.600s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 0

@@ -19,25 +19,28 @@ calm at 8s
    3.574s  n2    is no leader yet: no majority would promise (2 of 5 voters): "n4": the candidate stands at 0/303E405 on timeline 1, behind its own 0/303E953 on timeline 1; "n5": the candidate stands at 0/303E405 on timeline 1, behind its own 0/303F696 on timeline 1
    3.602s  n5    is no leader yet: no majority would promise (2 of 5 voters)
    3.662s  n4    is no leader yet: no majority would promise (2 of 5 voters): "n5": the candidate stands at 0/303E953 on timeline 1, behind its own 0/303F696 on timeline 1
-   4.083s  n5    is no leader yet: no majority would promise (1 of 5 voters)
-   4.589s  n5    asks for the lead with ballot 2.5, WAL 0/303F696 on timeline 1
-   4.746s  n5    was promised ballot 2.5 by a majority
-   4.806s  n2    is no leader yet: no majority would promise (1 of 5 voters): "n5": the candidate stands at 0/303E405 on timeline 1, behind its own 0/303F696 on timeline 1
-   5.228s  n5    promotes its PostgreSQL to timeline 3 under ballot 2.5
-   5.335s  n5    PostgreSQL accepts writes on 0/303F6E6 on timeline 3
-   5.336s  n5    is the primary on timeline 3, which begins at 0/303F696
-   5.345s  n5    archives 00000003.history
-   5.379s  n4    follows "n5"
-   5.445s  n5    archives 00000002.history
-   5.839s  n2    follows "n5"
-   6.171s  n3    follows "n5"
-   6.183s  n5    two heartbeat rounds found no majority: commits wait instead of being acknowledged
-   6.259s  n5    a majority answers again: held commits are acknowledged
+   4.082s  n5    is no leader yet: no majority would promise (1 of 5 voters)
+   4.608s  n5    asks for the lead with ballot 2.5, WAL 0/303F696 on timeline 1
+   4.803s  n2    is no leader yet: no majority would promise (1 of 5 voters): "n5": the candidate stands at 0/303E405 on timeline 1, behind its own 0/303F696 on timeline 1
+   5.408s  n5    is no leader yet: ballot 2.5 found no majority
+   5.413s  n4    is no leader yet: no majority would promise (1 of 5 voters)
+   5.614s  n2    is no leader yet: no majority would promise (2 of 5 voters)
+   6.146s  n4    is no leader yet: waits: "n5" has more WAL (0/303F696 on timeline 1, own 0/303E953 on timeline 1)
+   6.550s  n5    asks for the lead with ballot 3.5, WAL 0/303F696 on timeline 1
+   6.782s  n5    was promised ballot 3.5 by a majority
+   6.911s  n5    promotes its PostgreSQL to timeline 3 under ballot 3.5
    7.000s  n1    the machine is up again
+   7.005s  n5    PostgreSQL accepts writes on 0/303F6E6 on timeline 3
+   7.007s  n5    is the primary on timeline 3, which begins at 0/303F696
+   7.015s  n5    archives 00000003.history
+   7.061s  n2    follows "n5"
+   7.067s  n4    follows "n5"
+   7.109s  n3    follows "n5"
+   7.115s  n5    archives 00000002.history
    7.122s  n1    its PostgreSQL does not run; starts it as a standby
    8.000s  world all faults end
-   8.158s  n1    its WAL (0/3040E56 on timeline 1) left the cluster's history at 0/303F696 on timeline 1; rejoins
-   8.341s  n1    throws away its WAL from 0/3040E56 on timeline 1, is now at 0/308DD4D on timeline 3
-   8.414s  n1    was rewound
+   8.140s  n1    its WAL (0/3040E56 on timeline 1) left the cluster's history at 0/303F696 on timeline 1; rejoins
+   8.323s  n1    throws away its WAL from 0/3040E56 on timeline 1, is now at 0/306217E on timeline 3
+   8.396s  n1    was rewound
   10.200s  world healed
-healed; elections 1, promotions 1, acknowledged writes lost 6
+healed; elections 2, promotions 1, acknowledged writes lost 6

@@ -24,19 +24,19 @@ calm at 6s
    3.381s  n2    is no leader yet: no majority would promise (1 of 3 voters)
    3.386s  n4    is no leader yet: no majority would promise (1 of 3 voters): "n2": the candidate stands at 0/3042101 on timeline 1, behind its own 0/30424D4 on timeline 1
    3.566s  n1    is no leader yet: no majority would promise (2 of 3 voters)
-   5.574s  n2    is no leader yet: waits: "n1" is preferred
-   5.945s  n4    is no leader yet: waits: "n1" is preferred
+   5.572s  n2    is no leader yet: waits: "n1" is preferred
+   5.944s  n4    is no leader yet: waits: "n1" is preferred
    5.968s  n1    asks for the lead with ballot 2.1, WAL 0/3053CE1 on timeline 1
    6.000s  world all faults end
    6.055s  n1    was promised ballot 2.1 by a majority
-   6.116s  n1    promotes its PostgreSQL to timeline 3 under ballot 2.1
+   6.117s  n1    promotes its PostgreSQL to timeline 3 under ballot 2.1
    6.233s  n1    PostgreSQL accepts writes on 0/3053D31 on timeline 3
-   6.233s  n1    is the primary on timeline 3, which begins at 0/3053CE1
-   6.233s  n1    completes the change of voters
+   6.234s  n1    is the primary on timeline 3, which begins at 0/3053CE1
+   6.234s  n1    completes the change of voters
    6.243s  n1    archives 00000003.history
    6.289s  n1    "n3" is not a member any more
-   6.338s  n2    follows "n1"
+   6.339s  n2    follows "n1"
    6.343s  n1    archives 00000002.history
-   6.347s  n4    follows "n1"
+   6.353s  n4    follows "n1"
    7.900s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 0

@@ -19,16 +19,16 @@ expect leader n1 at 5500ms
    3.530s  n1    is no leader yet: no majority would promise (1 of 3 voters): "n2": it was started lately and waits another 528 ms; "n3": it was started lately and waits another 664 ms
    4.060s  n2    is no leader yet: no majority would promise (1 of 3 voters): "n1": the candidate stands at 0/3040CF2 on timeline 1, behind its own 0/3040E56 on timeline 1; "n3": it was started lately and waits another 135 ms
    4.200s  n3    is no leader yet: waits: "n1" is preferred
-   4.734s  n1    asks for the lead with ballot 2.1, WAL 0/3040E56 on timeline 1
+   4.733s  n1    asks for the lead with ballot 2.1, WAL 0/3040E56 on timeline 1
    4.758s  n1    was promised ballot 2.1 by a majority
-   4.762s  n2    is no leader yet: no majority would promise (1 of 3 voters): "n1": the lease of "n1" runs for another 999 ms; "n3": the lease of "n1" runs for another 998 ms
+   4.761s  n2    is no leader yet: no majority would promise (1 of 3 voters): "n1": the lease of "n1" runs for another 997 ms; "n3": the candidate stands at 0/3040CF2 on timeline 1, behind its own 0/3040E56 on timeline 1
    4.762s  n1    promotes its PostgreSQL to timeline 3 under ballot 2.1
-   4.879s  n1    PostgreSQL accepts writes on 0/3040EA6 on timeline 3
-   4.880s  n1    is the primary on timeline 3, which begins at 0/3040E56
-   4.889s  n1    archives 00000003.history
-   4.907s  n3    follows "n1"
-   4.915s  n2    follows "n1"
-   4.989s  n1    archives 00000002.history
+   4.865s  n1    PostgreSQL accepts writes on 0/3040EA6 on timeline 3
+   4.867s  n1    is the primary on timeline 3, which begins at 0/3040E56
+   4.875s  n1    archives 00000003.history
+   4.893s  n2    follows "n1"
+   4.902s  n3    follows "n1"
+   4.975s  n1    archives 00000002.history
    6.000s  world all faults end
    7.600s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 0

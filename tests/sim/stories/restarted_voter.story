@@ -18,16 +18,16 @@ expect elections 1..2
    3.339s  n1    its PostgreSQL does not run; starts it as a standby
    3.874s  n2    is no leader yet: no majority would promise (1 of 3 voters): "n3": it was started lately and waits another 574 ms
    4.018s  n1    is no leader yet: no majority would promise (1 of 3 voters)
-   4.519s  n2    asks for the lead with ballot 2.2, WAL 0/3040CF2 on timeline 1
-   4.524s  n2    was promised ballot 2.2 by a majority
-   4.527s  n2    promotes its PostgreSQL to timeline 3 under ballot 2.2
-   4.619s  n2    PostgreSQL accepts writes on 0/3040D42 on timeline 3
-   4.620s  n2    is the primary on timeline 3, which begins at 0/3040CF2
-   4.629s  n2    archives 00000003.history
-   4.729s  n2    archives 00000002.history
+   4.513s  n2    asks for the lead with ballot 2.2, WAL 0/3040CF2 on timeline 1
+   4.518s  n2    was promised ballot 2.2 by a majority
+   4.521s  n2    promotes its PostgreSQL to timeline 3 under ballot 2.2
+   4.592s  n2    PostgreSQL accepts writes on 0/3040D42 on timeline 3
+   4.593s  n2    is the primary on timeline 3, which begins at 0/3040CF2
+   4.602s  n2    archives 00000003.history
+   4.702s  n2    archives 00000002.history
    8.000s  world all faults end
-   8.122s  n1    its WAL (0/305981C on timeline 1) left the cluster's history at 0/3040CF2 on timeline 1; rejoins
-   8.514s  n1    throws away its WAL from 0/305981C on timeline 1, is now at 0/30A500D on timeline 3
-   8.597s  n1    was rewound
-  10.300s  world healed
+   8.095s  n1    its WAL (0/305981C on timeline 1) left the cluster's history at 0/3040CF2 on timeline 1; rejoins
+   8.486s  n1    throws away its WAL from 0/305981C on timeline 1, is now at 0/30A500D on timeline 3
+   8.569s  n1    was rewound
+  10.200s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 58

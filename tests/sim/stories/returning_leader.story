@@ -14,18 +14,18 @@ expect elections 1..2
    2.703s  n1    its guard fires: the deadline has passed
    2.709s  n1    released ballot 1.1: the lease could not be renewed; no answer from "n2", "n3"
    2.709s  n1    its PostgreSQL does not run; starts it as a standby
-   2.849s  n3    asks for the lead with ballot 2.3, WAL 0/3040E56 on timeline 1
-   2.874s  n3    was promised ballot 2.3 by a majority
-   2.877s  n3    promotes its PostgreSQL to timeline 3 under ballot 2.3
-   2.982s  n3    PostgreSQL accepts writes on 0/3040EA6 on timeline 3
-   2.983s  n3    is the primary on timeline 3, which begins at 0/3040E56
-   2.992s  n3    archives 00000003.history
-   3.016s  n2    follows "n3"
-   3.092s  n3    archives 00000002.history
+   2.847s  n3    asks for the lead with ballot 2.3, WAL 0/3040E56 on timeline 1
+   2.873s  n3    was promised ballot 2.3 by a majority
+   2.876s  n3    promotes its PostgreSQL to timeline 3 under ballot 2.3
+   2.906s  n3    PostgreSQL accepts writes on 0/3040EA6 on timeline 3
+   2.906s  n3    is the primary on timeline 3, which begins at 0/3040E56
+   2.916s  n3    archives 00000003.history
+   2.938s  n2    follows "n3"
+   3.016s  n3    archives 00000002.history
    3.388s  n1    is no leader yet: no majority would promise (1 of 3 voters)
-   6.234s  n1    its WAL (0/304F90B on timeline 1) left the cluster's history at 0/3040E56 on timeline 1; rejoins
-   6.626s  n1    throws away its WAL from 0/304F90B on timeline 1, is now at 0/30A0AD4 on timeline 3
-   6.709s  n1    was rewound
+   6.158s  n1    its WAL (0/304F90B on timeline 1) left the cluster's history at 0/3040E56 on timeline 1; rejoins
+   6.405s  n1    throws away its WAL from 0/304F90B on timeline 1, is now at 0/309C9C2 on timeline 3
+   6.528s  n1    was rewound
    7.000s  world all faults end
    8.600s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 35

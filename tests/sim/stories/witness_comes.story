@@ -23,17 +23,17 @@ calm at 13s
    9.742s  n1    its guard fires: the deadline has passed
    9.748s  n1    released ballot 1.1: the lease could not be renewed; no answer from "n2", "n3"
    9.748s  n1    its PostgreSQL does not run; starts it as a standby
-   9.891s  n2    asks for the lead with ballot 2.2, WAL 0/30F235F on timeline 1
-   9.895s  n2    was promised ballot 2.2 by a majority
-   9.898s  n2    promotes its PostgreSQL to timeline 3 under ballot 2.2
-   9.963s  n2    PostgreSQL accepts writes on 0/30F23AF on timeline 3
-   9.964s  n2    is the primary on timeline 3, which begins at 0/30F235F
-   9.973s  n2    archives 00000003.history
-  10.073s  n2    archives 00000002.history
+   9.889s  n2    asks for the lead with ballot 2.2, WAL 0/30F235F on timeline 1
+   9.892s  n2    was promised ballot 2.2 by a majority
+   9.895s  n2    promotes its PostgreSQL to timeline 3 under ballot 2.2
+   9.981s  n2    PostgreSQL accepts writes on 0/30F23AF on timeline 3
+   9.982s  n2    is the primary on timeline 3, which begins at 0/30F235F
+   9.991s  n2    archives 00000003.history
+  10.091s  n2    archives 00000002.history
   10.428s  n1    is no leader yet: no majority would promise (1 of 3 voters)
   13.000s  world all faults end
-  13.216s  n1    its WAL (0/3102803 on timeline 1) left the cluster's history at 0/30F235F on timeline 1; rejoins
-  13.478s  n1    throws away its WAL from 0/3102803 on timeline 1, is now at 0/314D4DD on timeline 3
-  13.561s  n1    was rewound
-  15.500s  world healed
+  13.235s  n1    its WAL (0/3102803 on timeline 1) left the cluster's history at 0/30F235F on timeline 1; rejoins
+  13.924s  n1    throws away its WAL from 0/3102803 on timeline 1, is now at 0/3157939 on timeline 3
+  13.997s  n1    was rewound
+  15.600s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 36

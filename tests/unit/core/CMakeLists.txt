@@ -5,6 +5,7 @@ add_executable(unit_core
   types_test.cpp
   settings_test.cpp
   cluster_state_test.cpp
+  quick_election_test.cpp
   quorum_test.cpp
   sync_set_test.cpp
   sync_change_test.cpp

@@ -1,0 +1,108 @@
+// What an election does not wait for after the death of a postmaster, and what it still does.
+#include "catch.hpp"
+#include "lone_node.hpp"
+
+using namespace repld;
+using namespace repld::test;
+
+namespace {
+
+// Node 2, whose leader's postmaster has died. Its early freeze is under way.
+lone_node freezing_early() {
+    lone_node n(stored(2));
+    n.receive(1, lone_node::heartbeat_of(1, 1, 9, true));
+    n.see_standby(5000, 1);
+    n.forget();
+    n.receive(1, postmaster_lost{{1, 1}});
+    server_observation seen = n.daemon.server();
+    seen.streaming = false;
+    n.see(seen);
+    REQUIRE(n.last_task<freeze_server>() != nullptr);
+    return n;
+}
+
+// It has asked, and both other voters would promise.
+lone_node wanted_while_freezing() {
+    lone_node n = freezing_early();
+    n.receive(1, release{{1, 1}, 0, {}});
+    REQUIRE(n.last<prevote_request>(3) != nullptr);
+    const nonce question = n.last<prevote_request>(3)->attempt;
+    for (const node_id voter : {1U, 3U})
+        n.receive(voter, prevote_answer{question, true, "", {1, 1}, {}, {}, {}, false});
+    return n;
+}
+
+}  // namespace
+
+TEST_CASE(
+    "R14 a candidate asks during its early freeze, and prepares with that freeze's position") {
+    lone_node n = wanted_while_freezing();
+    n.pass(40ms);
+    CHECK(n.last<prepare>(3) == nullptr);
+    n.task_done(true, at_lsn(5100));
+    REQUIRE(n.last<prepare>(3) != nullptr);
+    CHECK(n.last<prepare>(3)->position == at_lsn(5100));
+    CHECK(n.tasks.size() == 1);
+}
+
+TEST_CASE("R14 a candidate whose early freeze has failed prepares only after another one") {
+    lone_node n = wanted_while_freezing();
+    n.task_done(false);
+    CHECK(n.last<prepare>(3) == nullptr);
+    REQUIRE(n.tasks.size() == 2);
+    CHECK(std::holds_alternative<freeze_server>(n.tasks.back().what));
+    n.task_done(true, at_lsn(5000));
+    CHECK(n.last<prepare>(3) != nullptr);
+}
+
+TEST_CASE("R14 an early freeze that has ended a while ago is checked before the prepare") {
+    // Somebody may have given the server an upstream since.
+    lone_node n = freezing_early();
+    n.task_done(true, at_lsn(5000));
+    n.pass(10ms);
+    n.receive(1, release{{1, 1}, 2, {}});
+    CHECK(n.last<prepare>(3) == nullptr);
+    CHECK(n.tasks.size() == 2);
+}
+
+TEST_CASE("R19 a candidate looks at its server first, unless it has just seen it at rest") {
+    for (const duration age : {10ms, 100ms}) {
+        lone_node n = freezing_early();
+        n.task_done(true, at_lsn(5000));
+        n.pass(age);
+        n.receive(1, release{{1, 1}, 0, {}});
+        CHECK((n.last<prevote_request>(3) != nullptr) == (age == 10ms));
+    }
+    lone_node streams(stored(2));
+    streams.receive(1, lone_node::heartbeat_of(1, 1, 9, true));
+    streams.see_standby(5000, 1);
+    streams.receive(1, release{{1, 1}, 0, {}});
+    CHECK(streams.last<prevote_request>(3) == nullptr);
+}
+
+TEST_CASE("R19 a candidate that still freezes early gives way to a prepare") {
+    lone_node n = wanted_while_freezing();
+    n.receive(4, prepare{{5, 4}, 77, at_lsn(5000), 0});
+    n.task_done(true, at_lsn(5000));
+    n.pass(100ms);
+    REQUIRE(n.last<promise_answer>(4) != nullptr);
+    CHECK(n.last<promise_answer>(4)->promised);
+    CHECK(n.last<prepare>(3) == nullptr);
+}
+
+TEST_CASE("R10 a release is written with the promise that follows it, or alone after 0.1 s") {
+    for (const bool promise_follows : {true, false}) {
+        lone_node witness(stored(3));
+        witness.receive(1, lone_node::heartbeat_of(1, 1, 9, true));
+        witness.receive(2, prevote_request{7, at_lsn(5000)});
+        witness.pass(10ms);
+        const std::size_t before = witness.writes;
+        witness.receive(1, release{{1, 1}, 0, {}});
+        CHECK(witness.writes == before);
+        CHECK(witness.daemon.durable().is_closed({1, 1}));
+        if (promise_follows) witness.receive(2, prepare{{5, 2}, 77, at_lsn(5000), 0});
+        witness.pass(100ms);
+        INFO("a promise follows: " << promise_follows);
+        CHECK(witness.writes == before + 1);
+    }
+}
