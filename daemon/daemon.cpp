@@ -10,10 +10,19 @@
 
 namespace repld {
 
+namespace {
+
+// An election changes the status of every node several times, and each would tell it to all others
+// while clients wait. Most elections are over by then.
+constexpr duration election_first = std::chrono::milliseconds(150);
+
+}  // namespace
+
 node_daemon::node_daemon(asio::io_context& loop, daemon_start start, logging::logger& log)
     : ended_(std::move(start.ended)),
       node_(loop, std::move(start), log, hooks()),
-      status_timer_(loop) {}
+      status_timer_(loop),
+      change_timer_(loop) {}
 
 node_hooks node_daemon::hooks() {
     node_hooks h(ending_);
@@ -69,6 +78,7 @@ void node_daemon::stop() {
     if (node_.stopped) return;
     ending_.stopped = true;
     status_timer_.cancel();
+    change_timer_.cancel();
     node_.stop_loops();
     node_.mesh.stop();
     if (node_.archive) node_.archive->stop();
@@ -84,6 +94,19 @@ task<void> node_daemon::tell_statuses() {
         const duration pause = node_.rounds.pause(node_.interval(), node_.shared != nullptr);
         co_await node_.beat.next(status_timer_, pause);
     }
+}
+
+void node_daemon::tell_change(bool at_once) {
+    if (at_once) {
+        change_waits_ = false;
+        change_timer_.cancel();
+        return publish_status(node_);
+    }
+    if (std::exchange(change_waits_, true)) return;
+    change_timer_.expires_after(election_first);
+    change_timer_.async_wait([this](const boost::system::error_code& cancelled) {
+        if (!cancelled) tell_change(true);
+    });
 }
 
 void node_daemon::on_peer_message(node_id from, const json& body) {
@@ -142,7 +165,7 @@ void node_daemon::core_changed(const node_view& now) {
     }
     // A witness has no loop for its few events. The next heartbeat comes by here.
     if (!node_.server && !node_.notes.events().empty()) node_.metadata.hand_over_events();
-    // A change that people see is told at once, not at the next interval.
+    // A change that people see does not wait for the next interval.
     const std::string key =
         now.role + std::to_string(now.leader) + (now.writable ? "w" : "") +
         (node_.server ? std::to_string(static_cast<int>(node_.server->last().core.state)) +
@@ -152,7 +175,7 @@ void node_daemon::core_changed(const node_view& now) {
                       : "");
     if (key != last_published_ || news == peer_list::news::members) {
         last_published_ = key;
-        publish_status(node_);
+        tell_change(now.writable || news == peer_list::news::members);
         node_.metadata.soon();
         // Without a primary clients wait. The slots' statements would hold up those of a freeze and
         // of a promotion, which use the same session.

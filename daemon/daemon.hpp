@@ -32,11 +32,14 @@ private:
     void on_register_message(node_id from, message_received received);
     void on_peer_message(node_id from, const json& body);
     task<void> tell_statuses();
+    void tell_change(bool at_once);
 
     daemon_ending ending_;
     std::function<void()> ended_;
     node_parts node_;
     asio::steady_timer status_timer_;
+    asio::steady_timer change_timer_;
+    bool change_waits_ = false;
     std::string last_published_;
     bool state_disk_full_ = false;
 };
