@@ -1,13 +1,14 @@
 """How long clients wait after a killed postmaster."""
 import time
 
-from bench import phases
+from bench import floor, phases
 from lab.lab import wait_for
 
 
 def kill(lab, report, arguments):
-    gaps, lost, back, ways = [], [], [], []
+    gaps, lost, back, ways, floors = [], [], [], [], []
     for _ in range(arguments.runs):
+        floors.append(floor.one_crash(lab))
         old = lab.primary()
         with lab.writers() as record:
             wait_for(lambda: len(record.acknowledged()) > 200, 30, "writers write")
@@ -20,6 +21,7 @@ def kill(lab, report, arguments):
         first = next(write for write in record.acknowledged(since=moment) if write.node != old.name)
         logs = {"old": phases.log_of(old), "new": phases.log_of(lab[first.node])}
         ways.append(phases.times(phases.CRASH, logs, moment, first))
+    floor.tell_crashes(report, floors)
     report.title("kill: SIGKILL of the primary's postmaster, a writer on every host")
     report.distribution("kill_gap", "longest gap between acknowledged writes", gaps)
     report.distribution("kill_lost", "acknowledged writes lost", lost, "writes")

@@ -13,6 +13,9 @@ from lab.sql import Connection
 # rest of wal_retrieve_retry_interval first: 5 s by default in about every third run here. (A standby whose
 # primary_conninfo has been emptied before is not affected.) The floor shall not contain that.
 RETRY = {"wal_retrieve_retry_interval": "20ms"}
+# The lab may have a cluster as well. Every run has two new hosts.
+FIRST_HOST = 10
+RUNS_MAX = 120
 
 
 class Way(NamedTuple):
@@ -27,9 +30,10 @@ class Way(NamedTuple):
         return (end - begin) / 1e6
 
 
-def _way(lab, number, end):
+def _way(lab, end):
     """`end` ends the primary, and returns the moment from which clients wait; None: from its last write on."""
-    a, b = (lab.add(f"{name}{number}", 2 * number + place, postgres=RETRY) for place, name in ((1, "a"), (2, "b")))
+    number = sum(name[0] == "a" for name in os.listdir(lab.dir))
+    a, b = (lab.add(f"{name}{number}", FIRST_HOST + 2 * number + place, postgres=RETRY) for place, name in enumerate("ab"))
     a.initdb()
     a.start_server()
     b.pg("pg_basebackup", "-h", a.address, "-p", str(a.port), "-U", "postgres", "-D", b.data, "-R",
@@ -50,6 +54,7 @@ def _way(lab, number, end):
         link.close()
     way = Way(begin or record.last(a.name), promoted, writable, first)
     lab.each(Host.close, (a, b))
+    del lab.hosts[a.name], lab.hosts[b.name]
     return way
 
 
@@ -78,17 +83,31 @@ def _stop(host):
         os.close(watch)
 
 
-def crash(lab, report, arguments):
+def one_crash(lab):
     """The failure is known at once."""
-    ways = [_way(lab, number, Host.kill_postmaster) for number in range(arguments.runs)]
+    return _way(lab, Host.kill_postmaster)
+
+
+def one_by_hand(lab):
+    return _way(lab, _stop)
+
+
+def crash(lab, report, arguments):
+    tell_crashes(report, [one_crash(lab) for _ in range(arguments.runs)])
+
+
+def by_hand(lab, report, arguments):
+    tell_by_hand(report, [one_by_hand(lab) for _ in range(arguments.runs)])
+
+
+def tell_crashes(report, ways):
     report.title("floor: PostgreSQL alone, no decision to take")
     report.distribution("floor_promote", "pg_ctl promote to first write", [Way.ms(w.promoted, w.first) for w in ways])
     _parts(report, "floor", ways)
     report.distribution("floor_total", "SIGKILL to first write", [Way.ms(w.begin, w.first) for w in ways])
 
 
-def by_hand(lab, report, arguments):
-    ways = [_way(lab, number, _stop) for number in range(arguments.runs)]
+def tell_by_hand(report, ways):
     report.title("by_hand: a switchover of PostgreSQL alone, a fast stop and then a promotion")
     report.distribution("by_hand_stop", "last write to the end of the postmaster", [Way.ms(w.begin, w.promoted) for w in ways])
     _parts(report, "by_hand", ways)

@@ -18,8 +18,7 @@ class Border(NamedTuple):
 
 
 _ELECTION = (
-    Border("elect", "looks and asks", "new", "freezes the standby"),
-    Border("elect", "freezes itself", "new", "asks for the lead with ballot "),
+    Border("elect", "asks, is frozen", "new", "asks for the lead with ballot "),
     Border("elect", "is promised", "new", "was promised ballot "),
     Border("elect", "is accepted", "new", " is committed under ballot "),
     Border("elect", "guard, commit rule", "new", "promotes its PostgreSQL to timeline "),

@@ -41,7 +41,7 @@ MEASURES = {"floor": floor.crash, "by_hand": floor.by_hand, "kill": failover.kil
             "major_upgrade": major.upgrade}
 # They make their own servers.
 WITHOUT_CLUSTER = {"floor", "by_hand", "witness", "growth", "major_upgrade"}
-# The floor belongs to every run that measures what is compared with it: same machine, same minute.
+# These measure their floor themselves, in turn with each run: a machine's speed changes from minute to minute.
 FLOORS = {"kill": "floor", "switchover": "by_hand"}
 SETTINGS = fencing.settings("2s")
 SHORT = {"kill", "fence", "sync", "switchover", "pgbench", "pooler", "proxy", "show"}
@@ -65,7 +65,7 @@ def groups(names):
 
 def run(arguments):
     names = arguments.names or list(MEASURES)
-    names = [best for name, best in FLOORS.items() if name in names and best not in names] + names
+    names = [name for name in names if name not in map(FLOORS.get, names)]
     report = Report()
     for name in [each for each in names if each in WITHOUT_CLUSTER]:
         with Lab(name) as lab:
@@ -110,6 +110,9 @@ def main():
     for name in arguments.names:
         if name not in MEASURES:
             parser.error(f"no measure {name!r}; there are {' '.join(MEASURES)}")
+    floors = len(set(arguments.names or MEASURES) & set(FLOORS)) or bool(set(arguments.names) & set(FLOORS.values()))
+    if floors * arguments.runs > floor.RUNS_MAX:
+        parser.error(f"--runs {arguments.runs}: a lab has addresses for {floor.RUNS_MAX} runs of the floors together")
     if not sandbox.mode():
         if not set(arguments.names or MEASURES) <= set(FLOORS.values()) and find_program("repld") is None:
             sys.exit("repld is not built: build the release preset, or set REPLD_BUILD")

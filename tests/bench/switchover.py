@@ -3,7 +3,7 @@ import os
 import subprocess
 import time
 
-from bench import phases
+from bench import floor, phases
 from lab.lab import wait_for
 
 
@@ -31,8 +31,7 @@ def _way(record, old, new):
     return phases.times(phases.SWITCHOVER, logs, last, record.acknowledged(new.name, since=last)[0])
 
 
-def _measure(lab, report, arguments, name, label, floor):
-    runs = [_one(lab) for _ in range(arguments.runs)]
+def _tell(report, runs, name, label, best):
     for run in runs:
         for step in run["steps"] or [run["err"]]:
             print(f"      {step}")
@@ -41,12 +40,14 @@ def _measure(lab, report, arguments, name, label, floor):
     report.distribution(f"{name}_told", "what the command says of it", [r["told"] for r in runs if r["told"]])
     report.distribution(f"{name}_lost", "acknowledged writes lost", [r["lost"] for r in runs], "writes")
     report.value(f"{name}_failed", "commands that failed", sum(r["code"] != 0 for r in runs), "commands")
-    phases.table(report, name, [r["way"] for r in runs], floor)
+    phases.table(report, name, [r["way"] for r in runs], best)
 
 
 def idle(lab, report, arguments):
+    floors, runs = zip(*((floor.one_by_hand(lab), _one(lab)) for _ in range(arguments.runs)))
+    floor.tell_by_hand(report, floors)
     report.title("switchover: a writer on every host")
-    _measure(lab, report, arguments, "switchover", "idle", phases.BY_HAND)
+    _tell(report, runs, "switchover", "idle", phases.BY_HAND)
 
 
 def loaded(lab, report, arguments):
@@ -66,7 +67,7 @@ def loaded(lab, report, arguments):
     try:
         time.sleep(3)
         report.title("switchover under pgbench, 4 clients, scale 10")
-        _measure(lab, report, arguments, "switchover_pgbench", "pgbench", {})
+        _tell(report, [_one(lab) for _ in range(arguments.runs)], "switchover_pgbench", "pgbench", {})
     finally:
         os.killpg(client.pid, 9)
         client.wait()
