@@ -99,6 +99,23 @@ std::vector<fs::path> folders_of(const fs::path& folder) {
 
 constexpr const char* target_timeline = "recovery_target_timeline";
 
+// A relative path meant the folder in which somebody stood at that start. From repld's it leads
+// nowhere, or to another server.
+std::string without_relative_directory(std::string arguments) {
+    constexpr std::string_view option = R"("-D" ")";
+    for (auto at = arguments.find(option); at != std::string::npos;
+         at = arguments.find(option, at)) {
+        const auto path = at + option.size();
+        const auto end = arguments.find('"', path);
+        if (end == std::string::npos) break;
+        if (arguments[path] == '/')
+            at = end;
+        else
+            arguments.erase(at, end + 2 - at);
+    }
+    return arguments;
+}
+
 // pg_ctl adds the data directory by itself. Without this each start would add one more.
 std::string without_directory(std::string arguments, const fs::path& data_directory) {
     const std::string named = "\"-D\" \"" + data_directory.string() + "\"";
@@ -156,8 +173,13 @@ std::optional<fs::path> conf_outside(const fs::path& data_directory, const fs::p
 }
 
 std::string start_arguments(const fs::path& data_directory, const fs::path& root) {
-    const std::string before = earlier_arguments(data_directory);
-    if (!before.empty()) return without_directory(before, data_directory);
+    if (std::string before = earlier_arguments(data_directory); !before.empty()) {
+        // Without this file -D has named the folder of the configuration.
+        std::error_code failed;
+        if (fs::exists(data_directory / "postgresql.conf", failed))
+            before = without_relative_directory(std::move(before));
+        return without_directory(std::move(before), data_directory);
+    }
     const auto file = conf_outside(data_directory, root);
     if (!file) return {};
     std::string quoted;

@@ -101,4 +101,10 @@ TEST_CASE("a server whose last start nobody knows is started with its configurat
     const std::string own = "\"-D\" \"" + data.string() + "\"";
     put(data / "postmaster.opts", "/bin/postgres " + own + " \"-p\" \"5433\" " + own + "\n");
     CHECK(start_arguments(data, root.path()) == R"("-p" "5433")");
+    // Somebody has started it from the folder above, or from inside.
+    for (const std::string& words :
+         {std::string(R"("-D" "data" "-p" "5433")"), own + R"( "-p" "5433" "-D" ".")"}) {
+        put(data / "postmaster.opts", "/bin/postgres " + words + "\n");
+        CHECK(start_arguments(data, root.path()) == R"("-p" "5433")");
+    }
 }
