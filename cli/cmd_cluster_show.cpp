@@ -125,11 +125,13 @@ std::string quorum_line(const json& result, colours use) {
     // A majority may answer while nobody leads, because no standby may be promoted.
     const bool majority =
         2 * number_of(quorum, "reached").value_or(0) > number_of(quorum, "voters").value_or(0);
-    const bool lost = bool_of(quorum, "has_quorum") == false && !(majority && holder.empty());
+    // Or the holder of the lease is just ending or beginning its lead.
+    const auto left = number_of(quorum, "lease_left_ms");
+    const bool lost = bool_of(quorum, "has_quorum") == false &&
+                      !(majority && (holder.empty() || left.value_or(0) > 0));
     std::string line = "Quorum: ";
     if (lost) line += tinted("lost", tint::bad, use) + ", ";
     line += text_of(quorum, "reached") + " of " + text_of(quorum, "voters") + " voters reached; ";
-    const auto left = number_of(quorum, "lease_left_ms");
     if (holder.empty()) {
         line += "no lease known";
     } else if (left && *left > 0) {

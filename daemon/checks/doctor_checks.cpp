@@ -156,7 +156,8 @@ private:
             const auto why = v_.silent.find(m.id);
             add(m.id, "daemon", verdict::problem,
                 "does not answer" + (why == v_.silent.end() ? std::string() : ": " + why->second),
-                "Nothing else could be checked there. \"systemctl status repld\" on that host.");
+                std::string("Nothing else could be checked there. \"systemctl status repld") +
+                    (m.role == node_role::witness ? "-witness" : "") + "\" on that host.");
             return;
         }
         add(m.id, "daemon", verdict::ok, "answers");
