@@ -175,7 +175,10 @@ void node_daemon::core_changed(const node_view& now) {
                       : "");
     if (key != last_published_ || news == peer_list::news::members) {
         last_published_ = key;
-        tell_change(now.writable || news == peer_list::news::members);
+        // Nobody shall take this node for the primary any longer than it is, or miss its last word.
+        const node_status* told = node_.board.find(node_.id());
+        tell_change(now.writable || (told != nullptr && told->writable) || node_.leaving ||
+                    news == peer_list::news::members);
         node_.metadata.soon();
         // Without a primary clients wait. The slots' statements would hold up those of a freeze and
         // of a promotion, which use the same session.

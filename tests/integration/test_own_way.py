@@ -144,6 +144,8 @@ def test_a_host_that_is_shut_down_hands_over(trio):
         moment = time.monotonic_ns()
         assert old.stop_daemon(signal.SIGPWR, limit=30) == 0
         assert old.postmaster() is None
+        shown = trio.show(others(trio, old)[0])
+        assert [node["role"] for node in shown["nodes"] if node["name"] == old.node_name] == ["standby"], shown
         wait_for(lambda: record.reigns(since=moment)[-1:] and record.reigns(since=moment)[-1].node != old.name, 30,
                  "another one acknowledges writes")
         new = trio.primary(others(trio, old))
