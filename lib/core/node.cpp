@@ -239,6 +239,7 @@ void node::cut_off(const server_task& how, const server_task_done& e) {
     }
     if (voter_.is_freezing(e.task)) {
         if (const auto again = voter_.frozen(e)) hand_on(*again);
+        if (e.ok) voter_.hear_refused();
     } else if (e.ok) {
         postgres_.freeze_early(e.position);
     }

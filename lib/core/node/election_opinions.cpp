@@ -87,6 +87,7 @@ void election::judge_opinions() {
     auto* c = candidate();
     // Each task that may follow would end an early freeze.
     if (c == nullptr || voter_.freezes_early()) return;
+    if (postgres_.is_just_frozen()) c->position = *server_.position;
     const bool late = now_ >= c->deadline;
     const auto opinion = [&](node_id id) {
         if (id == config_.id) return ballot_answer::yes;

@@ -34,7 +34,11 @@ std::string unsure_text() {
 void election::judge_promises() {
     auto* c = candidate();
     if (c == nullptr || c->at != candidacy::phase::preparing) return;
-    if (!out_.is_durable(voter_.promise_write()) && in_force(rule::durable_before_answer)) return;
+    if (!out_.is_durable(voter_.promise_write()) && in_force(rule::durable_before_answer)) {
+        // A disk that is only slow is waited for: the next attempt would wait behind this write.
+        if (!out_.disk_ok()) standing_.fail("its state directory cannot be written", first_wait);
+        return;
+    }
     // R5: the voters are those of the newest value among the promises, looked at again after each.
     accepted_value basis = newest_of(c->promises, durable_.accepted);
     basis.value = mandate_.without_lost(basis.value);

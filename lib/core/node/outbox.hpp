@@ -47,6 +47,7 @@ public:
     std::uint64_t write_as_it_is();
     // For a change that no message waits for: the next write takes it along, or `limit` passes.
     void write_within(duration limit);
+    [[nodiscard]] bool owes_write() const { return write_due_.has_value(); }
     // Soon: for the memory of peers.
     void write_later() { changed_ = hurries_ = true; }
     // The same for numbers that change all the time. They may rest (node_config::memory_rest).

@@ -58,7 +58,10 @@ bool voter::raise_promise(const message_received& cause, const ballot& to, nonce
             return refuse("its PostgreSQL is being pointed at " +
                           durable_.name_of(postgres_.pointed_at_by_task()));
         if (in_vain || postgres_.must_freeze(leader)) {
-            if (promise_work_) return false;
+            if (promise_work_) {
+                refused_ = {cause, now_};
+                return false;
+            }
             if (postgres_.is_busy() && !in_vain && !freezes_early())
                 return refuse("its PostgreSQL is busy");
             standing_.give_way();
@@ -73,7 +76,8 @@ bool voter::raise_promise(const message_received& cause, const ballot& to, nonce
     return true;
 }
 
-// After a look at the own server. The leader asks again only with its next heartbeat.
+// After a look at the own server, or its freeze. The leader asks again only with its next
+// heartbeat.
 void voter::hear_refused() {
     if (!refused_ || refuse_server()) return;
     const auto [cause, at] = *std::exchange(refused_, std::nullopt);
@@ -234,11 +238,9 @@ void voter::note_closed(const ballot& closed) {
 bool voter::close(const ballot& closed, const std::string& how, duration patience) {
     if (!durable_.is_closed(closed)) {
         note_closed(closed);
-        if (patience > duration::zero())
-            out_.write_within(patience);
-        else
-            out_.write();
+        out_.write_within(patience);
     }
+    if (patience == duration::zero() && out_.owes_write()) out_.write();
     const bool covers =
         grant_ && (durable_.is_closed(grant_->to) ||
                    (!in_force(rule::release_names_ballot) && grant_->to.node == closed.node));

@@ -39,6 +39,7 @@ TEST_CASE(
     lone_node n = wanted_while_freezing();
     n.pass(40ms);
     CHECK(n.last<prepare>(3) == nullptr);
+    CHECK(n.tasks.size() == 1);
     n.task_done(true, at_lsn(5100));
     REQUIRE(n.last<prepare>(3) != nullptr);
     CHECK(n.last<prepare>(3)->position == at_lsn(5100));
@@ -83,6 +84,7 @@ TEST_CASE("R19 a candidate looks at its server first, unless it has just seen it
 TEST_CASE("R19 a candidate that still freezes early gives way to a prepare") {
     lone_node n = wanted_while_freezing();
     n.receive(4, prepare{{5, 4}, 77, at_lsn(5000), 0});
+    CHECK(n.daemon.view().role != "candidate");
     n.task_done(true, at_lsn(5000));
     n.pass(100ms);
     REQUIRE(n.last<promise_answer>(4) != nullptr);
@@ -104,5 +106,43 @@ TEST_CASE("R10 a release is written with the promise that follows it, or alone a
         witness.pass(100ms);
         INFO("a promise follows: " << promise_follows);
         CHECK(witness.writes == before + 1);
+        const auto* answer = witness.last<promise_answer>(2);
+        CHECK((answer != nullptr && answer->promised) == promise_follows);
     }
+}
+
+TEST_CASE("R1 a candidate that cannot write its promise gives up") {
+    lone_node n = wanted_while_freezing();
+    n.hold_disk();
+    n.task_done(true, at_lsn(5000));
+    REQUIRE(n.daemon.view().role == "candidate");
+    n.release_disk(false);
+    CHECK(n.daemon.view().role != "candidate");
+    CHECK(n.last<prepare>(3) == nullptr);
+}
+
+TEST_CASE("R37 a candidate compares others with the position at the end of its early freeze") {
+    lone_node n = freezing_early();
+    n.receive(1, release{{1, 1}, 0, {}});
+    prevote_answer answer{n.last<prevote_request>(3)->attempt, true, "", {1, 1}, {}, {}, {}, false};
+    for (const node_id voter : {1U, 3U}) n.receive(voter, answer);
+    answer.position = answer.settled = at_lsn(5100);
+    answer.could_lead = true;
+    n.receive(4, answer);
+    n.task_done(true, at_lsn(5100));
+    CHECK(n.last<prepare>(3) != nullptr);
+}
+
+TEST_CASE("a heartbeat that comes during the freeze for its leader is heard right after it") {
+    // Otherwise a former primary would learn a whole interval late that the next one is writable.
+    lone_node n(stored(2));
+    n.receive(1, release{{1, 1}, 4, {}});
+    n.receive(4, lone_node::accept_of(4, 5, 1, agreed(6, 4)));
+    REQUIRE(n.last_task<freeze_server>() != nullptr);
+    n.receive(4, lone_node::heartbeat_of(4, 5, 2, true));
+    n.task_done(true, at_lsn(5000));
+    REQUIRE(n.last<grant_answer>(4) != nullptr);
+    CHECK(n.last<grant_answer>(4)->granted);
+    CHECK(n.last<grant_answer>(4)->round == 2);
+    CHECK(n.daemon.view().writable);
 }
