@@ -101,6 +101,44 @@ task<std::optional<wal_position>> local_server::state::still_frozen(boot_time de
     co_return frozen_look->first.core.position;
 }
 
+// Read after the end of the walreceiver, which flushes its WAL when it ends. An unknown position
+// becomes known when replay or the scan reaches the end.
+task<result<wal_position>> local_server::state::frozen_position(boot_time deadline) {
+    std::string unknown;
+    const boot_time reads_by = platform::boot_now() + reload_takes;
+    for (;;) {
+        const observation seen = co_await look(std::max<duration>(until(deadline), 1ms));
+        if (seen.core.state != server_state::standby) {
+            // The last look had no time left, so the result of the one before counts.
+            if (passed(deadline) && !unknown.empty()) break;
+            co_return not_a_standby(seen);
+        }
+        if (seen.walreceiver != 0) {
+            const auto gone = co_await wait_until_gone(executor, seen.postmaster, deadline);
+            if (!gone) co_return gone.error();
+            continue;
+        }
+        // A postmaster that has not read the change yet may start another walreceiver. With an
+        // error in the configuration files it never reads it, and somebody has to be elected all
+        // the same. One that is only slow is waited for.
+        bool told_all = seen.primary_conninfo.empty();
+        if (!told_all && passed(reads_by)) {
+            const auto files = co_await statement_until(files_are_sound, deadline);
+            told_all = files ? !files->flag(0, "sound") : !passed(deadline);
+        }
+        if (seen.core.position && told_all) {
+            frozen = last_postmaster;
+            frozen_look.emplace(seen, platform::boot_now());
+            co_return *seen.core.position;
+        }
+        unknown = told_all ? seen.core.position_unknown : "it has not read primary_conninfo yet";
+        if (passed(deadline) || until(deadline) < 5ms) break;
+        co_await pause_for(5ms);
+    }
+    co_return time_is_up("tell how far the WAL of this standby goes",
+                         "It is frozen, but " + unknown + ".");
+}
+
 task<result<wal_position>> local_server::freeze(duration limit) {
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + limit;
@@ -146,42 +184,7 @@ task<result<wal_position>> local_server::freeze(duration limit) {
     if (!told) co_return std::move(told).error();
     auto gone = co_await wait_until_gone(held->executor, postmaster, deadline);
     if (!gone) co_return std::move(gone).error();
-
-    // Read after the end of the walreceiver, which flushes its WAL when it ends. An unknown
-    // position becomes known when replay or the scan reaches the end.
-    std::string unknown;
-    const boot_time reads_by = platform::boot_now() + reload_takes;
-    for (;;) {
-        seen = co_await held->look(std::max<duration>(until(deadline), 1ms));
-        if (seen.core.state != server_state::standby) {
-            // The last look had no time left, so the result of the one before counts.
-            if (passed(deadline) && !unknown.empty()) break;
-            co_return not_a_standby(seen);
-        }
-        if (seen.walreceiver != 0) {
-            gone = co_await wait_until_gone(held->executor, seen.postmaster, deadline);
-            if (!gone) co_return std::move(gone).error();
-            continue;
-        }
-        // A postmaster that has not read the change yet may start another walreceiver. With an
-        // error in the configuration files it never reads it, and somebody has to be elected all
-        // the same. One that is only slow is waited for.
-        bool told_all = seen.primary_conninfo.empty();
-        if (!told_all && passed(reads_by)) {
-            const auto files = co_await held->statement_until(files_are_sound, deadline);
-            told_all = files ? !files->flag(0, "sound") : !passed(deadline);
-        }
-        if (seen.core.position && told_all) {
-            held->frozen = held->last_postmaster;
-            held->frozen_look.emplace(seen, platform::boot_now());
-            co_return *seen.core.position;
-        }
-        unknown = told_all ? seen.core.position_unknown : "it has not read primary_conninfo yet";
-        if (passed(deadline) || until(deadline) < 5ms) break;
-        co_await pause_for(5ms);
-    }
-    co_return time_is_up("tell how far the WAL of this standby goes",
-                         "It is frozen, but " + unknown + ".");
+    co_return co_await held->frozen_position(deadline);
 }
 
 }  // namespace repld::postgres

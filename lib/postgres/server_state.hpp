@@ -104,6 +104,7 @@ struct local_server::state : server_base {
 
     // The position of a server that was frozen a moment ago and still is (server_freeze.cpp).
     task<std::optional<wal_position>> still_frozen(boot_time deadline);
+    task<result<wal_position>> frozen_position(boot_time deadline);
 
     // Salvage (server_salvage.cpp).
     task<std::string> fetch_wal(wal_position& at, wal_position target, wal_giver give,

@@ -30,7 +30,7 @@ class Report:
         return self.values.get(name, {}).get("values", [])
 
     def heads(self):
-        print(f"   {'':<26}{'median':>9}{'p95':>9}{'floor':>9}{'median/floor':>14}{'p95/floor':>11}", flush=True)
+        print(f"   {'phase, ms':<26}{'median':>9}{'p95':>9}{'floor':>9}{'median/floor':>14}{'p95/floor':>11}", flush=True)
 
     def beside(self, name, label, values, floor=()):
         """One line of a table: the floor is the median of `floor`, and the ratios are multiples of it."""

@@ -16,6 +16,17 @@ bool is_readable(const platform::unique_fd& fd, int within_ms) {
     return ::poll(&asked, 1, within_ms) == 1;
 }
 
+// Descriptors of this process that lead to the same pipe.
+int copies_of(const platform::unique_fd& fd) {
+    namespace fs = std::filesystem;
+    const fs::path pipe = fs::read_symlink("/proc/self/fd/" + std::to_string(fd.get()));
+    int copies = 0;
+    std::error_code closed;
+    for (const auto& entry : fs::directory_iterator("/proc/self/fd"))
+        copies += fs::read_symlink(entry.path(), closed) == pipe ? 1 : 0;
+    return copies;
+}
+
 }  // namespace
 
 TEST_CASE("a postmaster's pipe is silent until it is killed, though a child lives on") {
@@ -24,6 +35,8 @@ TEST_CASE("a postmaster's pipe is silent until it is killed, though a child live
     const pid_t postmaster = a->observe().postmaster;
     const auto pipe = postgres::open_life_pipe(postmaster);
     REQUIRE(pipe.valid());
+    a->observe();
+    CHECK(copies_of(pipe) == 2);  // the other one is watched since the first look
     a->sql("SELECT pg_reload_conf()");
     CHECK_FALSE(is_readable(pipe, 200));
     held_process child(checkpointer_of(*a));

@@ -52,8 +52,7 @@ TEST_CASE("a process is killed once it ends by a signal, not when it ends by its
     }
 }
 
-TEST_CASE("no living child is left out while others end") {
-    // Each that stays comes after one that is about to end: there the kernel's list skips.
+TEST_CASE("the children of a parent with one thread are found while some of them end") {
     const testing::temporary_directory dir;
     auto parent = start(dir.path(), {"sh", "-c",
                                      "for i in $(seq 150); do sleep 0.$((300 + i * 2)) & "
