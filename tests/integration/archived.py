@@ -9,6 +9,13 @@ from hosts import folder
 from lab.lab import wait_for
 
 PORT = 6599
+SEGMENT_BYTES = 16 * 1024 * 1024
+
+
+def has_segment(path, name):
+    """All of it: the name is there as soon as `cp` begins, and a host that loses its power then leaves half a file."""
+    file = os.path.join(path, name)
+    return os.path.exists(file) and os.path.getsize(file) == SEGMENT_BYTES
 
 
 def build(lab):
@@ -38,11 +45,11 @@ def start_restored(host, target, settings=""):
         file.write(f"{settings}\nprimary_conninfo = ''\narchive_mode = off\nport = {PORT}\nlisten_addresses = ''\n"
                    f"unix_socket_directories = '{target}'\nlogging_collector = off\n")
     log = target + ".log"
-    host.pg("pg_ctl", "start", "-D", target, "-w", "-s", "-t", "120", "-l", log, limit=130)
 
     def ask(statement):
         return host.pg("psql", "-XAtq", "-h", target, "-p", str(PORT), "-U", "postgres", "-c", statement).out.split()
     try:
+        host.pg("pg_ctl", "start", "-D", target, "-w", "-s", "-t", "120", "-l", log, limit=130)
         wait_for(lambda: ask("select pg_is_in_recovery()") == ["f"], 60, "the restore has ended")
         return [int(n) for n in ask("select n from kept order by n")]
     finally:
@@ -67,7 +74,7 @@ class Archive:
         row = primary.value("insert into kept select coalesce(max(n), 0) + 1 from kept returning n")
         segment = primary.value("select pg_walfile_name(pg_switch_wal())")
         if wait:
-            wait_for(lambda: os.path.exists(os.path.join(self.path, segment)), 60, f"row {row} is archived ({segment})")
+            wait_for(lambda: has_segment(self.path, segment), 60, f"row {row} is archived ({segment})")
         return row, segment
 
     def stop(self):

@@ -72,7 +72,7 @@ def test_a_former_primary_archives_what_it_had_not(trio, archive):
         missing.append(old.value("select pg_walfile_name(pg_switch_wal())"))
     told = len(old.log_text())
     lose_and_return(trio, old, archive.go_on_with_a_row)
-    wait_for(lambda: all(os.path.exists(os.path.join(archive.path, name)) for name in missing), 60, "archived after all")
+    wait_for(lambda: all(archived.has_segment(archive.path, name) for name in missing), 60, "archived after all")
     assert "rewound to" in old.log_text()[told:]
     trio.primary().replctl("cluster", "settings", "max_lag", "16MB")
     last, _ = archive.add_row()
@@ -165,7 +165,7 @@ def test_a_segment_archived_before_a_crash_holds_up_no_others(trio, archive):
     archive.go_on()
     # PostgreSQL's archiver rests for a minute after three refusals.
     _, third = archive.add_row(wait=False)
-    wait_for(lambda: os.path.exists(os.path.join(archive.path, third)), 120, "the archive takes others again")
+    wait_for(lambda: archived.has_segment(archive.path, third), 120, "the archive takes others again")
 
     def settled():
         archive.add_row()

@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+from archived import has_segment
 from restorable import back_up, has_data, mistake, note_of, options, side_query
 from conftest import SETTINGS, needs_product, with_all
 from hosts import folder
@@ -122,7 +123,7 @@ def test_barman(new_lab):
 
     barman("check", "main")
     segment = primary.value("select pg_walfile_name(pg_switch_wal())")
-    wait_for(lambda: os.path.exists(os.path.join(incoming, segment)), 60, "WAL is archived")
+    wait_for(lambda: has_segment(incoming, segment), 60, "WAL is archived")
     barman("archive-wal", "main")
     print(barman("check", "main"))
     barman("backup", "--wait", "main")
