@@ -1,5 +1,7 @@
 #include "net/shared_port.hpp"
 
+#include <poll.h>
+
 #include <algorithm>
 #include <list>
 #include <string>
@@ -23,6 +25,15 @@ constexpr std::size_t strangers_per_mesh = 2;
 // Between two connections. A handshake takes a part of a millisecond, so callers without end leave
 // most of the event loop to the links. Members that have to wait are also dialed from here.
 constexpr duration handshake_pace = std::chrono::milliseconds(1);
+// The same for a caller that has given up while it waited in the queue: it is only closed.
+constexpr duration closing_pace = handshake_pace / 32;
+// A busy loop comes back later than the pace asks. It makes up for so much in one turn.
+constexpr duration made_up_max = 16 * handshake_pace;
+
+bool has_hung_up(asio::ip::tcp::socket& socket) {
+    pollfd asked{.fd = socket.native_handle(), .events = POLLRDHUP, .revents = 0};
+    return ::poll(&asked, 1, 0) > 0;
+}
 
 }  // namespace
 
@@ -44,6 +55,8 @@ private:
     [[nodiscard]] std::shared_ptr<mesh_core> mesh_for(const std::string& identity,
                                                       const envelope& first);
     static task<void> accept_loop(self_ptr self);
+    duration take(asio::ip::tcp::socket socket);
+    void take_waiting(duration allowance);
     static task<void> serve(self_ptr self, asio::ip::tcp::socket socket);
     void add_stranger(const std::shared_ptr<tls_stream>& stream);
 
@@ -71,6 +84,11 @@ result<void> port_core::listen(const std::string& host, std::uint16_t port) {
     if (!tls) return tls.error();
     tls_ = std::move(*tls);
     if (auto taken = listen_on(acceptor_, host, port); !taken) return taken;
+    boost::system::error_code failed;
+    acceptor_.non_blocking(true, failed);
+    if (failed)
+        return repld::error{
+            .code = errc::io, .message = "could not set up the port", .detail = failed.message()};
     async::spawn(executor_, accept_loop(shared_from_this()));
     return {};
 }
@@ -125,7 +143,26 @@ std::shared_ptr<mesh_core> port_core::mesh_for(const std::string& identity, cons
     return any;
 }
 
+// The part of the pace that it uses up.
+duration port_core::take(asio::ip::tcp::socket socket) {
+    if (has_hung_up(socket)) return closing_pace;
+    async::spawn(executor_, serve(shared_from_this(), std::move(socket)));
+    return handshake_pace;
+}
+
+void port_core::take_waiting(duration allowance) {
+    while (allowance > duration::zero()) {
+        boost::system::error_code none;  // the next wait reports any other cause
+        asio::ip::tcp::socket socket = acceptor_.accept(none);
+        if (none) return;
+        allowance -= take(std::move(socket));
+    }
+}
+
+// The queue has to move faster than its callers give up. Otherwise they queue up again, behind
+// their own dead connections, and nobody ever gets through.
 task<void> port_core::accept_loop(self_ptr self) {
+    auto last = std::chrono::steady_clock::now();
     while (!self->stopped_) {
         auto [code, socket] = co_await self->acceptor_.async_accept(as_result);
         if (self->stopped_) break;
@@ -136,7 +173,10 @@ task<void> port_core::accept_loop(self_ptr self) {
             co_await self->accept_pause_.async_wait(as_result);
             continue;
         }
-        async::spawn(self->executor_, serve(self, std::move(socket)));
+        const auto now = std::chrono::steady_clock::now();
+        const duration allowance = std::min<duration>(now - last, made_up_max);
+        last = now;
+        self->take_waiting(allowance - self->take(std::move(socket)));
         self->accept_pause_.expires_after(handshake_pace);
         co_await self->accept_pause_.async_wait(as_result);
     }

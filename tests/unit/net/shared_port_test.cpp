@@ -1,5 +1,7 @@
 // Witnesses of several clusters behind one port: each caller reaches its own.
 #include <algorithm>
+#include <fstream>
+#include <thread>
 
 #include "catch.hpp"
 #include "net_fixture.hpp"
@@ -37,6 +39,28 @@ struct one_port {
 
 test_node::options member_of(const std::string& cluster, char key) {
     return {.id = 1, .key = test_key(key), .cluster = cluster};
+}
+
+// Connections that wait in the port's queue, as far as it has room.
+std::vector<asio::ip::tcp::socket> queue_up(one_port& host, std::size_t callers, bool leave) {
+    std::size_t room = 0;
+    std::ifstream("/proc/sys/net/core/somaxconn") >> room;
+    std::vector<asio::ip::tcp::socket> staying;
+    for (std::size_t i = 0; i < callers && i + 1 < room; ++i) {
+        asio::ip::tcp::socket caller(host.loop.executor());
+        caller.connect({asio::ip::address_v4::loopback(), host.port.port()});
+        if (!leave) staying.push_back(std::move(caller));
+    }
+    return staying;
+}
+
+task<void> keep_busy(duration turn, std::shared_ptr<bool> goes_on) {
+    asio::steady_timer next(co_await asio::this_coro::executor);
+    while (*goes_on) {
+        std::this_thread::sleep_for(turn);
+        next.expires_after(0s);
+        co_await next.async_wait(as_result);
+    }
 }
 
 }  // namespace
@@ -110,6 +134,26 @@ TEST_CASE("a caller with an unknown key reaches no cluster, and the log names th
     REQUIRE(host.loop.until([&] { return host.logged("unknown key \"key-x\"") > 0; }));
     REQUIRE(host.loop.until([&] { return of_shop.linked_to(3); }));
     CHECK_FALSE(stranger.linked_to(3));
+}
+
+// Otherwise each caller gives up before its turn and queues up again, and that never ends.
+TEST_CASE("a caller gets through a long queue before it gives up") {
+    one_port host;
+    test_node shop(host.loop, host.witness("shop", 's'));
+    test_node of_shop(host.loop, member_of("shop", 's'));
+    std::vector<asio::ip::tcp::socket> before_it;
+    const auto busy = std::make_shared<bool>(true);
+    SECTION("those before it have given up") {
+        before_it = queue_up(host, 3500, true);
+    }
+    SECTION("each turn of the loop takes long") {
+        before_it = queue_up(host, 150, false);
+        async::spawn(host.loop.executor(), keep_busy(15ms, busy));
+    }
+    of_shop.set_peers({&shop});
+    REQUIRE(host.loop.until([&] { return of_shop.linked_to(3); }, 20s));
+    *busy = false;
+    CHECK(of_shop.logged("could not reach", log_level::info) == 0);
 }
 
 TEST_CASE("a cluster that floods its witness takes its share and no more") {
