@@ -6,6 +6,7 @@
 #include <csignal>
 #include <filesystem>
 #include <iostream>
+#include <thread>
 
 #include <CLI/CLI.hpp>
 
@@ -258,7 +259,10 @@ int run_folder(const std::filesystem::path& folder) {
         loop.end_coroutines();
     });
     async::spawn(loop.get_executor(), live(loop, all));
-    loop.run();
+    while (loop.run_one() != 0) {
+        loop.poll();
+        std::this_thread::sleep_for(all.gathers_for());
+    }
     return 0;
 }
 

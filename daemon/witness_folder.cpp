@@ -1,5 +1,6 @@
 #include "witness_folder.hpp"
 
+#include <malloc.h>
 #include <strings.h>
 
 #include <algorithm>
@@ -27,6 +28,9 @@ constexpr duration open_limit = std::chrono::hours(1);
 constexpr duration port_again_interval = std::chrono::seconds(1);
 // systemd waits 30 s. What the witnesses have promised is on the disk already.
 constexpr duration folder_leave_limit = std::chrono::seconds(10);
+constexpr unsigned looks_between_trims = 6;
+constexpr std::size_t gathers_from = 200;  // witnesses
+constexpr duration gather_time = std::chrono::milliseconds(4);
 constexpr std::size_t file_threads = 8;
 // As many saves may wait for the disk at a time, and share its syncs.
 constexpr std::size_t store_threads = 16;
@@ -120,11 +124,17 @@ task<void> witness_folder::start() {
 }
 
 task<void> witness_folder::run() {
-    while (!leaving_) {
+    for (unsigned looks = 1; !leaving_; ++looks) {
         look_timer_.expires_after(folder_look_interval);
         co_await look_timer_.async_wait(as_result);
         if (!leaving_) co_await look();
+        // Thousands of handshakes at once leave a fifth of the heap empty, between the links.
+        if (looks % looks_between_trims == 0) shared_.threads->post([] { ::malloc_trim(0); });
     }
+}
+
+duration witness_folder::gathers_for() const {
+    return shared_.nodes < gathers_from ? duration::zero() : gather_time;
 }
 
 task<void> witness_folder::look() {
