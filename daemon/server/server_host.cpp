@@ -11,6 +11,7 @@ namespace repld {
 namespace {
 
 constexpr int looks_max = 3;
+constexpr duration between_called_looks = std::chrono::milliseconds(2);
 
 }  // namespace
 
@@ -50,7 +51,9 @@ void server_host::stop() {
 void server_host::observe_soon() {
     quick_until_ = std::max(quick_until_, platform::boot_now() + std::chrono::milliseconds(500));
     // The files that it changes call for looks as well.
-    if (!tasks_.looks_itself()) wake_.cancel();
+    if (tasks_.looks_itself()) return;
+    called_ = true;
+    wake_.cancel();
 }
 
 void server_host::postmaster_died() {
@@ -146,6 +149,7 @@ task<void> server_host::watch_loop() {
     async::spawn(executor_, server_.learn_versions());
     const std::function<bool()> in_hand = [this] { return tasks_.is_busy(); };
     while (!stopped_) {
+        called_ = false;
         const auto seen = co_await look();
         const bool answers = !seen.by_files && (seen.core.state == server_state::primary ||
                                                 seen.core.state == server_state::standby);
@@ -158,6 +162,11 @@ task<void> server_host::watch_loop() {
                              last_.core.state == server_state::orphaned;
         const bool quick = changes && !tasks_.looks_itself();
         const duration pause = quick ? std::chrono::milliseconds(40) : context_.interval();
+        if (called_ && !tasks_.looks_itself()) {
+            wake_.expires_after(between_called_looks);
+            co_await wake_.async_wait(as_result);
+            continue;
+        }
         co_await context_.rest(wake_, pause);
     }
 }

@@ -107,6 +107,7 @@ private:
     postgres::conninfo_memory known_;
     boot_time quick_until_{};
     node_id wal_gone_at_ = 0;
+    bool called_ = false;  // for a look, since the last one began
     bool stopped_ = false;
     bool was_standby_ = false;  // until it leads, or is started or stopped through this daemon
 };

@@ -17,7 +17,7 @@ constexpr duration forget_slot_limit = std::chrono::seconds(5);
 
 }  // namespace
 
-task<server_task_done> server_host::one(freeze_server) {
+task<server_task_done> server_host::one(freeze_server t) {
     if (last_.core.state == server_state::stopped) {
         // The server does not run, so its settings file is changed for the next start.
         const std::filesystem::path directory = server_.settings().data_directory;
@@ -40,7 +40,8 @@ task<server_task_done> server_host::one(freeze_server) {
         error why{errc::refused, "PostgreSQL was started meanwhile"};
         co_return failed(why);
     }
-    const auto position = co_await server_.freeze(std::chrono::seconds(2));
+    const duration drain = t.drains ? drain_limit : duration::zero();
+    const auto position = co_await server_.freeze(std::chrono::seconds(2), drain);
     if (!position) co_return failed(position.error());
     co_return server_task_done{0, true, "", *position};
 }

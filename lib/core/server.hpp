@@ -86,8 +86,14 @@ struct commit_rule {
     bool operator==(const commit_rule&) const = default;
 };
 
+inline constexpr duration drain_limit = std::chrono::milliseconds(100);
+
 // primary_conninfo emptied durably, walreceiver gone, then the position read (R14, R15).
-struct freeze_server {};
+struct freeze_server {
+    // The stream is about to end by itself: the walreceiver gets `drain_limit` for what is on its
+    // way.
+    bool drains = false;
+};
 // standby.signal on disk, postmaster and every backend gone, before `deadline` by fast stop, then
 // immediate, then SIGKILL (R29). Ends any other task.
 struct fence_server {

@@ -68,8 +68,9 @@ public:
     // R14: empties primary_conninfo durably, waits until the walreceiver is gone (checked twice),
     // then returns the position. Errors: refused (not in recovery), timed_out (also if the position
     // is not known yet; the text says why), unreachable, postgres, io. After an error the setting
-    // may be empty; another call continues.
-    [[nodiscard]] task<result<wal_position>> freeze(duration limit);
+    // may be empty; another call continues. `drain`: so long a walreceiver may go on, to end by
+    // itself.
+    [[nodiscard]] task<result<wal_position>> freeze(duration limit, duration drain = {});
 
     // R29: puts standby.signal on disk, then ends every process of the server: fast stop for the
     // first 40 % of the time, immediate stop until 70 %, then SIGKILL until two looks find no

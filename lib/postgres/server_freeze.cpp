@@ -16,6 +16,7 @@ using namespace std::chrono_literals;
 constexpr duration patience = 20ms;
 constexpr duration settle = 4ms;
 constexpr duration reload_takes = 200ms;
+constexpr duration look_for_end = 2ms;
 constexpr duration signal_again = 50ms;
 constexpr duration look_counts = 20ms;
 constexpr duration short_question = 100ms;
@@ -30,17 +31,35 @@ struct living_process {
     std::uint64_t start_ticks = 0;
 };
 
-// From /proc: the view hides a walreceiver that is starting or ending.
+// From /proc: the view hides a walreceiver that is starting or ending. One that the kernel is
+// taking apart has flushed its WAL, and confirms nothing any more.
 result<std::optional<living_process>> find_walreceiver(pid_t postmaster) {
     auto children = process::children_of(postmaster);
     if (!children) return std::move(children).error();
     for (const auto& child : *children) {
-        if (child.state != process::process_state::alive) continue;
+        if (child.state != process::process_state::alive || child.exits) continue;
         const auto words = process::command_line(child.pid);
         if (!words.empty() && is_walreceiver_title(words.front()))
             return std::optional(living_process{child.pid, child.start_ticks});
     }
     return std::optional<living_process>();
+}
+
+// True: it runs no code any more.
+task<bool> wait_for_exit(const process::process_watch& watch, pid_t pid, boot_time limit) {
+    for (;;) {
+        const auto now = process::look_up(pid);
+        if (watch.dead() || (now && now->exits)) co_return true;
+        if (passed(limit)) co_return false;
+        co_await until_dead(watch, std::min(until(limit), look_for_end));
+    }
+}
+
+// Only for the one that streams now: after its end the startup process tries another.
+task<void> let_drain(asio::any_io_executor executor, living_process walreceiver, boot_time limit) {
+    const auto watch =
+        process::process_watch::open(executor, walreceiver.pid, walreceiver.start_ticks);
+    if (watch) co_await wait_for_exit(*watch, walreceiver.pid, limit);
 }
 
 task<result<void>> wait_until_gone(asio::any_io_executor executor, pid_t postmaster,
@@ -63,9 +82,9 @@ task<result<void>> wait_until_gone(asio::any_io_executor executor, pid_t postmas
         // ensure that the signal reaches that very process.
         const living_process& found = **walreceiver;
         const auto watch = process::process_watch::open(executor, found.pid, found.start_ticks);
-        const duration left = begun + patience - platform::boot_now();
-        if (watch && left > duration::zero()) co_await until_dead(*watch, left);
-        if (watch && !watch->dead()) {
+        bool ended = true;
+        if (watch) ended = co_await wait_for_exit(*watch, found.pid, begun + patience);
+        if (!ended) {
             static_cast<void>(watch->send(SIGTERM).has_value());
             co_await until_dead(*watch, signal_again);
         }
@@ -139,11 +158,11 @@ task<result<wal_position>> local_server::state::frozen_position(boot_time deadli
                          "It is frozen, but " + unknown + ".");
 }
 
-task<result<wal_position>> local_server::freeze(duration limit) {
+task<result<wal_position>> local_server::freeze(duration limit, duration drain) {
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + limit;
     held->note(note_level::debug, "freezes the standby");
-    held->stream_end.stop();
+    const boot_time drained_by = std::min(deadline, platform::boot_now() + drain);
     if (const auto still = co_await held->still_frozen(deadline)) co_return *still;
     // An early freeze follows the look that called for it. All steps are due then, and the look at
     // their end decides.
@@ -161,6 +180,10 @@ task<result<wal_position>> local_server::freeze(duration limit) {
     const pid_t postmaster = follows ? looked_at.pid : seen.postmaster;
     const bool has_upstream = follows || !seen.primary_conninfo.empty() || seen.walreceiver != 0;
 
+    std::optional<living_process> drains;
+    if (drain > duration::zero())
+        if (const auto found = find_walreceiver(postmaster)) drains = *found;
+
     // A statement of repld's that ran out of time continues in its backend, and could set it again
     // later. So could a statement that its backend has not read yet.
     auto ended = co_await held->link.end_abandoned("primary_conninfo", deadline);
@@ -177,10 +200,11 @@ task<result<wal_position>> local_server::freeze(duration limit) {
     result<void> told;
     if (!emptied) {
         setting_changes nobody{{"primary_conninfo", std::string()}};
-        told = co_await held->running.change(std::move(nobody), deadline);
-    } else if (has_upstream) {
-        told = co_await held->running.reload(deadline);
+        told = co_await held->running.store(std::move(nobody), deadline);
     }
+    if (told && drains) co_await let_drain(held->executor, *drains, drained_by);
+    held->stream_end.stop();  // its end is no news from here on
+    if (told && (!emptied || has_upstream)) told = co_await held->running.reload(deadline);
     if (!told) co_return std::move(told).error();
     auto gone = co_await wait_until_gone(held->executor, postmaster, deadline);
     if (!gone) co_return std::move(gone).error();

@@ -51,9 +51,15 @@ task<result<bool>> running_settings::alter_system_works(boot_time deadline) {
     co_return seen->flag(0, "yes");
 }
 
+task<result<void>> running_settings::change(setting_changes changes, boot_time deadline) {
+    auto stored = co_await store(std::move(changes), deadline);
+    if (!stored) co_return stored;
+    co_return co_await reload(deadline);
+}
+
 // Uses ALTER SYSTEM, for which sessions take turns. Without a session, or if ALTER SYSTEM is not
 // allowed, writes its file directly, when no other change is in progress.
-task<result<void>> running_settings::change(setting_changes changes, boot_time deadline) {
+task<result<void>> running_settings::store(setting_changes changes, boot_time deadline) {
     const auto works = co_await alter_system_works(deadline);
     if (!works) co_return works.error();
     if (*works) {
@@ -62,7 +68,7 @@ task<result<void>> running_settings::change(setting_changes changes, boot_time d
             auto done = co_await link_.statement_until(alter(name, value), deadline);
             if (!done) co_return std::move(done).error();
         }
-        co_return co_await reload(deadline);
+        co_return result<void>{};
     }
     std::function<result<bool>()> look = [pid = server_.last_postmaster.pid] {
         return result<bool>(somebody_alters(pid));
@@ -79,9 +85,7 @@ task<result<void>> running_settings::change(setting_changes changes, boot_time d
                                            changes = std::move(changes)] {
         return write_auto_settings(directory, changes);
     };
-    auto written = co_await server_.disk.run(std::move(write), until(deadline));
-    if (!written) co_return written;
-    co_return co_await reload(deadline);
+    co_return co_await server_.disk.run(std::move(write), until(deadline));
 }
 
 }  // namespace repld::postgres

@@ -13,6 +13,8 @@ public:
     // With a session or without. Errors: those of a statement, io, refused (a value that cannot be
     // written), timed_out.
     task<result<void>> change(setting_changes changes, boot_time deadline);
+    // The two halves of change().
+    task<result<void>> store(setting_changes changes, boot_time deadline);
     task<result<void>> reload(boot_time deadline);
 
 private:

@@ -20,7 +20,8 @@ namespace {
 namespace fs = std::filesystem;
 
 // PF_EXITING and PF_SIGNALED of the kernel's sched.h.
-constexpr unsigned killed_flags = 0x4U | 0x400U;
+constexpr unsigned exiting_flag = 0x4U;
+constexpr unsigned signaled_flag = 0x400U;
 constexpr std::size_t file_bytes_max = 65536;
 
 std::string proc_path(pid_t pid, const char* name) {
@@ -125,7 +126,9 @@ std::optional<process_info> parse_stat(const std::string& text) {
             if (!parent) return std::nullopt;
             info.parent = *parent;
         } else if (field == flags_field) {
-            info.killed = (number<unsigned>(word).value_or(0) & killed_flags) == killed_flags;
+            const unsigned flags = number<unsigned>(word).value_or(0);
+            info.exits = (flags & exiting_flag) != 0;
+            info.killed = info.exits && (flags & signaled_flag) != 0;
         } else if (field == start_field) {
             const auto ticks = number<std::uint64_t>(word);
             if (!ticks) return std::nullopt;

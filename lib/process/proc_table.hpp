@@ -24,8 +24,9 @@ struct process_info {
     process_state state = process_state::absent;
     std::string comm{};  // at most 15 bytes, chosen by the process
     bool held = false;   // by a signal or a debugger
-    // A signal has ended it, and the kernel is taking it apart. It is alive until that is done.
-    bool killed = false;
+    // It runs no code any more, and the kernel is taking it apart. It is alive until that is done.
+    bool exits = false;
+    bool killed = false;  // the same, after a signal
 };
 
 [[nodiscard]] std::optional<process_info> look_up(pid_t pid);

@@ -19,7 +19,10 @@ constexpr duration immediate_needs = milliseconds(8);
 
 }  // namespace
 
-void world::go_on(host& h, const freeze_server&) {
+void world::go_on(host& h, const freeze_server& t) {
+    const running_task& task = h.daemon.task;
+    if (t.drains && task.stage == 0 && h.pg.receiver != nothing && now_ - task.since < drain_limit)
+        return next_stage(h, 0, milliseconds(2));
     freeze(h, nothing_follows);
 }
 

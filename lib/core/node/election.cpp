@@ -138,7 +138,7 @@ void election::ask(candidacy& c) {
         return standing_.fail(*why, std::chrono::milliseconds(200));
     c.at = candidacy::phase::asking;
     c.attempt = out_.random();
-    c.position = *server_.position;
+    c.position = c.asked_with = *server_.position;
     c.deadline = now_ + opinion_limit;
     c.opinions.clear();
     c.again_at.reset();

@@ -32,8 +32,9 @@ struct candidacy {
     duration again_after = news_pause;
     std::uint64_t freeze_task = 0;
     wal_position position{};
-    term_number refused = 0;  // the highest of a candidate that this node did not give way to
-    unsigned caught_up = 0;   // attempts to fetch WAL from a node that cannot lead (R16)
+    wal_position asked_with{};  // an early freeze may end with more
+    term_number refused = 0;    // the highest of a candidate that this node did not give way to
+    unsigned caught_up = 0;     // attempts to fetch WAL from a node that cannot lead (R16)
     std::map<node_id, prevote_answer> opinions;
     std::map<node_id, promise_answer> promises;
 };

@@ -88,6 +88,8 @@ void election::judge_opinions() {
     // Each task that may follow would end an early freeze.
     if (c == nullptr || voter_.freezes_early()) return;
     if (postgres_.is_just_frozen()) c->position = *server_.position;
+    // A refusal may be one of the position before that freeze (R16).
+    if (c->position != c->asked_with && !refusals(*c).empty()) return ask(*c);
     const bool late = now_ >= c->deadline;
     const auto opinion = [&](node_id id) {
         if (id == config_.id) return ballot_answer::yes;

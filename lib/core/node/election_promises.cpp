@@ -36,7 +36,8 @@ void election::judge_promises() {
     if (c == nullptr || c->at != candidacy::phase::preparing) return;
     if (!out_.is_durable(voter_.promise_write()) && in_force(rule::durable_before_answer)) {
         // A disk that is only slow is waited for: the next attempt would wait behind this write.
-        if (!out_.disk_ok()) standing_.fail("its state directory cannot be written", first_wait);
+        if (!out_.disk_ok() || out_.disk_hangs())
+            standing_.fail("its state directory cannot be written", first_wait);
         return;
     }
     // R5: the voters are those of the newest value among the promises, looked at again after each.

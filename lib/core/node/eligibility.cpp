@@ -64,6 +64,7 @@ std::optional<std::string> eligibility::why_not_candidate(bool asked) const {
     if (me->leaving && !needed) return "it is being removed from the cluster";
     if (durable_.went_back) return "its state went back";
     if (!out_.disk_ok()) return "its state directory cannot be written";
+    if (out_.disk_hangs()) return "its state directory does not answer";
     if (!asked && s->settings.failover == failover_mode::manual && s->leader != config_.id)
         return "failover is set to manual";
     const auto& limit = s->settings.failover_limit;

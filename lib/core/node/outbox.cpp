@@ -6,6 +6,7 @@ namespace repld {
 
 namespace {
 
+constexpr duration disk_hangs_after = std::chrono::seconds(3);
 constexpr duration disk_retry_interval = std::chrono::seconds(1);
 constexpr duration generation_interval = std::chrono::seconds(10);
 constexpr std::size_t waiting_max = 4096;
@@ -147,13 +148,19 @@ std::uint64_t outbox::write_as_it_is() {
         write_again_ = now_ + config_.memory_write_interval;
     rests_until_ = now_ + config_.memory_rest;
     written_kept_ = durable_.written;
+    if (!awaited_since_) awaited_since_ = now_;
     ++sequence_;
     generations_.emplace_back(sequence_, durable_.generation);
     put(persist{sequence_, durable_});
     return sequence_;
 }
 
+bool outbox::disk_hangs() const {
+    return awaited_since_ && now_ - *awaited_since_ >= disk_hangs_after;
+}
+
 std::vector<action> outbox::hear(const disk_done& e) {
+    awaited_since_ = e.sequence < sequence_ ? std::optional(now_) : std::nullopt;
     std::vector<std::pair<std::uint64_t, action>> waiting = std::move(waiting_);
     waiting_.clear();
     if (!e.ok) {

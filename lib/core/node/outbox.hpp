@@ -55,6 +55,8 @@ public:
     [[nodiscard]] bool is_durable(std::uint64_t sequence) const { return sequence <= on_disk_; }
     [[nodiscard]] std::uint64_t last_write() const { return sequence_; }
     [[nodiscard]] bool disk_ok() const { return disk_ok_; }
+    // A write has neither succeeded nor failed for longer than any election waits.
+    [[nodiscard]] bool disk_hangs() const;
 
     // Actions that waited for a failed write. They are never carried out.
     [[nodiscard]] std::vector<action> hear(const disk_done& e);
@@ -77,7 +79,8 @@ private:
     std::vector<std::pair<std::uint64_t, action>> waiting_;
     std::uint64_t newest_task_ = 0;
     bool disk_ok_ = true;
-    bool changed_ = false;     // to be written soon
+    std::optional<boot_time> awaited_since_;  // the next answer of the disk
+    bool changed_ = false;                    // to be written soon
     boot_time write_again_{};  // after a failure, or for a change that may be written late
     boot_time rests_until_{};  // a change that may be written at leisure
     bool hurries_ = true;      // the next change that may be written late may not rest

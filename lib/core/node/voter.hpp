@@ -69,7 +69,7 @@ public:
     }
     [[nodiscard]] std::optional<message_received> frozen(const server_task_done& e);
     // Before anybody asks for a promise: the next one counts on this freeze while it is under way.
-    void freeze_early() { early_freeze_ = postgres_.run(freeze_server{}); }
+    void freeze_early(freeze_server how) { early_freeze_ = postgres_.run(how); }
     [[nodiscard]] bool freezes_early() const {
         return postgres_.doing<freeze_server>() != nullptr && postgres_.task() == early_freeze_;
     }

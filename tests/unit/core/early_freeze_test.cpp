@@ -61,11 +61,8 @@ TEST_CASE("R14 a standby is frozen when its leader's postmaster has died, and no
     n.receive(4, postmaster_lost{{1, 1}});
     CHECK(n.tasks.empty());
     n.receive(1, postmaster_lost{{1, 1}});
-    CHECK(n.tasks.empty());  // WAL may still be on its way
-    server_observation seen = n.daemon.server();
-    seen.streaming = false;
-    n.see(seen);
     REQUIRE(n.last_task<freeze_server>() != nullptr);
+    CHECK(n.last_task<freeze_server>()->drains);  // WAL may still be on its way
     // One that fails is not repeated at once.
     n.task_done(false);
     n.pass(500ms);
@@ -92,7 +89,8 @@ TEST_CASE("R14 in synchronous mode a standby whose leader's postmaster has died 
     n.see_standby(5000, 1);
     n.forget();
     n.receive(1, postmaster_lost{{1, 1}});
-    CHECK(n.last_task<freeze_server>() != nullptr);
+    REQUIRE(n.last_task<freeze_server>() != nullptr);
+    CHECK_FALSE(n.last_task<freeze_server>()->drains);
 }
 
 TEST_CASE("R14 a leader tells of a dead postmaster, and not of a server that is only stopped") {

@@ -133,6 +133,37 @@ TEST_CASE("R37 a candidate compares others with the position at the end of its e
     CHECK(n.last<prepare>(3) != nullptr);
 }
 
+TEST_CASE("R16 a candidate that was refused before the end of its early freeze asks again") {
+    lone_node n = freezing_early();
+    n.receive(1, release{{1, 1}, 0, {}});
+    const nonce first = n.last<prevote_request>(3)->attempt;
+    for (const node_id voter : {1U, 3U})
+        n.receive(voter, prevote_answer{first, false, "it is behind", {1, 1}, {}, {}, {}, false});
+    n.task_done(true, at_lsn(5100));
+    CHECK(n.daemon.view().role == "candidate");
+    CHECK(n.last<prevote_request>(3)->attempt != first);
+    CHECK(n.last<prevote_request>(3)->position == at_lsn(5100));
+}
+
+TEST_CASE("a candidate whose disk hangs gives up, and nobody waits for it any more") {
+    lone_node n = wanted_while_freezing();
+    n.hold_disk();
+    n.task_done(true, at_lsn(5000));
+    const auto could_lead = [&] {
+        n.see_standby(5000, 0);
+        n.receive(4, prevote_request{77, at_lsn(4000), {}, 0});
+        return n.last<prevote_answer>(4)->could_lead;
+    };
+    n.pass(2s);
+    CHECK(n.daemon.view().role == "candidate");
+    CHECK(could_lead());
+    n.pass(2s);
+    CHECK(n.daemon.view().role != "candidate");
+    CHECK_FALSE(could_lead());
+    n.release_disk(true);
+    CHECK(could_lead());
+}
+
 TEST_CASE("a heartbeat that comes during the freeze for its leader is heard right after it") {
     // Otherwise a former primary would learn a whole interval late that the next one is writable.
     lone_node n(stored(2));

@@ -82,3 +82,27 @@ TEST_CASE("the end of a standby's stream is told without a look") {
     a->kill_postmaster();
     CHECK(group.loop().run_until([&] { return changes > 0; }, 5s));
 }
+
+TEST_CASE("a freeze that drains takes the WAL that is on its way, but not for ever") {
+    test_group group;
+    auto a = group.primary("a");
+    auto b = group.standby("b", *a);
+    REQUIRE(group.loop().run_until([&] { return b->observe().core.streaming; }, 10s));
+    SECTION("the stream ends") {
+        held_process receiver(b->observe().walreceiver);
+        a->sql("CREATE TABLE on_its_way ()");
+        const lsn written = a->observe().wal_end;
+        REQUIRE(a->wait_for(
+            "SELECT sent_lsn >= '" + to_string(written) + "' FROM pg_stat_replication", "t"));
+        a->kill_postmaster();
+        asio::steady_timer slow(group.loop().executor(), 300ms);
+        slow.async_wait([&](const boost::system::error_code& ended) {
+            if (!ended) receiver.release();
+        });
+        CHECK(must(group.loop().run(b->server().freeze(20s, 10s))).end >= written);
+    }
+    SECTION("it goes on") {
+        must(group.loop().run(b->server().freeze(20s, 100ms)));
+        CHECK(b->observe().walreceiver == 0);
+    }
+}
