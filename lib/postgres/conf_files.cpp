@@ -99,19 +99,35 @@ std::vector<fs::path> folders_of(const fs::path& folder) {
 
 constexpr const char* target_timeline = "recovery_target_timeline";
 
-// A relative path meant the folder in which somebody stood at that start. From repld's it leads
-// nowhere, or to another server.
-std::string without_relative_directory(std::string arguments) {
-    constexpr std::string_view option = R"("-D" ")";
+// -D names the data directory, or the folder of a postgresql.conf that names it. Nobody knows any
+// more from where a relative path was meant, so its last part has to tell.
+bool means_data_directory(const fs::path& relative, const fs::path& data_directory) {
+    if (told_at_last_start(data_directory)) return true;
+    std::error_code failed;
+    if (!fs::exists(data_directory / "postgresql.conf", failed)) return false;
+    const auto last_part = [](const fs::path& path) {
+        return (path / "x").lexically_normal().parent_path().filename();
+    };
+    const fs::path name = last_part(relative);
+    return name.empty() || name == ".." || name == last_part(data_directory) ||
+           name == last_part(fs::canonical(data_directory, failed));
+}
+
+// From repld's folder such a path leads nowhere, or to another server.
+std::string without_relative_directory(std::string arguments, const fs::path& data_directory) {
+    constexpr std::string_view option = R"("-D)";
+    constexpr std::string_view next_word = R"(" ")";
     for (auto at = arguments.find(option); at != std::string::npos;
          at = arguments.find(option, at)) {
-        const auto path = at + option.size();
+        auto path = at + option.size();
+        if (arguments.compare(path, next_word.size(), next_word) == 0) path += next_word.size();
         const auto end = arguments.find('"', path);
         if (end == std::string::npos) break;
-        if (arguments[path] == '/')
-            at = end;
-        else
+        const fs::path named = arguments.substr(path, end - path);
+        if (named.is_relative() && means_data_directory(named, data_directory))
             arguments.erase(at, end + 2 - at);
+        else
+            at = end;
     }
     return arguments;
 }
@@ -174,10 +190,7 @@ std::optional<fs::path> conf_outside(const fs::path& data_directory, const fs::p
 
 std::string start_arguments(const fs::path& data_directory, const fs::path& root) {
     if (std::string before = earlier_arguments(data_directory); !before.empty()) {
-        // Without this file -D has named the folder of the configuration.
-        std::error_code failed;
-        if (fs::exists(data_directory / "postgresql.conf", failed))
-            before = without_relative_directory(std::move(before));
+        before = without_relative_directory(std::move(before), data_directory);
         return without_directory(std::move(before), data_directory);
     }
     const auto file = conf_outside(data_directory, root);

@@ -103,8 +103,17 @@ TEST_CASE("a server whose last start nobody knows is started with its configurat
     CHECK(start_arguments(data, root.path()) == R"("-p" "5433")");
     // Somebody has started it from the folder above, or from inside.
     for (const std::string& words :
-         {std::string(R"("-D" "data" "-p" "5433")"), own + R"( "-p" "5433" "-D" ".")"}) {
+         {std::string(R"("-D" "data" "-p" "5433")"), own + R"( "-p" "5433" "-D" ".")",
+          std::string(R"("-D../srv/data/" "-p" "5433")")}) {
         put(data / "postmaster.opts", "/bin/postgres " + words + "\n");
         CHECK(start_arguments(data, root.path()) == R"("-p" "5433")");
     }
+    // The folder of another configuration: initdb's own must not take its place.
+    put(data / "postmaster.opts", "/bin/postgres \"-D\" \"conf\"\n");
+    CHECK(start_arguments(data, root.path()) == R"("-D" "conf")");
+    // Debian's layout.
+    fs::remove(data / "postgresql.conf");
+    const std::string told = R"("-c" "config_file=/etc/postgresql/15/main/postgresql.conf")";
+    put(data / "postmaster.opts", "/bin/postgres \"-D\" \"data\" " + told + "\n");
+    CHECK(start_arguments(data, root.path()) == told);
 }
