@@ -47,9 +47,6 @@ def _grow(lab, size, options):
         for host in some:
             lab.start_daemon(host, PATIENCE)
         lab.each(lambda host: lab.join(host, primary, replace=True), some)
-        # Each clone ends a WAL file, and every server would keep all of them.
-        for host in [primary, *(each for each in lab.data_hosts() if each.daemon_runs())]:
-            host.sql("checkpoint", deadline=PATIENCE)
     lab.wait_healthy(PATIENCE)
 
 
