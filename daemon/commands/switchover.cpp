@@ -233,15 +233,16 @@ task<json> watch_switchover(node_parts& here, node_id to, json result, boot_time
                  here.quoted_name(here.config.node.id) + " is the primary as before."});
         }
         if (!here.leads()) {
-            if (told == "stop") step("handover", "hands the lease over to " + here.quoted_name(to));
             step("promotion", here.quoted_name(to) + " is being elected and promoted");
         } else if (planned && here.server->holds_clients()) {
             if (here.poolers.in_switchover()) step("poolers", "pauses the poolers");
         } else if (planned && s->switchover->at == phase::preparing) {
             step("checkpoint", "writes a checkpoint on " + here.quoted_name(here.config.node.id));
-        } else if (planned) {
+        } else if (planned && s->switchover->at == phase::stopping) {
             if (stopping == boot_time{}) stopping = now;
             step("stop", "stops PostgreSQL on " + here.quoted_name(here.config.node.id));
+        } else if (planned) {
+            step("handover", "hands the lease over to " + here.quoted_name(to));
         }
         if (now >= deadline)
             co_return refuse({errc::timed_out, "the switchover takes longer; it goes on", told,

@@ -11,6 +11,7 @@ namespace repld {
 namespace {
 
 constexpr int looks_max = 3;
+constexpr duration exits_limit = std::chrono::seconds(30);
 constexpr duration between_called_looks = std::chrono::milliseconds(2);
 
 }  // namespace
@@ -183,7 +184,9 @@ void server_host::run(std::uint64_t id, const server_task& what) {
 }
 
 task<server_task_done> server_host::carry_out(const server_task& what) {
-    return std::visit([this](const auto& t) { return one(t); }, what);
+    if (!std::holds_alternative<fence_server>(what)) co_await server_.await_exits(exits_limit);
+    task<server_task_done> begun = std::visit([this](const auto& t) { return one(t); }, what);
+    co_return co_await std::move(begun);
 }
 
 }  // namespace repld

@@ -7,7 +7,7 @@ namespace repld {
 
 task<server_task_done> server_host::one(fence_server t) {
     tasks_.progress().doing = "fencing";
-    const auto fenced = co_await server_.fence(t.deadline, t.why);
+    const auto fenced = co_await server_.fence(t.deadline, t.why, postgres::ended_when::exiting);
     server_task_done done = outcome(fenced);
     if (fenced) done.position = co_await left_wal_.find();
     wake_.cancel();  // looks have waited for this

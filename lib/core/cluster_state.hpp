@@ -80,7 +80,7 @@ struct switchover_plan {
     enum class phase {
         preparing,    // checks and CHECKPOINT; undone by dropping it
         stopping,     // the old primary is stopped under its lease; undone by starting it again
-        handing_over  // it gives consent (R10); only leaders of earlier versions write this
+        handing_over  // it gives consent (R10); from here on only an election ends it
     };
     nonce id = 0;  // of the request
     node_id from = 0;

@@ -109,6 +109,8 @@ bool means_data_directory(const fs::path& relative, const fs::path& data_directo
         return (path / "x").lexically_normal().parent_path().filename();
     };
     const fs::path name = last_part(relative);
+    // A link beside it, such as "current".
+    if (fs::equivalent(data_directory / ".." / name, data_directory, failed)) return true;
     return name.empty() || name == ".." || name == last_part(data_directory) ||
            name == last_part(fs::canonical(data_directory, failed));
 }

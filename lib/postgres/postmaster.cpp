@@ -143,7 +143,7 @@ result<std::vector<server_process>> all_server_processes(const fs::path& data_di
         const bool known = std::any_of(found.begin(), found.end(),
                                        [&](const server_process& f) { return f.pid == p.pid; });
         if (known || p.state != process::process_state::alive) return;
-        found.push_back({p.pid, p.start_ticks, p.comm, kind, is_server_program(p.pid)});
+        found.push_back({p.pid, p.start_ticks, p.comm, kind, is_server_program(p.pid), p.exits});
     };
 
     const auto postmaster = find_postmaster(data_directory);

@@ -56,6 +56,7 @@ struct server_process {
     // False for a program other than postgres that has the data directory as its working directory
     // (archive_command, a DBA's shell). It cannot write to the database.
     bool server_program = true;
+    bool exits = false;  // when it was found: it ran no code any more
 };
 
 // The postmaster, its children, and every process with the data directory as working directory:

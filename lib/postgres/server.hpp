@@ -76,7 +76,12 @@ public:
     // first 40 % of the time, immediate stop until 70 %, then SIGKILL until two looks find no
     // process. Success: certainly nothing runs, and standby.signal is there. Also correct for a
     // dead server. Errors: timed_out, io. Goes on killing for one second past the deadline.
-    [[nodiscard]] task<result<void>> fence(boot_time deadline, std::string why);
+    // `orphans`: for the children of a dead postmaster. After `exiting`, call await_exits() before
+    // anything else is done with the data directory.
+    [[nodiscard]] task<result<void>> fence(boot_time deadline, std::string why,
+                                           ended_when orphans = ended_when::gone);
+    // Returns at once unless such a fence came before.
+    [[nodiscard]] task<void> await_exits(duration limit);
 
     // A planned stop, by the service command if there is one, else by signal. Errors: timed_out
     // (the server was told to stop and may still do it), io.

@@ -20,6 +20,7 @@ using asio::experimental::awaitable_operators::operator&&;
 // Time for SIGKILL beyond the deadline. It takes effect within milliseconds, and a fence that gives
 // up has failed.
 constexpr duration kill_time = 1s;
+constexpr duration exits_look_again = 10ms;
 
 // True: standby.signal was there since before the last look, so a server that was started after it
 // is a standby.
@@ -74,10 +75,15 @@ task<bool> stop_in_order(server_base& server, process_life postmaster, boot_time
     co_return false;
 }
 
+bool exits(const server_process& p) {
+    return p.exits;
+}
+
 // Ends a server that was started since the last look.
 task<result<void>> end_late_start(async::disk_worker& looking, std::filesystem::path directory,
                                   boot_time deadline) {
-    const auto late = co_await living_server_processes(looking, directory, kill_look_limit);
+    auto late = co_await living_server_processes(looking, directory, kill_look_limit);
+    if (late) std::erase_if(*late, exits);
     if (late && late->empty()) co_return result<void>{};
     co_return co_await kill_all(looking, directory, {}, deadline);
 }
@@ -96,7 +102,7 @@ task<result<void>> leave_fenced(async::disk_worker& disk, async::disk_worker& lo
     co_return co_await end_late_start(looking, directory, deadline);
 }
 
-task<result<void>> local_server::fence(boot_time deadline, std::string why) {
+task<result<void>> local_server::fence(boot_time deadline, std::string why, ended_when orphans) {
     const auto held = state_;
     const auto& directory = held->settings.data_directory;
     held->note(note_level::warning, "fencing PostgreSQL: " + why);
@@ -115,8 +121,10 @@ task<result<void>> local_server::fence(boot_time deadline, std::string why) {
     result<void> killed;
     if (postmaster_among(noted).pid == 0) {
         // Nothing is left that could be stopped in order.
-        auto both = std::move(put_signal) && kill_all(held->looking, directory, std::move(noted),
-                                                      deadline + kill_time, second_look::of_caller);
+        held->orphans_exit |= orphans == ended_when::exiting;
+        auto both = std::move(put_signal) &&
+                    kill_all(held->looking, directory, std::move(noted), deadline + kill_time,
+                             second_look::of_caller, orphans);
         std::tie(first, killed) = co_await std::move(both);
         // The last look comes after the file: a server that was started before that was on disk may
         // be a primary.
@@ -148,6 +156,18 @@ task<result<void>> local_server::fence(boot_time deadline, std::string why) {
     if (!killed) co_return killed;
     if (left) held->note(note_level::info, "PostgreSQL is fenced: nothing of it runs");
     co_return left;
+}
+
+task<void> local_server::await_exits(duration limit) {
+    const auto held = state_;
+    const boot_time deadline = platform::boot_now() + limit;
+    while (held->orphans_exit && !passed(deadline)) {
+        const auto left = co_await living_server_processes(
+            held->looking, held->settings.data_directory, until(deadline));
+        if (!left || std::none_of(left->begin(), left->end(), exits)) break;
+        co_await pause_for(exits_look_again);
+    }
+    held->orphans_exit = false;
 }
 
 task<result<void>> local_server::stop(stop_mode mode, duration limit) {

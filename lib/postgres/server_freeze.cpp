@@ -164,8 +164,8 @@ task<result<wal_position>> local_server::freeze(duration limit, duration drain) 
     held->note(note_level::debug, "freezes the standby");
     const boot_time drained_by = std::min(deadline, platform::boot_now() + drain);
     if (const auto still = co_await held->still_frozen(deadline)) co_return *still;
-    // An early freeze follows the look that called for it. All steps are due then, and the look at
-    // their end decides.
+    // A look has just shown an upstream, as for the target of a switchover. All steps are due then,
+    // and the look at their end decides.
     const auto [looked_at, when] = held->seen_following;
     const bool follows = platform::boot_now() - when < look_counts &&
                          looked_at == held->last_postmaster && lives(looked_at);

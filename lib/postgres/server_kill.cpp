@@ -21,13 +21,16 @@ process_life life_of(const server_process& p) {
 }
 
 // The kernel frees their memory first, which may take tens of milliseconds.
-task<void> wait_for_killed(std::vector<server_process> killed) {
+task<void> wait_for_killed(std::vector<server_process> killed, ended_when ended) {
     const auto executor = co_await asio::this_coro::executor;
     const boot_time dead_by = platform::boot_now() + killed_dies_within;
     for (const auto& p : killed) {
-        if (passed(dead_by)) break;
-        const auto watch = process::process_watch::open(executor, p.pid, p.start_ticks);
-        if (watch) co_await until_dead(*watch, until(dead_by));
+        while (!passed(dead_by) && !has_ended(p, ended)) {
+            const auto watch = process::process_watch::open(executor, p.pid, p.start_ticks);
+            if (!watch) break;
+            const duration wait = ended == ended_when::gone ? until(dead_by) : between_looks;
+            co_await until_dead(*watch, wait);
+        }
     }
 }
 
@@ -49,6 +52,12 @@ bool lives(const process_life& process) {
     const auto now = process::look_up(process.pid);
     return now && now->state == process::process_state::alive &&
            now->start_ticks == process.start_ticks;
+}
+
+bool has_ended(const server_process& p, ended_when ended) {
+    const auto now = process::look_up(p.pid);
+    return !now || now->state != process::process_state::alive ||
+           now->start_ticks != p.start_ticks || (ended == ended_when::exiting && now->exits);
 }
 
 bool is_killed(const process_life& process) {
@@ -105,7 +114,7 @@ task<bool> wait_for_end(async::disk_worker& looking, std::filesystem::path data_
 
 task<result<void>> kill_all(async::disk_worker& looking, std::filesystem::path data_directory,
                             std::vector<server_process> noted, boot_time deadline,
-                            second_look second) {
+                            second_look second, ended_when ended) {
     const auto executor = co_await asio::this_coro::executor;
     const auto kill = [&](const server_process& p) {
         static_cast<void>(signal_process(executor, life_of(p), SIGKILL).has_value());
@@ -113,7 +122,7 @@ task<result<void>> kill_all(async::disk_worker& looking, std::filesystem::path d
     if (second == second_look::of_caller) {
         // Another look would only find them dying.
         for (const auto& p : noted) kill(p);
-        co_await wait_for_killed(noted);
+        co_await wait_for_killed(noted, ended);
     }
     const int enough = second == second_look::own ? 2 : 1;
     int empty_looks = 0;
@@ -121,8 +130,11 @@ task<result<void>> kill_all(async::disk_worker& looking, std::filesystem::path d
         for (const auto& p : noted) kill(p);
         auto living = co_await living_server_processes(looking, data_directory, kill_look_limit);
         std::vector<server_process> targets = living ? *living : std::vector<server_process>{};
+        // One that has gone since the look may have forked before: it counts for this round.
+        if (ended == ended_when::exiting)
+            std::erase_if(targets, [](const server_process& p) { return p.exits; });
         for (const auto& p : noted) {
-            if (lives(life_of(p))) targets.push_back(p);
+            if (!has_ended(p, ended)) targets.push_back(p);
         }
         for (const auto& p : targets) kill(p);
         empty_looks = living && targets.empty() ? empty_looks + 1 : 0;
@@ -138,7 +150,7 @@ task<result<void>> kill_all(async::disk_worker& looking, std::filesystem::path d
             co_return e;
         }
         const bool none = targets.empty();
-        co_await wait_for_killed(std::move(targets));
+        co_await wait_for_killed(std::move(targets), ended);
         if (none) co_await pause_for(between_looks);
     }
 }

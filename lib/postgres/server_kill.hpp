@@ -12,6 +12,7 @@
 #include "core/result.hpp"
 #include "core/time.hpp"
 #include "postgres/postmaster.hpp"
+#include "postgres/server_types.hpp"
 #include "process/pidfd.hpp"
 
 namespace repld::postgres {
@@ -59,7 +60,9 @@ enum class second_look { own, of_caller };
 [[nodiscard]] task<result<void>> kill_all(async::disk_worker& looking,
                                           std::filesystem::path data_directory,
                                           std::vector<server_process> noted, boot_time deadline,
-                                          second_look second = second_look::own);
+                                          second_look second = second_look::own,
+                                          ended_when ended = ended_when::gone);
+[[nodiscard]] bool has_ended(const server_process& p, ended_when ended);
 
 // Removes postmaster.pid, and the lock file of its first socket, if the postmaster is dead but was
 // not reaped (containers whose init does not reap). PostgreSQL would not start. Does nothing while

@@ -65,7 +65,8 @@ struct local_server::state : server_base {
     archive_rest archive_away{*this, inside, running};
     server_starter starter{*this, link, mark, stopping, archive_away};
 
-    process_life frozen{};  // frozen by us in this life, and given no upstream since
+    bool orphans_exit = false;  // the last fence has not waited until they were gone
+    process_life frozen{};      // frozen by us in this life, and given no upstream since
     // The look at the end of that freeze, unless WAL was salvaged since, and its moment. From there
     // to the promotion it takes some milliseconds.
     std::optional<std::pair<observation, boot_time>> frozen_look{};

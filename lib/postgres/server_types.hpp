@@ -186,5 +186,8 @@ struct upstream_target {
 };
 
 enum class stop_mode { fast, immediate };
+// The kernel takes a process apart after its last instruction. That lasts long if it has used
+// gigabytes of shared buffers, and no server can start in the data directory meanwhile.
+enum class ended_when { gone, exiting };
 
 }  // namespace repld::postgres

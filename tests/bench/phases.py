@@ -33,7 +33,7 @@ CRASH = (
 SWITCHOVER = (
     Border("fence", "", "old", "the shutdown checkpoint is written"),
     Border("release", "is received", "old", " has received the shutdown checkpoint"),
-    Border("release", "is sealed", "old", "released ballot "),
+    Border("release", "sealed and agreed", "old", "released ballot "),
     Border("release", "is heard", "new", " released its lease under ballot "),
     *_ELECTION,
 )

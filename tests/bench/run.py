@@ -3,6 +3,7 @@
 
     floor   plain PostgreSQL, two servers, no repld: SIGKILL, then pg_ctl promote to the first write
     kill    failover after SIGKILL of the postmaster, and where its time goes
+    kill_large   the same with gigabytes of shared buffers in use; needs 10 GB of memory and of disk
     cut     failover after the primary's host is cut off, lease_duration 1 s, 2 s and 6 s, link down and silent loss
     fence   the primary's daemon is killed and stays dead: how long its server lives
     sync    pgbench in synchronous mode beside the same names set by hand
@@ -34,13 +35,13 @@ from lab.lab import Lab, find_program  # noqa: E402
 from lab.network import Skipped  # noqa: E402
 
 MEASURES = {"floor": floor.crash, "by_hand": floor.by_hand, "kill": failover.kill, "cut": None, "fence": fencing.fence,
-            "sync": synchronous.overhead,
+            "kill_large": failover.kill_large, "sync": synchronous.overhead,
             "switchover": switchover.idle, "pgbench": switchover.loaded, "pooler": poolers.switchover,
             "proxy": poolers.behind_haproxy, "silent_host": strings.silent_host,
             "show": latency.show, "idle": cost.idle, "witness": witness.many, "growth": growth.growth,
             "major_upgrade": major.upgrade}
 # They make their own servers.
-WITHOUT_CLUSTER = {"floor", "by_hand", "witness", "growth", "major_upgrade"}
+WITHOUT_CLUSTER = {"floor", "by_hand", "kill_large", "witness", "growth", "major_upgrade"}
 # These measure their floor themselves, in turn with each run: a machine's speed changes from minute to minute.
 FLOORS = {"kill": "floor", "switchover": "by_hand"}
 SETTINGS = fencing.settings("2s")

@@ -36,8 +36,10 @@ void election::judge_promises() {
     if (c == nullptr || c->at != candidacy::phase::preparing) return;
     if (!out_.is_durable(voter_.promise_write()) && in_force(rule::durable_before_answer)) {
         // A disk that is only slow is waited for: the next attempt would wait behind this write.
-        if (!out_.disk_ok() || out_.disk_hangs())
+        if (!out_.disk_ok())
             standing_.fail("its state directory cannot be written", first_wait);
+        else if (now_ >= c->deadline + durable_.state()->settings.lease_duration)
+            standing_.fail("its state directory does not answer", first_wait);
         return;
     }
     // R5: the voters are those of the newest value among the promises, looked at again after each.

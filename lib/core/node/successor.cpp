@@ -28,7 +28,7 @@ successor::successor(outbox& out, standing& role, const own_server& postgres, co
 
 void successor::hear(const release& m) {
     released_until_ = now_ + successor_first;
-    expected_ = m.successor != 0 && m.successor != durable_.id;
+    expected_ = false;
     if (m.successor == 0) return;
     // The old primary names the next leader. The others stand for election if that one fails.
     if (m.successor != durable_.id)
@@ -49,17 +49,6 @@ bool successor::take_consent() {
     return true;
 }
 
-bool successor::has_received(const handover_question& m) const {
-    return server_.state == server_state::standby && server_.position &&
-           server_.position->timeline == m.checkpoint.timeline &&
-           server_.position->end > m.checkpoint.end;
-}
-
-bool successor::is_target() const {
-    const cluster_state* s = durable_.state();
-    return s == nullptr || !s->switchover || s->switchover->to == durable_.id;
-}
-
 handover_answer successor::answer_to(const handover_question& m) const {
     handover_answer answer;
     answer.id = m.id;
@@ -68,7 +57,8 @@ handover_answer successor::answer_to(const handover_question& m) const {
         answer.reason = "its PostgreSQL is not a running standby";
     else if (!server_.position)
         answer.reason = "its WAL position is not known";
-    else if (!has_received(m))
+    else if (server_.position->timeline != m.checkpoint.timeline ||
+             !(server_.position->end > m.checkpoint.end))
         answer.reason = "it stands at " + to_string(*server_.position);
     else if (const auto why = eligibility_.why_not_candidate(true))
         answer.reason = *why;  // otherwise the cluster would have no candidate afterwards
@@ -76,34 +66,34 @@ handover_answer successor::answer_to(const handover_question& m) const {
     return answer;
 }
 
-// The other standbys are asked too, only to learn where the old primary's WAL ends. True: there is
-// nothing left to wait for.
-bool successor::settle(node_id by, const handover_question& m) {
-    const bool ready = is_target() ? answer_to(m).ready : has_received(m);
-    if (!ready) return false;
-    received_ = m.id;
-    if (is_target()) out_.post(by, answer_to(m));
-    return true;
-}
-
 void successor::hear(const envelope& from, const handover_question& m) {
+    const handover_answer answer = answer_to(m);
     asked_.reset();
-    if (settle(from.from, m)) return;
-    // Answered again by the next look, which is sooner than the next question.
-    asked_ = open_question{from.from, m, now_ + handover_interval};
-    out_.put(observe_now{});
-    if (is_target()) out_.post(from.from, answer_to(m));
+    if (answer.ready) {
+        received_ = m.id;
+    } else {
+        // Answered again by the next look, which is sooner than the next question.
+        asked_ = open_question{from.from, m, now_ + handover_interval};
+        out_.put(observe_now{});
+    }
+    out_.post(from.from, answer);
 }
 
 void successor::look() {
     if (!asked_) return;
-    if (settle(asked_->by, asked_->question) || now_ >= asked_->until) return asked_.reset();
-    if (is_target()) out_.put(observe_now{});
+    const auto asked = *asked_;
+    const handover_answer answer = answer_to(asked.question);
+    if (answer.ready) {
+        received_ = asked.question.id;
+        out_.post(asked.by, answer);
+    }
+    if (answer.ready || now_ >= asked.until) return asked_.reset();
+    out_.put(observe_now{});
 }
 
 // The primary that this node streams from is stopped for good, and all of its WAL is here or at its
 // successor. If the plan is undone, it disappears from the register, and this node follows the
-// primary again. Only leaders of earlier versions have the phase `handing_over` agreed.
+// primary again.
 bool successor::is_handed_over() const {
     const cluster_state* s = durable_.state();
     if (s == nullptr || !s->switchover || !leader_ || leader_->leader != s->switchover->from)

@@ -39,10 +39,7 @@ private:
         boot_time until{};
     };
 
-    [[nodiscard]] bool has_received(const handover_question& m) const;
-    [[nodiscard]] bool is_target() const;
     [[nodiscard]] handover_answer answer_to(const handover_question& m) const;
-    bool settle(node_id by, const handover_question& m);
     [[nodiscard]] bool is_handed_over() const;
     [[nodiscard]] bool is_released() const;
     [[nodiscard]] bool is_ending() const;

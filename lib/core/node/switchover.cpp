@@ -30,7 +30,7 @@ switchover::switchover(const node_config& config, outbox& out, own_server& postg
       rules_(rules) {}
 
 void switchover::wake(alarm& next) const {
-    if (!work_.stopped || work_.received) return;
+    if (!work_.stopped) return;
     next.at(work_.ask_again);
     next.at(work_.deadline);
 }
@@ -93,7 +93,7 @@ void switchover::request(std::uint64_t id, const switch_over& r) {
     rounds_.propose(std::move(next), {id});
 }
 
-// Possible until the target has everything. After that the switchover is completed.
+// Possible until the phase `handing_over` is proposed. After that the switchover is completed.
 void switchover::request(std::uint64_t id, const abort_switchover& r) {
     const auto refuse = [&](const std::string& why) {
         out_.put(reply{id, error{errc::refused, "cannot abort the switchover", why}});
@@ -101,8 +101,10 @@ void switchover::request(std::uint64_t id, const abort_switchover& r) {
     if (!reign_.is(reign::phase::leading) || !rounds_.committed())
         return refuse("this node is not the leader");
     if (!rounds_.committed()->switchover) return refuse("none is under way");
-    const switchover_plan& plan = *rounds_.committed()->switchover;
-    if (work_.received)
+    const switchover_plan& plan = rounds_.proposal() && rounds_.proposal()->switchover
+                                      ? *rounds_.proposal()->switchover
+                                      : *rounds_.committed()->switchover;
+    if (plan.at == switchover_plan::phase::handing_over)
         return refuse("the lease is being handed over to " + durable_.name_of(plan.to) +
                       "; it is completed, or undone by an election");
     out_.put(reply{id, {}});
@@ -132,24 +134,24 @@ void switchover::drive() {
                 postgres_.run(checkpoint_server{now_ + checkpoint_limit});
                 return;
             }
-            return propose_stop();
+            return next_phase(switchover_plan::phase::stopping);
         case switchover_plan::phase::stopping:
-            if (work_.sealed) return consent();
-            if (work_.received) return static_cast<void>(postgres_.run(seal_server{}));
             if (work_.stopped) return await_successor();
             // A plan in this phase with a running server was left by a daemon that ended.
             if (!work_.checkpointed) return undo("the daemon was restarted in the middle of it");
             work_.latest = now_ + work_.stop_limit;
             postgres_.run(stop_server{work_.latest});
             return;
-        case switchover_plan::phase::handing_over:  // of an earlier version
-            return undo("the daemon was restarted in the middle of it");
+        case switchover_plan::phase::handing_over:
+            if (!work_.stopped) return undo("the daemon was restarted in the middle of it");
+            if (work_.sealed) return consent();
+            postgres_.run(seal_server{});
     }
 }
 
-void switchover::propose_stop() {
+void switchover::next_phase(switchover_plan::phase at) {
     cluster_state next = *rounds_.committed();
-    next.switchover->at = switchover_plan::phase::stopping;
+    next.switchover->at = at;
     rounds_.propose(std::move(next), {});
 }
 
@@ -182,18 +184,14 @@ void switchover::await_successor() {
                            (work_.answered.empty() ? "" : ": " + work_.answered));
     if (now_ < work_.ask_again) return;
     work_.ask_again = now_ + handover_interval;
-    // The target first. The others freeze when they have everything, and then promise at once.
-    const handover_question question{plan.id, work_.checkpoint};
-    out_.post(plan.to, question);
-    for (const member& m : rounds_.committed()->members)
-        if (m.role == node_role::data && m.id != plan.to && m.id != config_.id)
-            out_.post(m.id, question);
+    out_.post(plan.to, handover_question{plan.id, work_.checkpoint});
 }
 
 void switchover::hear(const envelope& from, const handover_answer& m) {
     if (!reign_.is(reign::phase::leading) || !rounds_.committed() || rounds_.proposal() ||
         !rounds_.committed()->switchover || m.id != rounds_.committed()->switchover->id ||
-        !work_.stopped || work_.received || from.from != rounds_.committed()->switchover->to)
+        !work_.stopped || rounds_.committed()->switchover->at != switchover_plan::phase::stopping ||
+        from.from != rounds_.committed()->switchover->to)
         return;
     if (!m.ready) {
         work_.answered = m.reason;
@@ -208,9 +206,9 @@ void switchover::hear(const envelope& from, const handover_answer& m) {
     }
     out_.say(severity::info, "",
              durable_.name_of(from.from) + " has received the shutdown checkpoint");
-    // No round is needed for the rest: a daemon that restarts before its consent undoes the plan,
-    // and consent is on its own disk before it leaves (R10).
-    work_.received = true;
+    next_phase(switchover_plan::phase::handing_over);
+    // At the same time the others accept the phase. If the daemon restarts now, it undoes the plan
+    // in either phase.
     postgres_.run(seal_server{});
 }
 
@@ -257,7 +255,6 @@ void switchover::undo(const std::string& why) {
 // Undone before consent: still inside the own lease.
 void switchover::start_again(const std::string& why) {
     work_.stopped = false;
-    work_.received = false;
     work_.sealed = false;
     work_.undone = why;
     work_.undone_at = now_;

@@ -43,7 +43,6 @@ private:
     struct progress {
         bool checkpointed = false;
         bool stopped = false;
-        bool received = false;      // by the target, which is ready: no abort from here on
         bool sealed = false;        // R10: standby.signal is on disk
         wal_position checkpoint{};  // where the shutdown checkpoint's record starts
         boot_time ask_again{};
@@ -58,7 +57,7 @@ private:
 
     [[nodiscard]] std::optional<std::string> why_not_successor(node_id to) const;
     [[nodiscard]] std::string one_is_planned(const planned_switchover& plan) const;
-    void propose_stop();
+    void next_phase(switchover_plan::phase at);
     void await_successor();
     void consent();
     void undo(const std::string& why);

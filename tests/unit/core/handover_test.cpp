@@ -31,7 +31,6 @@ struct handing_over {
         REQUIRE(n.last_task<stop_server>() != nullptr);
         n.task_done(true, at_lsn(6000, timeline));
         REQUIRE(n.last<handover_question>(1) != nullptr);
-        REQUIRE(n.last<handover_question>(4) != nullptr);  // the other standby
         question = n.last<handover_question>(1)->id;
         n.forget();
     }
@@ -65,20 +64,22 @@ TEST_CASE("R38: as long as the target receives, it is waited for") {
     }
 }
 
-TEST_CASE("R38: consent waits for the seal and for no round, and is too late for an abort") {
-    handing_over h;
-    h.answer(true, 6120);
-    REQUIRE(h.n.last_task<seal_server>() != nullptr);
-    CHECK(h.n.last<accept>(1) == nullptr);
-    h.n.feed(operator_request{8, abort_switchover{}});
-    h.n.pass(50ms);
-    h.agree();
-    CHECK(h.n.last<release>(1) == nullptr);
-    h.n.task_done();
-    REQUIRE(h.n.last<release>(1) != nullptr);
-    CHECK(h.n.last<release>(1)->successor == 1);
-    // R13: it can write nothing any more, and is not certainly dead yet.
-    CHECK(h.n.daemon.server().state == server_state::unknown);
+TEST_CASE("R38: the server is sealed while the others accept the phase, and consent waits") {
+    for (const bool sealed_first : {true, false}) {
+        handing_over h;
+        h.answer(true, 6120);
+        REQUIRE(h.n.last_task<seal_server>() != nullptr);
+        const auto first = [&] { sealed_first ? h.n.task_done() : h.agree(); };
+        const auto second = [&] { sealed_first ? h.agree() : h.n.task_done(); };
+        first();
+        INFO("sealed first: " << sealed_first);
+        CHECK(h.n.last<release>(1) == nullptr);
+        second();
+        REQUIRE(h.n.last<release>(1) != nullptr);
+        CHECK(h.n.last<release>(1)->successor == 1);
+        // R13: it can write nothing any more, and is not certainly dead yet.
+        CHECK(h.n.daemon.server().state == server_state::unknown);
+    }
 }
 
 TEST_CASE("R38: a server that cannot be sealed is started again as the primary") {
@@ -145,28 +146,7 @@ TEST_CASE("R38: a standby of the old primary is frozen while that one is sealed"
     CHECK_FALSE(freezes(2, phase::stopping, false));
     CHECK(freezes(2, phase::stopping, true));  // it has the shutdown checkpoint
     CHECK_FALSE(freezes(4, phase::stopping, false));
-    CHECK(freezes(4, phase::stopping, true));
-    CHECK(freezes(4, phase::handing_over, false));  // by a leader of an earlier version
-}
-
-TEST_CASE("R38: another standby streams until it has everything, or the old primary consents") {
-    for (const bool consent : {true, false}) {
-        cluster_state value = agreed();
-        value.switchover = switchover_plan{77, 1, 2, switchover_plan::phase::stopping};
-        lone_node n(stored(4, value));
-        n.receive(1, n.heartbeat_of(1, 1, 9, false));
-        n.see_standby(5000, 1);
-        n.receive(1, handover_question{77, at_lsn(5100)});
-        n.see_standby(5100, 1);
-        CHECK(n.last_task<freeze_server>() == nullptr);
-        if (consent)
-            n.receive(1, release{{1, 1}, 2, {}});
-        else
-            n.see_standby(5220, 1);
-        INFO("consent: " << consent);
-        CHECK(n.last_task<freeze_server>() != nullptr);
-        CHECK(n.last<handover_answer>(1) == nullptr);
-    }
+    CHECK(freezes(4, phase::handing_over, false));
 }
 
 TEST_CASE("a standby that a person has shut down is left to that person for a while") {

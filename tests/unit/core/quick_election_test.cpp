@@ -158,8 +158,10 @@ TEST_CASE("a candidate whose disk hangs gives up, and nobody waits for it any mo
     CHECK(n.daemon.view().role == "candidate");
     CHECK(could_lead());
     n.pass(2s);
-    CHECK(n.daemon.view().role != "candidate");
     CHECK_FALSE(could_lead());
+    CHECK(n.daemon.view().role == "candidate");  // a sole voter with a slow disk would win yet
+    n.pass(4s);
+    CHECK(n.daemon.view().role != "candidate");
     n.release_disk(true);
     CHECK(could_lead());
 }

@@ -158,11 +158,11 @@ TEST_CASE("R38: consent lets its target prepare without asking around first") {
         n.receive(1, release{{1, 1}, successor});
         n.pass(10ms);
         INFO("in favour of node " << successor);
-        REQUIRE(n.last_task<freeze_server>() != nullptr);
-        n.task_done(true, at_lsn(5000));
+        CHECK((n.last_task<freeze_server>() != nullptr) == (successor == 2));
         CHECK(n.last<prevote_request>(3) == nullptr);
-        REQUIRE((n.last<prepare>(3) != nullptr) == (successor == 2));
         if (successor != 2) continue;
+        n.task_done(true, at_lsn(5000));
+        REQUIRE(n.last<prepare>(3) != nullptr);
         // One attempt: after it the others are asked as always (R19).
         n.pass(2s);
         n.see_standby(5000, 0);

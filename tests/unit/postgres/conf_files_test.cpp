@@ -108,6 +108,9 @@ TEST_CASE("a server whose last start nobody knows is started with its configurat
         put(data / "postmaster.opts", "/bin/postgres " + words + "\n");
         CHECK(start_arguments(data, root.path()) == R"("-p" "5433")");
     }
+    fs::create_directory_symlink("data", data.parent_path() / "current");
+    put(data / "postmaster.opts", "/bin/postgres \"-D\" \"current\"\n");
+    CHECK(start_arguments(data, root.path()).empty());
     // The folder of another configuration: initdb's own must not take its place.
     put(data / "postmaster.opts", "/bin/postgres \"-D\" \"conf\"\n");
     CHECK(start_arguments(data, root.path()) == R"("-D" "conf")");

@@ -4,6 +4,7 @@
 #include "catch.hpp"
 #include "held_process.hpp"
 #include "postgres/life_pipe.hpp"
+#include "postgres/server_kill.hpp"
 #include "process/proc_table.hpp"
 
 using namespace repld;
@@ -68,6 +69,25 @@ TEST_CASE("a death is told once, and a fence at that moment leaves no process") 
     CHECK_FALSE(process::is_alive(checkpointer));
     CHECK(a->observe().core.state == server_state::stopped);
     CHECK(deaths == 1);
+}
+
+TEST_CASE("a fence need not wait until the kernel has freed the memory of the orphans") {
+    test_group group;
+    auto a = group.primary("a");
+    const pid_t checkpointer = checkpointer_of(*a);
+    held_process child(checkpointer);  // does not end by itself
+    a->kill_postmaster();
+    must(group.loop().run(
+        a->server().fence(platform::boot_now(), "died", postgres::ended_when::exiting)));
+    const auto left = process::look_up(checkpointer);
+    CHECK((!left || left->exits));
+    CHECK(std::filesystem::exists(a->data() / "standby.signal"));
+    bool waited = false;
+    asio::co_spawn(group.loop().executor(), a->server().await_exits(10s),
+                   [&](const std::exception_ptr& thrown) { waited = !thrown; });
+    REQUIRE(group.loop().run_until([&] { return waited; }, 20s));
+    CHECK(must(postgres::living_server_processes(a->data())).empty());
+    CHECK(a->observe().core.state == server_state::stopped);
 }
 
 TEST_CASE("the end of a standby's stream is told without a look") {
