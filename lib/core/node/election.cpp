@@ -19,6 +19,12 @@ constexpr duration salvage_limit = std::chrono::milliseconds(1500);
 // After a release the next promise comes within this time. A write before it would hold it up.
 constexpr duration promise_follows = std::chrono::milliseconds(100);
 
+// Its last look came before the end of its stream, and the freeze under way tells a later position.
+// A question is put off until then, as during a candidate's look (R37).
+bool still_receives(const voter& votes, const server_observation& server) {
+    return votes.freezes_early() && server.streaming;
+}
+
 }  // namespace
 
 election::election(const node_config& config, outbox& out, standing& role, own_server& postgres,
@@ -274,7 +280,7 @@ void election::send_prepare(candidacy& c) {
 // --- questions and answers of others ------------------------------------------------------------
 
 bool election::put_off(const message_received& question) {
-    if (!is_looking()) return false;
+    if (!is_looking() && !still_receives(voter_, server_)) return false;
     std::erase_if(put_off_,
                   [&](const auto& earlier) { return earlier.from.from == question.from.from; });
     put_off_.push_back(question);
@@ -282,7 +288,8 @@ bool election::put_off(const message_received& question) {
 }
 
 std::vector<message_received> election::take_put_off() {
-    return is_looking() ? std::vector<message_received>{} : std::exchange(put_off_, {});
+    if (is_looking() || still_receives(voter_, server_)) return {};
+    return std::exchange(put_off_, {});
 }
 
 void election::hear(const envelope& from, const prevote_answer& m) {

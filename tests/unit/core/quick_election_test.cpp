@@ -133,6 +133,22 @@ TEST_CASE("R37 a candidate compares others with the position at the end of its e
     CHECK(n.last<prepare>(3) != nullptr);
 }
 
+// Otherwise the asking node would take itself for the one with the most WAL, whatever the
+// priorities.
+TEST_CASE("R37 a standby whose stream is ending tells its position when it knows it") {
+    lone_node n(stored(2));
+    n.receive(1, lone_node::heartbeat_of(1, 1, 9, true));
+    n.see_standby(5000, 1);
+    n.receive(1, postmaster_lost{{1, 1}});
+    n.receive(1, release{{1, 1}, 0, {}});
+    n.receive(4, prevote_request{77, at_lsn(5100), {}, 0});
+    CHECK(n.last<prevote_answer>(4) == nullptr);
+    n.task_done(true, at_lsn(5100));
+    REQUIRE(n.last<prevote_answer>(4) != nullptr);
+    CHECK(n.last<prevote_answer>(4)->position == at_lsn(5100));
+    CHECK(n.last<prevote_answer>(4)->could_lead);
+}
+
 TEST_CASE("R16 a candidate that was refused before the end of its early freeze asks again") {
     lone_node n = freezing_early();
     n.receive(1, release{{1, 1}, 0, {}});
