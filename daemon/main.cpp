@@ -6,7 +6,6 @@
 #include <csignal>
 #include <filesystem>
 #include <iostream>
-#include <thread>
 
 #include <CLI/CLI.hpp>
 
@@ -259,10 +258,7 @@ int run_folder(const std::filesystem::path& folder) {
         loop.end_coroutines();
     });
     async::spawn(loop.get_executor(), live(loop, all));
-    while (loop.run_one() != 0) {
-        loop.poll();
-        std::this_thread::sleep_for(all.gathers_for());
-    }
+    loop.run();
     return 0;
 }
 

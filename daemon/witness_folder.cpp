@@ -29,8 +29,6 @@ constexpr duration port_again_interval = std::chrono::seconds(1);
 // systemd waits 30 s. What the witnesses have promised is on the disk already.
 constexpr duration folder_leave_limit = std::chrono::seconds(10);
 constexpr unsigned looks_between_trims = 6;
-constexpr std::size_t gathers_from = 200;  // witnesses
-constexpr duration gather_time = std::chrono::milliseconds(4);
 constexpr std::size_t file_threads = 8;
 // As many saves may wait for the disk at a time, and share its syncs.
 constexpr std::size_t store_threads = 16;
@@ -131,10 +129,6 @@ task<void> witness_folder::run() {
         // Thousands of handshakes at once leave a fifth of the heap empty, between the links.
         if (looks % looks_between_trims == 0) shared_.threads->post([] { ::malloc_trim(0); });
     }
-}
-
-duration witness_folder::gathers_for() const {
-    return shared_.nodes < gathers_from ? duration::zero() : gather_time;
 }
 
 task<void> witness_folder::look() {

@@ -40,9 +40,6 @@ public:
     task<void> start();
     // Looks for new files, and tries again those that failed, until leave().
     task<void> run();
-    // How long the loop rests when it has nothing to do, so that it finds several messages when it
-    // wakes: to wake up costs more than a heartbeat does. Zero unless there are many witnesses.
-    [[nodiscard]] duration gathers_for() const;
     // Every witness reads its file again.
     void reload();
     // Ends the witnesses, and then the loop.
