@@ -124,7 +124,7 @@ void keeper::time_passes() {
     if (leaving_.has_left()) return;
     if (!standing_.leads()) guard_.settle(server_.state);
     finish_leaving();
-    if (fence_marked() || durable_.has_left()) return;
+    if (fence_marked() || durable_.has_left() || leaving_.has_left()) return;
     if (config_.role != node_role::data || !durable_.in_cluster() || standing_.leads()) return;
     if (postgres_.is_busy() && server_.state != server_state::primary && !waits_in_vain()) return;
     if (server_.state == server_state::standby && successor_.makes_room())

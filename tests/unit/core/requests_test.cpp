@@ -19,6 +19,18 @@ TEST_CASE(
     CHECK_SAFE(w);
 }
 
+TEST_CASE("step_down: a server whose host goes down is not started again") {
+    lone_node n(stored(2));
+    n.lead({1, 2, 3});
+    n.forget();
+    n.feed(operator_request{9, step_down{"its host goes down", true}});
+    REQUIRE(n.last_task<fence_server>() != nullptr);
+    n.task_done();
+    n.pass(1s);
+    CHECK(n.replies.size() == 1);
+    CHECK(n.last_task<start_standby>() == nullptr);
+}
+
 TEST_CASE("step_down: a stop that hangs ends before the lease does") {
     for (const auto& margin : {"20%", "40%"}) {
         script w({3, 0, {}, 1});
