@@ -94,8 +94,9 @@ patroni_facts own_patroni(const node_parts& here, const health_facts& own) {
     f.replay_paused = seen.replay_paused;
     f.restores_wal = !seen.restore_command.empty();
     f.senders = seen.senders;
-    f.started = here.inquiry.last().started;
-    f.pending_restart = here.inquiry.last().pending_restart;
+    server_inquiry::findings found = here.inquiry.last();
+    f.started = std::move(found.started);
+    f.pending_restart = std::move(found.pending_restart);
     return f;
 }
 
@@ -152,7 +153,7 @@ metrics_facts own_metrics(const node_parts& here, const health_facts& own) {
     m.replay_paused = seen.replay_paused;
     m.slots = seen.slots;
     m.wal_end = seen.wal_end;
-    const server_inquiry::findings& found = here.inquiry.last();
+    const server_inquiry::findings found = here.inquiry.last();
     m.pending_restart = found.pending_restart.is_object();
     m.unarchived = found.unarchived;
     m.archive_fails = found.archive_fails;

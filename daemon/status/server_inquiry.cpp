@@ -9,6 +9,7 @@
 
 #include "checks/server_facts.hpp"
 #include "local_node.hpp"
+#include "platform/boottime.hpp"
 #include "postgres/archive_status.hpp"
 #include "postgres/connection.hpp"
 #include "schema/event_reader.hpp"
@@ -20,6 +21,8 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr duration inquiry_interval = 10s;
+// A server that has started is asked within this time.
+constexpr duration first_inquiry_interval = 1s;
 constexpr duration inquiry_limit = 5s;
 // Observations of the server share this connection. If they wait too long, the lead ends.
 constexpr duration shared_link_limit = 1s;
@@ -50,15 +53,28 @@ timeline_id promoted_timeline(const schema::event_row& event) {
 server_inquiry::server_inquiry(local_node& here) : here_(here), timer_(here.loop) {}
 
 task<void> server_inquiry::run() {
+    boot_time due{};
     while (!here_.stopped) {
-        if (here_.config.http) {
-            co_await look();
+        const bool is_due = platform::boot_now() >= due;
+        if (here_.config.http && (is_due || postmaster() != last_.postmaster)) co_await look();
+        if (here_.config.http && is_due) {
             co_await learn_timelines();
+            due = platform::boot_now() + inquiry_interval - first_inquiry_interval;
         }
         if (here_.stopped) co_return;
-        timer_.expires_after(inquiry_interval);
-        co_await timer_.async_wait(as_result);
+        co_await here_.beat.next(timer_,
+                                 here_.config.http ? first_inquiry_interval : inquiry_interval);
     }
+}
+
+pid_t server_inquiry::postmaster() const {
+    if (!here_.server) return 0;
+    const postgres::observation& seen = here_.server->last();
+    return seen.server_version != 0 && !seen.by_files ? seen.postmaster : 0;
+}
+
+server_inquiry::findings server_inquiry::last() const {
+    return last_.postmaster == postmaster() ? last_ : findings{};
 }
 
 task<std::optional<double>> server_inquiry::database_size(duration patience) {
@@ -71,9 +87,8 @@ task<std::optional<double>> server_inquiry::database_size(duration patience) {
 
 task<void> server_inquiry::look() {
     const postgres::observation seen = here_.server->last();
-    findings found;
-    const bool up = seen.postmaster != 0 && seen.server_version != 0 && !seen.by_files;
-    if (!up) {
+    findings found{postmaster()};
+    if (found.postmaster == 0) {
         last_ = std::move(found);
         co_return;
     }

@@ -3,6 +3,8 @@
 // Event loop only.
 #pragma once
 
+#include <sys/types.h>
+
 #include <cstddef>
 #include <optional>
 #include <string>
@@ -25,20 +27,22 @@ public:
     task<void> run();
     void stop() { timer_.cancel(); }
 
-    // Empty while the server is down, and until it has been asked.
     struct findings {
+        pid_t postmaster = 0;              // of which they are; 0: none ran
         std::string started{};             // as patroni_facts has it
         nlohmann::json pending_restart{};  // the same
         std::optional<std::size_t>
             unarchived{};            // files that wait to be archived; nothing: none is
         bool archive_fails = false;  // it refused the last file that it was given
     };
-    [[nodiscard]] const findings& last() const { return last_; }
+    // Empty while the server is down, and after each start until it has been asked.
+    [[nodiscard]] findings last() const;
     [[nodiscard]] const timeline_times& timelines() const { return timelines_; }
     // In bytes, of all databases. Nothing: not known yet, or there is no server here.
     [[nodiscard]] task<std::optional<double>> database_size(duration patience);
 
 private:
+    [[nodiscard]] pid_t postmaster() const;  // 0: none answers
     task<void> look();
     task<void> learn_timelines();
 

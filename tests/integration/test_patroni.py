@@ -13,6 +13,9 @@ from lab import http, settings
 from lab.lab import wait_for
 
 OK, WARNING, CRITICAL = 0, 1, 2
+STARTED = "select (pg_postmaster_start_time() at time zone 'UTC')::text || '+00:00'"
+# Of a primary. pg_control_checkpoint() has it only after the first checkpoint.
+TIMELINE = "select ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int"
 
 
 def others(lab, host):
@@ -41,10 +44,9 @@ def test_node_document(trio):
     told = http.ask(primary, "/patroni").json
     assert (told["state"], told["role"]) == ("running", "primary"), told
     assert told["patroni"] == {"version": "4.0.0", "scope": trio.show()["cluster"], "name": primary.node_name}
-    assert told["timeline"] == primary.value("select timeline_id from pg_control_checkpoint()")
+    assert told["timeline"] == primary.value(TIMELINE)
     assert told["database_system_identifier"] == str(primary.value("select system_identifier from pg_control_system()"))
-    assert told["postmaster_start_time"] == primary.value(
-        "select (pg_postmaster_start_time() at time zone 'UTC')::text || '+00:00'")
+    assert told["postmaster_start_time"] == primary.value(STARTED)
     assert {(each["application_name"], each["state"]) for each in told["replication"]} == {
         (host.node_name, "streaming") for host in others(trio, primary)}
     now = primary.value("select extract(epoch from now())::int")
@@ -69,6 +71,21 @@ def test_pending_restart(trio):
     wait_for(lambda: "pending_restart" not in http.ask(standby, "/patroni").json, 30, "no restart is needed any more")
 
 
+def test_nothing_is_told_of_a_server_that_has_ended(trio):
+    """Who restarts a server because of pending_restart must not be told to do it again."""
+    standby = others(trio, trio.primary())[0]
+    for change in ("set max_connections = 70", "reset max_connections"):
+        standby.sql(f"alter system {change}")
+        standby.sql("select pg_reload_conf()")
+        wait_for(lambda: "pending_restart" in http.ask(standby, "/patroni").json, 30, "a restart is needed")
+        standby.replctl("node", "service", "--action", "restart")
+        told = wait_for(lambda: (now := http.ask(standby, "/patroni").json).get("postmaster_start_time") and now,
+                        20, "the server was asked")
+        assert told["postmaster_start_time"] == standby.value(STARTED)
+        assert "pending_restart" not in told
+    trio.wait_healthy(60)
+
+
 def test_configuration_is_the_same_everywhere_and_follows_the_settings(trio):
     def told():
         return {http.ask(host, "/config").text for host in trio.hosts.values()}
@@ -84,7 +101,7 @@ def test_configuration_is_the_same_everywhere_and_follows_the_settings(trio):
 def test_history(trio):
     old = trio.primary()
     new = others(trio, old)[0]
-    left = old.value("select timeline_id from pg_control_checkpoint()")
+    left = old.value(TIMELINE)
     old.replctl("standby", "switchover", "--to", new.node_name)
     trio.wait_healthy(60)
     for host in trio.data_hosts():
@@ -93,7 +110,7 @@ def test_history(trio):
         ((_, place, reason, when, who),) = told
         assert who == new.node_name and reason == "no recovery target specified", told
         assert abs(new.value("select extract(epoch from now() - %s::timestamptz)::int", (when,))) < 60, told
-        timeline = new.value("select timeline_id from pg_control_checkpoint()")
+        timeline = new.value(TIMELINE)
         file = os.path.join(new.data, "pg_wal", f"{timeline:08X}.history")
         with open(file, encoding="utf-8") as history:
             high, low = history.read().strip().splitlines()[-1].split("\t")[1].split("/")
