@@ -21,7 +21,7 @@ constexpr duration shared_memory_rest = std::chrono::minutes(10);
 constexpr duration shared_sleep_max = std::chrono::seconds(5);
 // Standbys and the witness have little to say to each other, and pings after 1.2 s would be most of
 // what the process sends and reads.
-constexpr int shared_quiet_seconds = 30;
+constexpr int shared_quiet_seconds = 60;
 
 logging::level level_of(net::log_level l) {
     switch (l) {

@@ -36,6 +36,7 @@ node_status own_status(const node_parts& here) {
     if (here.archive) s.archived_history = here.archive->known();
     if (here.server) s.guard = here.guard ? here.guard->trouble() : "off";
     s.troubles = here.troubles();
+    s.few_rounds = here.shared != nullptr;
     if (here.proofs.certificate()) {
         s.certificate = here.proofs.certificate()->shown.fingerprint();
         s.certificate_begin = here.proofs.certificate()->shown.begin_time();

@@ -1,5 +1,6 @@
 #include "status/status_board.hpp"
 
+#include "core/few_rounds.hpp"
 #include "core/quorum.hpp"
 #include "postgres/server.hpp"
 #include "status/told_values.hpp"
@@ -39,7 +40,6 @@ std::vector<node_id> status_board::outdated(const cluster_state& state, node_id 
     for (const member& m : state.members) {
         if (m.id == self) continue;
         const auto heard = heard_at(m.id);
-        // A witness of many clusters answers every second heartbeat.
         const bool old = !heard || (m.role == node_role::data
                                         ? age(m.id, now) > fresh
                                         : now - *heard > fresh + state.settings.heartbeat_interval);
@@ -82,9 +82,13 @@ schema::snapshot status_board::snapshot(const cluster_state& state, node_id lead
         const auto it = rows_.find(m.id);
         const bool known = it != rows_.end();
         const duration silence = known ? now - *heard_at(m.id) : duration::max();
-        const bool reachable = known && silence <= silence_limit(state);
         const node_status blank;
         const node_status& s = known ? it->second.status : blank;
+        // Nobody is asked before this is written, and such a witness gets fewer heartbeats.
+        const duration left_out =
+            s.few_rounds ? few_rounds_interval(state.settings) - state.settings.heartbeat_interval
+                         : duration::zero();
+        const bool reachable = known && silence <= silence_limit(state) + left_out;
         const std::string role = m.role == node_role::witness ? "witness"
                                  : m.id == leader             ? "primary"
                                                               : "standby";

@@ -37,6 +37,7 @@ void each_field(Status& s, Codec& codec) {
     codec.optional("paused_ms", s.paused_ms);
     codec.optional("certificate", s.certificate);
     codec.optional("certificate_begin", s.certificate_begin);
+    codec.optional("few_rounds", s.few_rounds);
 }
 
 struct status_writer {

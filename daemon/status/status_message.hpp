@@ -41,6 +41,7 @@ struct node_status {
     // The fingerprint of the certificate that it shows; empty: none, or an earlier version.
     std::string certificate;
     std::int64_t certificate_begin = 0;  // in seconds since 1970
+    bool few_rounds = false;             // node_config::wants_few_rounds
     // The next members are those of the leader.
     bool leads = false;
     bool has_quorum = false;

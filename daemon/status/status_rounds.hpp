@@ -20,7 +20,7 @@ namespace repld {
 // All members are told at least this often: a message may be lost.
 inline constexpr duration status_rest = std::chrono::seconds(10);
 // The same between a witness and the others, who use nothing of it but the changes.
-inline constexpr duration witness_status_rest = std::chrono::seconds(30);
+inline constexpr duration witness_status_rest = std::chrono::minutes(2);
 
 class status_rounds {
 public:

@@ -30,8 +30,7 @@ struct node_config {
     // How long they may wait in a quiet cluster, whose nodes only count on. How far the primary has
     // written waits with them as long as it moves by little of `max_lag`. 0: they do not rest.
     duration memory_rest{};
-    // Many clusters share this witness: while one of them does not need it, every second heartbeat
-    // is enough.
+    // Many clusters share this witness. One that does not need it sends it fewer heartbeats.
     bool wants_few_rounds = false;
     // The node wants a tick at least so often.
     duration sleep_max = std::chrono::seconds(1);

@@ -190,9 +190,10 @@ void connection::finish() {
     queue_wake_.cancel();
 }
 
-void connection::set_idle_limit(duration limit) {
+void connection::set_idle_limit(duration limit, duration theirs) {
     if (limit < limits_.idle_limit) silence_from_ = std::max(silence_from_, clock::now());
     limits_.idle_limit = limit;
+    their_idle_limit_ = theirs;
     watch_timer_.cancel();
 }
 
@@ -260,9 +261,13 @@ connection::clock::time_point connection::idle_end() const {
     return std::max(received_at_, silence_from_) + limits_.idle_limit;
 }
 
+connection::clock::time_point connection::next_ping() const {
+    return posted_at_ + std::max(limits_.idle_limit, their_idle_limit_) * 2 / 5;
+}
+
 connection::clock::time_point connection::next_check() const {
     auto next = idle_end();
-    if (!finishing_) next = std::min(next, posted_at_ + limits_.idle_limit * 2 / 5);
+    if (!finishing_) next = std::min(next, next_ping());
     if (write_progress_at_) {
         next = std::min(next, *write_progress_at_ + std::max(write_limit_min, limits_.idle_limit));
     }
@@ -296,7 +301,7 @@ void connection::check(clock::time_point now) {
                          .message = address() + " has not read anything for " + text(write_limit)});
         return;
     }
-    if (now >= posted_at_ + limits_.idle_limit * 2 / 5 && !finishing_) {
+    if (now >= next_ping() && !finishing_) {
         static_cast<void>(post(envelope_type::ping, ping_text()));
     }
 }

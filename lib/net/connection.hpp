@@ -75,7 +75,8 @@ public:
     void allow_client();  // asks over the network
     void allow_server();  // answers this client
     // With a shorter limit the silence so far does not count: the other end was free to be silent.
-    void set_idle_limit(duration limit);
+    // `theirs` is the other end's limit, if that is longer. Pings are sent for that one.
+    void set_idle_limit(duration limit, duration theirs = {});
     // Null: it is read at any speed.
     void set_intake(std::shared_ptr<intake> shared) { intake_ = std::move(shared); }
 
@@ -102,6 +103,7 @@ private:
     void make_room(std::size_t bytes);
     void drop_oldest();
     [[nodiscard]] clock::time_point idle_end() const;
+    [[nodiscard]] clock::time_point next_ping() const;
     [[nodiscard]] clock::time_point next_check() const;
     void forgive_stall(clock::time_point planned);
     void check(clock::time_point now);
@@ -109,6 +111,7 @@ private:
     asio::any_io_executor executor_;
     std::shared_ptr<byte_stream> stream_;
     connection_limits limits_;
+    duration their_idle_limit_{};
     frame_decoder decoder_;
     std::shared_ptr<intake> intake_;
     asio::steady_timer intake_timer_;

@@ -98,8 +98,7 @@ void mesh_core::set_leading(bool leads) {
 
 void mesh_core::renew_idle_limits() {
     for (const auto& [id, peer] : peers_) {
-        for (const auto& link : peer->links)
-            link->stream->set_idle_limit(idle_limit_with(*peer, link->remote));
+        for (const auto& link : peer->links) limit_silence(*link->stream, *peer, link->remote);
     }
 }
 
@@ -211,7 +210,7 @@ void mesh_core::drop_peer(const peer_ptr& peer) {
 mesh_core::link_ptr mesh_core::add_link(std::shared_ptr<connection> stream, hello remote,
                                         link_origin origin) {
     const auto peer = peer_of(remote.node);
-    stream->set_idle_limit(idle_limit_with(*peer, remote));
+    limit_silence(*stream, *peer, remote);
     stream->set_intake(intake_);
     request_origin asker{.from = request_origin::channel::peer,
                          .node = remote.node,
@@ -396,13 +395,12 @@ connection_limits mesh_core::limits() const {
 }
 
 // The lease may hang on the answers of members to a leader's heartbeats. So its end does not wait
-// as long as the other one may be quiet. Pings are needless, since every second heartbeat is
-// answered.
-duration mesh_core::idle_limit_with(const peer_state& peer, const hello& other) const {
+// as long as the other one may be quiet: at least every fourth heartbeat is answered.
+void mesh_core::limit_silence(connection& with, const peer_state& peer, const hello& other) const {
     const duration quiet = quiet_time(callbacks_.own_hello(), other);
     const bool answers = leads_ && peer.endpoint && !peer.endpoint->leaves;
     const duration usual = settings_.idle_limit;
-    return std::max(usual, answers ? std::min(2 * usual, quiet) : quiet);
+    with.set_idle_limit(std::max(usual, answers ? std::min(3 * usual, quiet) : quiet), quiet);
 }
 
 }  // namespace repld::net

@@ -111,7 +111,7 @@ private:
     result<void> check_hello(const hello& other, const link_origin& origin, node_id expected) const;
     void track(const std::shared_ptr<byte_stream>& stream);
     [[nodiscard]] connection_limits limits() const;
-    [[nodiscard]] duration idle_limit_with(const peer_state& peer, const hello& other) const;
+    void limit_silence(connection& with, const peer_state& peer, const hello& other) const;
     void renew_idle_limits();
 
     // mesh_dial.cpp

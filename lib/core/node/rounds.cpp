@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/few_rounds.hpp"
 #include "core/node/rounds.hpp"
 #include "core/quorum.hpp"
 #include "core/upstream.hpp"
@@ -156,7 +157,7 @@ void rounds::send_due_round() {
         to.begin(), to.end(), [&](node_id id) { return !spares || !can_leave_out(id); });
     left_out_.assign(others, to.end());
     to.erase(others, to.end());
-    next_to_all_ = !left_out_.empty();
+    next_to_all_ = false;
     if (!left_out_.empty())
         left_out_until_ = now_ + sent_value().settings.heartbeat_interval / patience_share;
     send_round(to);
@@ -164,12 +165,15 @@ void rounds::send_due_round() {
 
 void rounds::ask_left_out() {
     if (left_out_.empty() || now_ < left_out_until_) return;
-    left_out_until_ = {};
     send_round(std::exchange(left_out_, {}));
 }
 
 bool rounds::can_leave_out(node_id id) const {
-    return lease_.wants_few_rounds(id) && lease_.accepted(id, under_) >= sent_value().version;
+    const auto answered = lease_.answered_at(id);
+    const cluster_settings& settings = sent_value().settings;
+    return lease_.wants_few_rounds(id) && lease_.accepted(id, under_) >= sent_value().version &&
+           answered &&
+           now_ - *answered < few_rounds_interval(settings) - settings.heartbeat_interval / 2;
 }
 
 bool rounds::has_majority_without_them() const {
@@ -239,8 +243,8 @@ bool rounds::answered_lately(node_id id) const {
     // The last round, or the one before it while the last is still under way.
     const duration interval = sent_value().settings.heartbeat_interval;
     const bool rested = lease_.wants_few_rounds(id) && now_ < left_out_until_ + 2 * interval;
-    const int rounds = rested ? 3 : 2;
-    return answered && now_ - *answered < rounds * interval + interval / 2;
+    const duration between = rested ? few_rounds_interval(sent_value().settings) : interval;
+    return answered && now_ - *answered < between + interval + interval / 2;
 }
 
 bool rounds::majority_answered_lately(const voter_set& voters) const {

@@ -40,8 +40,8 @@ public:
     // --- the rounds
     void send_round(const std::vector<node_id>& to);
     void send_round_to_all();
-    // The periodic one. Every second leaves out those who want few (node_config::wants_few_rounds),
-    // unless they are needed.
+    // The periodic one. Those who want few (node_config::wants_few_rounds) are left out until
+    // few_rounds_interval() has passed since their last answer, unless they are needed.
     void send_due_round();
     // They get it all the same when it finds no majority without them.
     void ask_left_out();

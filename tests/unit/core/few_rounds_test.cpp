@@ -1,4 +1,6 @@
-// A witness that many clusters share is left out of every second round, unless it is needed.
+// A witness that many clusters share is left out of most rounds, unless it is needed.
+#include "core/few_rounds.hpp"
+
 #include "catch.hpp"
 #include "lone_node.hpp"
 #include "scripted.hpp"
@@ -58,14 +60,42 @@ private:
 
 }  // namespace
 
-TEST_CASE("a witness of many clusters gets every second heartbeat while others are a majority") {
+TEST_CASE("a witness of many clusters gets every fourth heartbeat while others are a majority") {
     leader_of_three n;
-    CHECK(n.pass(20s) == 10);
+    CHECK(n.pass(20s) == 5);
     REQUIRE(n.node.daemon.lease_end().has_value());
 }
 
+TEST_CASE("the grant of a witness of many clusters outlasts the time between its heartbeats") {
+    const auto between = [](duration lease, duration interval) {
+        cluster_settings s;
+        s.lease_duration = lease;
+        s.heartbeat_interval = interval;
+        return few_rounds_interval(s);
+    };
+    CHECK(between(3s, 1s) == 2s);
+    CHECK(between(2s, 400ms) == 1200ms);
+    CHECK(between(60s, 1s) == 4s);
+}
+
+TEST_CASE("a witness of many clusters counts as reached between its heartbeats") {
+    leader_of_three n;
+    for (int i = 0; i < 100; ++i) {
+        n.pass(100ms);
+        REQUIRE(n.node.daemon.view().reached == 3);
+    }
+}
+
+TEST_CASE("a witness of many clusters that does not answer gets every heartbeat") {
+    leader_of_three n;
+    n.answers = {1};
+    n.pass(6s);
+    CHECK(n.node.daemon.view().reached == 2);
+    CHECK(n.pass(10s) == 10);
+}
+
 TEST_CASE("a witness of many clusters is asked at once when a round finds no majority without it") {
-    for (const auto rounds_before : {0s, 1s}) {
+    for (const auto rounds_before : {0s, 1s, 2s, 3s}) {
         leader_of_three n;
         n.pass(rounds_before);
         n.answers = {3};

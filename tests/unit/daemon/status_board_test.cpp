@@ -215,13 +215,26 @@ TEST_CASE("a status travels whole, and a broken one is refused") {
     for (const auto& [key, value] : whole.items()) {
         // An older daemon does not tell them.
         static const std::set<std::string> optional{
-            "guard", "paused_ms",  "replay_age_seconds", "archived_history", "troubles",
-            "login", "login_hint", "certificate",        "certificate_begin"};
+            "guard", "paused_ms",  "replay_age_seconds", "archived_history",  "troubles",
+            "login", "login_hint", "certificate",        "certificate_begin", "few_rounds"};
         if (optional.contains(key)) continue;
         auto less = whole;
         less.erase(key);
         CHECK_FALSE(decode_status(less).has_value());
     }
+}
+
+TEST_CASE("the schema shows a witness of many clusters as active between its heartbeats") {
+    const auto active = [](bool few_rounds, duration silence) {
+        status_board board = healthy(boot_time{10s});
+        node_status witness = node_of(9, "witness");
+        witness.few_rounds = few_rounds;
+        board.put(*decode_status(encode(witness)), boot_time{10s});
+        return board.snapshot(three(), 1, boot_time{10s} + silence).nodes.at(2).active;
+    };
+    CHECK(active(true, 4500ms));
+    CHECK_FALSE(active(true, 6500ms));
+    CHECK_FALSE(active(false, 4500ms));
 }
 
 TEST_CASE("the rows of the schema say the same") {

@@ -209,7 +209,7 @@ TEST_CASE("a link that may be quiet lives without pings, unless the other end is
 }
 
 // A balancer before the witness may keep a link up whose other end is gone.
-TEST_CASE("a node that leads ends a link that may be quiet after twice the usual time") {
+TEST_CASE("a node that leads ends a link that may be quiet after three times the usual limit") {
     event_loop loop;
     mesh_settings quick;
     quick.idle_limit = 500ms;
@@ -233,6 +233,20 @@ TEST_CASE("a node that leads ends a link that may be quiet after twice the usual
     leader.mesh->set_leading(false);
     loop.run_for(1s);
     CHECK(leader.changes.size() == 3);
+}
+
+TEST_CASE("a node that leads sends no pings between rare heartbeats to a witness") {
+    event_loop loop;
+    mesh_settings quick;
+    quick.idle_limit = 1s;
+    test_node witness(loop, {.id = 9, .settings = quick, .quiet_seconds = 30});
+    test_node leader(loop, {.id = 1, .settings = quick});
+    leader.set_peers({&witness});
+    REQUIRE(loop.until([&] { return both_linked(witness, leader); }));
+    leader.mesh->set_leading(true);
+    loop.run_for(1500ms);
+    REQUIRE(witness.mesh->silence(1).has_value());
+    CHECK(*witness.mesh->silence(1) >= 1400ms);
 }
 
 TEST_CASE("the link to a witness that leaves may be quiet: it gets no heartbeats any more") {
