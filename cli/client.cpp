@@ -38,6 +38,8 @@ error no_answer(std::string detail) {
 // A daemon that is being started makes its socket within milliseconds; its guard may first have to
 // end processes of the last daemon.
 constexpr duration socket_patience = std::chrono::seconds(2);
+// A witness of many clusters looks for new files every five seconds.
+constexpr duration new_witness_patience = std::chrono::seconds(8);
 constexpr duration start_patience = std::chrono::seconds(15);
 
 void rest_for(duration span) {
@@ -162,7 +164,10 @@ result<response> ask_local(const host_settings& host, const request& question, c
                            const progress_handler& on_progress) {
     json body{{"command", question.command}, {"args", question.args}};
     // Scripts type the next command right after the one that starts the daemon.
-    if (question.what == effect::changes) net::await_control(host.control_socket, socket_patience);
+    if (question.what == effect::changes)
+        net::await_control(host.control_socket, question.command == "witness join"
+                                                    ? new_witness_patience
+                                                    : socket_patience);
     const auto begun = std::chrono::steady_clock::now();
     const duration most = wait.silence ? start_patience : std::min(start_patience, wait.overall);
     auto answer = call_daemon(host, body, wait, on_progress);

@@ -177,6 +177,7 @@ task<void> witness_folder::open(place_ptr one) {
 }
 
 task<void> witness_folder::begin(place_ptr one, opened_witness opened) {
+    const bool is_new = started_;
     // The port that most clusters share is theirs first.
     while (!started_ && !opened.config.peer.cert_file.empty()) {
         asio::steady_timer turn(loop_, first_look_poll);
@@ -212,6 +213,7 @@ task<void> witness_folder::begin(place_ptr one, opened_witness opened) {
                        },
                        &shared_};
     one->node = std::make_unique<node_daemon>(loop_, std::move(start), *one->log);
+    if (is_new) one->log->info("its file is new or mended; its witness starts");
     const auto started = co_await one->node->start();
     if (started) co_return;
     one->log->error(to_string(started.error()) + "\nIt is not tried again before repld restarts.");
@@ -260,8 +262,9 @@ result<void> witness_folder::listen(net::peer_mesh& mesh, const config::peer_sec
     const bool due = !common.taken && now - common.tried >= port_again_interval;
     if (!common.port || due) {
         common.port = std::make_unique<net::shared_port>(
-            loop_.get_executor(), [logs = logs_](net::log_level level, const std::string& text) {
-                if (level != net::log_level::debug) logs->text.warning(text);
+            loop_.get_executor(), [this](net::log_level level, const std::string& text) {
+                // Members call before their cluster's key has been read.
+                if (started_ && level != net::log_level::debug) logs_->text.warning(text);
             });
         common.taken = common.port->listen(own.listen.host, own.listen.port);
         common.tried = now;

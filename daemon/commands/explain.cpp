@@ -67,7 +67,7 @@ json own_explanation(const node_parts& here, const std::vector<std::string>& of_
         lines.push_back(
             "It holds the lease of ballot " + to_string(v.promised) + " since " +
             span(v.leading_for) + "; " + std::to_string(v.reached) + " of " +
-            std::to_string(v.voters) + " voters answered the last heartbeat, and " +
+            std::to_string(v.voters) + " voters answer its heartbeats, and " +
             format_duration(std::chrono::floor<std::chrono::milliseconds>(v.lease_left)) +
             " of the lease are left.");
         if (!v.writable) lines.push_back("It is not writable yet: " + v.state + ".");

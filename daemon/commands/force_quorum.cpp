@@ -5,6 +5,7 @@
 #include "core/units.hpp"
 #include "limits.hpp"
 #include "node_parts.hpp"
+#include "status/status_exchange.hpp"
 
 namespace repld {
 
@@ -25,6 +26,15 @@ json consequences(const std::string& names, const std::string& primary, bool syn
                   " are removed from the cluster. To bring such a host back, empty its state "
                   "directory and its data directory, then \"replctl node join\".");
     return all;
+}
+
+// The link to a witness of many clusters stays up for a minute when that hangs. It has as long to
+// answer as any other link may be silent.
+task<bool> still_answers(node_parts& here, node_id linked) {
+    const duration limit = std::max<duration>(3 * here.interval(), std::chrono::seconds(2));
+    if (const auto silence = here.mesh.silence(linked); silence && *silence <= limit)
+        co_return true;
+    co_return co_await ask_for_status(here, linked, limit);
 }
 
 }  // namespace
@@ -51,8 +61,10 @@ task<json> api_force_quorum(node_parts& here, command_call call) {
     if (order.lost.empty())
         co_return refuse(
             {errc::usage, "which nodes are lost?", "", "Name each of them: --lost n1 --lost w."});
-    for (const auto& link : here.mesh.links())
-        if (link.up) order.reachable.insert(link.peer);
+    for (const auto& link : here.mesh.links()) {
+        if (!link.up || !order.lost.contains(link.peer)) continue;
+        if (co_await still_answers(here, link.peer)) order.reachable.insert(link.peer);
+    }
     if (const auto why = here.core.core().why_not_force(order)) co_return refuse(*why);
     json result = {{"node", here.config.node.name},
                    {"lost", call.args["lost"]},

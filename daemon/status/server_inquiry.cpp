@@ -56,7 +56,8 @@ task<void> server_inquiry::run() {
     boot_time due{};
     while (!here_.stopped) {
         const bool is_due = platform::boot_now() >= due;
-        if (here_.config.http && (is_due || postmaster() != last_.postmaster)) co_await look();
+        const bool is_new = postmaster() != 0 && postmaster() != last_.postmaster;
+        if (here_.config.http && (is_due || is_new)) co_await look();
         if (here_.config.http && is_due) {
             co_await learn_timelines();
             due = platform::boot_now() + inquiry_interval - first_inquiry_interval;
@@ -74,7 +75,8 @@ pid_t server_inquiry::postmaster() const {
 }
 
 server_inquiry::findings server_inquiry::last() const {
-    return last_.postmaster == postmaster() ? last_ : findings{};
+    const bool same = here_.server && here_.server->last().postmaster == last_.postmaster;
+    return same ? last_ : findings{};
 }
 
 task<std::optional<double>> server_inquiry::database_size(duration patience) {

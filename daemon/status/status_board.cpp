@@ -40,9 +40,8 @@ std::vector<node_id> status_board::outdated(const cluster_state& state, node_id 
     for (const member& m : state.members) {
         if (m.id == self) continue;
         const auto heard = heard_at(m.id);
-        const bool old = !heard || (m.role == node_role::data
-                                        ? age(m.id, now) > fresh
-                                        : now - *heard > fresh + state.settings.heartbeat_interval);
+        const bool old =
+            !heard || (m.role == node_role::data ? age(m.id, now) : now - *heard) > fresh;
         if (old) ids.push_back(m.id);
     }
     return ids;

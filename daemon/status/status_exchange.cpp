@@ -16,14 +16,14 @@ namespace {
 // A person waits. A member without a link costs no time, and the link to one that hangs ends soon.
 constexpr duration status_answer_limit = std::chrono::milliseconds(500);
 
-task<bool> ask_for_status(node_parts& here, node_id of) {
+}  // namespace
+
+task<bool> ask_for_status(node_parts& here, node_id of, duration limit) {
     json request = {{"command", "own status"}, {"args", json::object()}};
-    const auto reply = co_await here.mesh.call(of, std::move(request), status_answer_limit, {});
+    const auto reply = co_await here.mesh.call(of, std::move(request), limit, {});
     if (reply) take_status(here, of, member_of(member_of(*reply, "result"), "status"));
     co_return reply.has_value();
 }
-
-}  // namespace
 
 void publish_status(node_parts& here) {
     if (here.stopped || !here.core.core().durable().in_cluster()) return;
@@ -63,7 +63,7 @@ task<void> renew_statuses(node_parts& here) {
     if (here.stopped || here.state() == nullptr) co_return;
     std::vector<task<bool>> asked;
     for (const node_id id : here.board.outdated(*here.state(), here.id(), platform::boot_now()))
-        asked.push_back(ask_for_status(here, id));
+        asked.push_back(ask_for_status(here, id, status_answer_limit));
     if (!asked.empty()) co_await all_of(std::move(asked));
 }
 

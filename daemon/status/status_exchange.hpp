@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "async/asio.hpp"
+#include "core/time.hpp"
 #include "core/types.hpp"
 
 namespace repld {
@@ -18,6 +19,8 @@ void tell_status(node_parts& here);
 void send_status(node_parts& here, node_id to);
 // The status that a member has told.
 void take_status(node_parts& here, node_id from, const nlohmann::json& told);
+// False: it has not answered in time.
+task<bool> ask_for_status(node_parts& here, node_id of, duration limit);
 // Asks members whose last status has grown old, before somebody sees the board. It takes a moment
 // at most: one that does not answer stays as it was.
 task<void> renew_statuses(node_parts& here);

@@ -25,8 +25,8 @@ struct member {
     std::string machine_id;  // of the host (R24)
     std::string name;
     node_role role = node_role::data;
-    std::string address;   // host:port of the peer port
-    std::string conninfo;  // how other hosts reach its PostgreSQL; empty on a witness
+    std::string address{};   // host:port of the peer port
+    std::string conninfo{};  // how other hosts reach its PostgreSQL; empty on a witness
     std::string location = "default";
     int priority = 100;  // 0: never elected by itself
     voter_choice votes = voter_choice::automatic;
@@ -98,7 +98,7 @@ struct planned_switchover {
     duration at{};          // wall clock, since 1970
     duration stop_limit{};  // as in the request that begins it
     bool force = false;
-    std::string by;  // the person that asked for it
+    std::string by{};  // the person that asked for it
     bool operator==(const planned_switchover&) const = default;
 };
 

@@ -24,7 +24,7 @@ struct prevote_answer {
     std::string reason;  // why not
     ballot promised{};   // lets the candidate choose a term above it
     // The answering node's own candidacy: its position when known, and whether it could lead.
-    std::optional<wal_position> position;
+    std::optional<wal_position> position{};
     // Where that position's history left the last timeline that the answering node knows from the
     // register. This counts when the position's own timeline is unknown to all (R26).
     std::optional<wal_position> settled{};
@@ -111,6 +111,7 @@ struct release {
     node_id successor = 0;  // of a switchover: the node that stands for election first; 0: any
     // R35: where the WAL of that server ends. Its daemon gives the missing part to the others.
     std::optional<wal_position> end{};
+    std::string why{};  // for people; empty from an earlier version
 };
 
 // R10: a fence_command, or a person, has made certain that `closed.node` writes no more under that

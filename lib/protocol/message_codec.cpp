@@ -136,6 +136,7 @@ void fields(Codec c, typename Codec::template of<release>& m) {
     c("closed", m.closed);
     c("successor", m.successor);
     c("end", m.end);
+    c.if_set("why", m.why);
 }
 
 template <class Codec>

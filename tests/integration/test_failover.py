@@ -32,6 +32,8 @@ def test_crash_failover(trio):
     assert record.longest_gap(since=moment).seconds < 5
     shown = trio.show(old)
     assert shown["leader"] == new.name and shown["term"] > term
+    explained = trio["w"].replctl("cluster", "explain").out
+    assert f'by a majority, after "{old.name}" released its lease under ballot' in explained, explained
 
 
 def test_three_in_a_row(trio):

@@ -1,5 +1,6 @@
 """One process is the witness of two clusters. Whatever happens to one of them, the other has its vote."""
 import os
+import signal
 
 import pytest
 
@@ -63,8 +64,8 @@ def build(lab):
     join(lab, "shop")
     # The process finds a new file by itself.
     write_configuration(witness, "blog")
-    wait_for(lambda: status(witness, "blog"), 15, "the second witness answers")
     join(lab, "blog")
+    assert "blog: its file is new" in witness.log_text()
 
 
 def is_whole(lab, cluster):
@@ -109,6 +110,23 @@ def lose_primary(lab, cluster):
     wait_for(lambda: lab.primaries([left]), 30, f"{cluster}: {left.name} is elected with the vote of the witness")
     lab.start_daemon(old)
     is_whole(lab, cluster)
+
+
+def test_a_witness_that_hangs_can_be_declared_lost_though_its_link_stays(lab):
+    pair = [lab[name] for name in CLUSTERS["shop"]]
+    old = lab.primary(pair)
+    left = next(host for host in pair if host is not old)
+
+    def force():
+        return left.replctl("cluster", "force-quorum", "--lost", old.node_name, "--lost", "w", "--dry-run", check=False)
+    lab["w"].daemon.send_signal(signal.SIGSTOP)
+    try:
+        old.power_off()
+        wait_for(lambda: force().code == 0, 25, "the silent witness counts as lost")
+    finally:
+        lab["w"].daemon.send_signal(signal.SIGCONT)
+    lab.start_daemon(old)
+    is_whole(lab, "shop")
 
 
 def restarted(witness, change):

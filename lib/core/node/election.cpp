@@ -316,11 +316,13 @@ void election::hear(const envelope& from, const promise_answer& m) {
 // R10
 void election::hear(const envelope& from, const release& m) {
     if (m.closed.node != from.from) return;
-    const bool covered = voter_.close(
-        m.closed,
-        durable_.name_of(from.from) + " released its lease under ballot " + to_string(m.closed) +
-            (m.successor != 0 ? ", in favour of " + durable_.name_of(m.successor) : std::string()),
-        promise_follows);
+    std::string how =
+        durable_.name_of(from.from) + " released its lease under ballot " + to_string(m.closed);
+    if (m.successor != 0)
+        how += ", in favour of " + durable_.name_of(m.successor);
+    else if (!m.why.empty())
+        how += ": " + m.why;
+    const bool covered = voter_.close(m.closed, how, promise_follows);
     note_unsent(m);
     if (auto* c = candidate(); c && c->at == candidacy::phase::asking) plan_to_ask_again(*c);
     if (covered) successor_.hear(m);

@@ -200,7 +200,9 @@ void election::win(const candidacy& c, const accepted_value& basis) {
     postgres_.trust_data();
     standing_.settle();
     out_.say(severity::notice, "elected",
-             "was promised ballot " + to_string(c.under) + " by a majority", std::move(evidence));
+             "was promised ballot " + to_string(c.under) + " by a majority, after " +
+                 voter_.end_of_lease(),
+             std::move(evidence));
     leader_.be_elected(c.under, c.attempt, std::move(value));
 }
 

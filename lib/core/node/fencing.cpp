@@ -101,7 +101,7 @@ void fencing::resume_here(std::uint64_t id) {
     const auto written = out_.write();
     // The node that is elected need not be this one.
     out_.post_all(rounds_.everybody(), fenced{closed, true}, written);
-    voter_.drop_closed_lease();
+    voter_.drop_closed_lease("a person resumed the cluster");
     standing_.wait({});
     out_.say(severity::notice, "resumed", "the cluster is resumed: a primary is elected");
     out_.when_durable(written, reply{id, {}});

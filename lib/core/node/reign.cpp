@@ -120,14 +120,14 @@ void reign::end(std::string why, node_id successor, std::optional<wal_position> 
     const auto voters = rounds_.everybody();
     rounds_.leave_open(why);
     voter_.note_closed(closed);
-    voter_.drop_closed_lease();
+    voter_.drop_closed_lease(why);
     others_.forget_leader();
     guard_.renew_token();
     const auto written = out_.write();
     guard_.disarm_for_good();
     for (const node_id id : voters)
         if (id != config_.id)
-            guard_.when_disarmed(written, send{id, {}, release{closed, successor, wal_end}});
+            guard_.when_disarmed(written, send{id, {}, release{closed, successor, wal_end, why}});
     for (const auto& request : waiting_)
         out_.put(reply{request.request, error{errc::unreachable, "the leader stepped down", why}});
     waiting_.clear();

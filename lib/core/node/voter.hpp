@@ -60,7 +60,9 @@ public:
     // Records that the ballot is closed and drops its lease, but no other. True when there was such
     // a lease. The record may wait for a promise, which is written with it, for `patience`.
     bool close(const ballot& closed, const std::string& how, duration patience = {});
-    void drop_closed_lease();
+    void drop_closed_lease(const std::string& why);
+    // For people: how the last lease ended. Precondition: none is granted.
+    [[nodiscard]] std::string end_of_lease() const;
 
     // --- a promise takes a freeze of the own server first (R14)
     [[nodiscard]] bool is_promising() const { return promise_work_.has_value(); }
@@ -122,7 +124,8 @@ private:
 
     boot_time wait_until_;  // R9
     std::optional<grant_record> grant_;
-    boot_time larger_until_;  // R6: grants of the longer duration run until then
+    std::string dropped_because_;  // the last grant
+    boot_time larger_until_;       // R6: grants of the longer duration run until then
     std::pair<ballot, round_number> last_round_{};
     std::optional<promise_work> promise_work_;
     std::uint64_t early_freeze_ = 0;  // its task

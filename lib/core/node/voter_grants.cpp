@@ -246,6 +246,7 @@ bool voter::close(const ballot& closed, const std::string& how, duration patienc
                    (!in_force(rule::release_names_ballot) && grant_->to.node == closed.node));
     if (covers) {
         grant_.reset();
+        dropped_because_ = how;
         out_.say(severity::notice, "", how);
         standing_.wait({});
         standing_.forget_failures();
@@ -259,6 +260,7 @@ void voter::start_over() {
     drop_promise_work();
     refused_.reset();
     grant_.reset();
+    dropped_because_.clear();
     wait_until_ = larger_until_ = now_;
 }
 
@@ -269,8 +271,15 @@ void voter::readmit() {
 }
 
 // Drops the lease that this node granted itself, because its ballot is closed.
-void voter::drop_closed_lease() {
-    if (grant_ && durable_.is_closed(grant_->to)) grant_.reset();
+void voter::drop_closed_lease(const std::string& why) {
+    if (!grant_ || !durable_.is_closed(grant_->to)) return;
+    grant_.reset();
+    dropped_because_ = "this node gave up its own lease: " + why;
+}
+
+std::string voter::end_of_lease() const {
+    if (grant_) return "the lease of " + durable_.name_of(grant_->to.node) + " ran out";
+    return dropped_because_.empty() ? "a start without a leader" : dropped_because_;
 }
 
 void voter::wake(alarm& next) const {

@@ -35,6 +35,23 @@ TEST_CASE(
     CHECK_SAFE(w);
 }
 
+TEST_CASE("the next primary tells how the lease before its own ended") {
+    script w({2, 1, {}, 1});
+    w.create_and_join_all();
+    std::string cause;
+    SECTION("released") {
+        w.crash_postmaster(1);
+        cause = R"(after "n1" released its lease under ballot 1.1: its PostgreSQL has died)";
+    }
+    SECTION("run out") {
+        w.power_off(1);
+        cause = R"(after the lease of "n1" ran out)";
+    }
+    REQUIRE(w.run_until([&] { return w.leader() == 2; }, 20s));
+    INFO(w.tell());
+    CHECK(w.tell().find("by a majority, " + cause) != std::string::npos);
+}
+
 TEST_CASE("the postmaster dies with WAL that nobody has: the old primary is rewound to the fork") {
     script w({2, 1, {}, 1});
     w.create_and_join_all();

@@ -141,6 +141,8 @@ TEST_CASE("asked before people look: data nodes with an old status, and who has 
     CHECK(board.outdated(three(), 1, boot_time{20s}) == std::vector<node_id>{2, 9});
     sign = boot_time{10s};
     CHECK(board.outdated(three(), 9, boot_time{20s}) == std::vector<node_id>{1, 2});
+    of_witness = boot_time{18s};  // the wait for node 2 must not make it unreachable
+    CHECK(board.outdated(three(), 1, boot_time{20s}) == std::vector<node_id>{2, 9});
     of_witness = boot_time{19s};
     CHECK(board.outdated(three(), 1, boot_time{20s}) == std::vector<node_id>{2});
 }

@@ -6,6 +6,7 @@
 #include "postgres/life_pipe.hpp"
 #include "postgres/server_kill.hpp"
 #include "process/proc_table.hpp"
+#include "slow_to_exit.hpp"
 
 using namespace repld;
 using namespace repld::testing;
@@ -88,6 +89,29 @@ TEST_CASE("a fence need not wait until the kernel has freed the memory of the or
     REQUIRE(group.loop().run_until([&] { return waited; }, 20s));
     CHECK(must(postgres::living_server_processes(a->data())).empty());
     CHECK(a->observe().core.state == server_state::stopped);
+}
+
+TEST_CASE("R29 a process that cannot finish its exit counts as ended only where that is enough") {
+    const slow_to_exit orphan;
+    if (orphan.pid() <= 0) {
+        WARN("skipped: this user can make no namespace for processes");
+        return;
+    }
+    const auto seen = process::look_up(orphan.pid());
+    REQUIRE(seen.has_value());
+    test_group group;
+    auto a = group.primary("a");
+    async::disk_worker looking(duration::zero());
+    const auto kill = [&](postgres::ended_when ended, duration limit) {
+        const postgres::server_process noted{orphan.pid(), seen->start_ticks};
+        return group.loop().run(postgres::kill_all(looking, a->data(), {noted},
+                                                   platform::boot_now() + limit,
+                                                   postgres::second_look::own, ended));
+    };
+    CHECK(kill(postgres::ended_when::exiting, 10s).has_value());
+    const auto waited = kill(postgres::ended_when::gone, 1s);
+    REQUIRE_FALSE(waited.has_value());
+    CHECK(waited.error().code == errc::timed_out);
 }
 
 TEST_CASE("the end of a standby's stream is told without a look") {

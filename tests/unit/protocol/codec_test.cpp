@@ -94,7 +94,7 @@ void round_trip(const M& m) {
         if (key == "accepted" || key == "position" || key == "settled" || key == "newer")
             continue;  // optional in some messages
         if (key == "unsure" || key == "end" || key == "written" || key == "cannot_follow" ||
-            key == "wants_few_rounds")
+            key == "wants_few_rounds" || key == "why")
             continue;  // not in earlier ones
         auto less = wire;
         less.erase(key);
@@ -207,7 +207,7 @@ TEST_CASE("every message comes back as it was") {
     round_trip(
         grant_answer{{1, 2}, 3, true, "", std::chrono::seconds(2), {1, 2}, {1, 2}, 8, 2, 0, true});
     round_trip(release{{5, 1}, 3, {}});
-    round_trip(release{{5, 1}, 0, wal_position{2, lsn{0x3000148}}});
+    round_trip(release{{5, 1}, 0, wal_position{2, lsn{0x3000148}}, "the postmaster died"});
     round_trip(fenced{{5, 1}, true});
     round_trip(handover_question{7, {2, lsn{3}}});
     round_trip(postmaster_lost{{7, 2}});
