@@ -26,7 +26,7 @@ expect lost 0
    8.775s  n1    released ballot 1.1: the lease could not be renewed; no answer from "n2", "n3"
    8.775s  n1    its PostgreSQL does not run; starts it as a standby
    8.914s  n2    asks for the lead with ballot 2.2, WAL 0/30C9868 on timeline 1
-   8.918s  n2    was promised ballot 2.2 by a majority
+   8.918s  n2    was promised ballot 2.2 by a majority, after the lease of "n1" ran out
    8.940s  n2    promotes its PostgreSQL to timeline 3 under ballot 2.2
    8.972s  n2    PostgreSQL accepts writes on 0/30C98B8 on timeline 3
    8.973s  n2    is the primary on timeline 3, which begins at 0/30C9868

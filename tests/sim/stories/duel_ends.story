@@ -27,7 +27,7 @@ calm at 8s
    5.614s  n2    is no leader yet: no majority would promise (2 of 5 voters)
    6.146s  n4    is no leader yet: waits: "n5" has more WAL (0/303F696 on timeline 1, own 0/303E953 on timeline 1)
    6.550s  n5    asks for the lead with ballot 3.5, WAL 0/303F696 on timeline 1
-   6.782s  n5    was promised ballot 3.5 by a majority
+   6.782s  n5    was promised ballot 3.5 by a majority, after the lease of "n1" ran out
    6.911s  n5    promotes its PostgreSQL to timeline 3 under ballot 3.5
    7.000s  n1    the machine is up again
    7.005s  n5    PostgreSQL accepts writes on 0/303F6E6 on timeline 3

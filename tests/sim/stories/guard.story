@@ -11,7 +11,7 @@ expect elections 1..2
    2.000s  world the daemon of n1 hangs
    2.703s  n1    its guard fires: the deadline has passed
    2.853s  n2    asks for the lead with ballot 2.2, WAL 0/305248F on timeline 1
-   2.857s  n2    was promised ballot 2.2 by a majority
+   2.857s  n2    was promised ballot 2.2 by a majority, after the lease of "n1" ran out
    2.860s  n2    promotes its PostgreSQL to timeline 3 under ballot 2.2
    2.977s  n2    PostgreSQL accepts writes on 0/30524DF on timeline 3
    2.978s  n2    is the primary on timeline 3, which begins at 0/305248F

@@ -20,7 +20,7 @@ calm at 6s
    2.880s  n1    its guard fires: the deadline has passed
    2.887s  n1    released ballot 1.1: the lease could not be renewed; no answer from "n4"
    2.887s  n1    its PostgreSQL does not run; starts it as a standby
-   2.915s  n3    "n1" released its lease under ballot 1.1
+   2.915s  n3    "n1" released its lease under ballot 1.1: the lease could not be renewed; no answer from "n4"
    3.381s  n2    is no leader yet: no majority would promise (1 of 3 voters)
    3.386s  n4    is no leader yet: no majority would promise (1 of 3 voters): "n2": the candidate stands at 0/3042101 on timeline 1, behind its own 0/30424D4 on timeline 1
    3.566s  n1    is no leader yet: no majority would promise (2 of 3 voters)
@@ -28,7 +28,7 @@ calm at 6s
    5.944s  n4    is no leader yet: waits: "n1" is preferred
    5.968s  n1    asks for the lead with ballot 2.1, WAL 0/3053CE1 on timeline 1
    6.000s  world all faults end
-   6.055s  n1    was promised ballot 2.1 by a majority
+   6.055s  n1    was promised ballot 2.1 by a majority, after this node gave up its own lease: the lease could not be renewed; no answer from "n4"
    6.117s  n1    promotes its PostgreSQL to timeline 3 under ballot 2.1
    6.233s  n1    PostgreSQL accepts writes on 0/3053D31 on timeline 3
    6.234s  n1    is the primary on timeline 3, which begins at 0/3053CE1

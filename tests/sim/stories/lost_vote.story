@@ -16,7 +16,7 @@ calm at 7s
    2.709s  n1    released ballot 1.1: the lease could not be renewed; no answer from "n2", "n3"
    2.709s  n1    its PostgreSQL does not run; starts it as a standby
    2.847s  n3    asks for the lead with ballot 2.3, WAL 0/3040E56 on timeline 1
-   2.873s  n3    was promised ballot 2.3 by a majority
+   2.873s  n3    was promised ballot 2.3 by a majority, after the lease of "n1" ran out
    2.876s  n3    promotes its PostgreSQL to timeline 3 under ballot 2.3
    2.906s  n3    PostgreSQL accepts writes on 0/3040EA6 on timeline 3
    2.906s  n3    is the primary on timeline 3, which begins at 0/3040E56
@@ -34,7 +34,7 @@ calm at 7s
    5.104s  n3    a majority has answered and one lease has passed; votes again
    5.116s  n2    does not try to become the leader: its WAL position is not known: replay has not reached the end of its WAL
    5.227s  n3    asks for the lead with ballot 3.3, WAL 0/3053B6A on timeline 3
-   5.253s  n3    was promised ballot 3.3 by a majority
+   5.253s  n3    was promised ballot 3.3 by a majority, after a start without a leader
    5.258s  n3    promotes its PostgreSQL to timeline 5 under ballot 3.3
    5.355s  n3    PostgreSQL accepts writes on 0/3053BBA on timeline 5
    5.357s  n3    is the primary on timeline 5, which begins at 0/3053B6A

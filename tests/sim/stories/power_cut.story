@@ -20,7 +20,7 @@ expect leader n1 at 5500ms
    4.060s  n2    is no leader yet: no majority would promise (1 of 3 voters): "n1": the candidate stands at 0/3040CF2 on timeline 1, behind its own 0/3040E56 on timeline 1; "n3": it was started lately and waits another 135 ms
    4.200s  n3    is no leader yet: waits: "n1" is preferred
    4.733s  n1    asks for the lead with ballot 2.1, WAL 0/3040E56 on timeline 1
-   4.758s  n1    was promised ballot 2.1 by a majority
+   4.758s  n1    was promised ballot 2.1 by a majority, after a start without a leader
    4.761s  n2    is no leader yet: no majority would promise (1 of 3 voters): "n1": the lease of "n1" runs for another 997 ms; "n3": the candidate stands at 0/3040CF2 on timeline 1, behind its own 0/3040E56 on timeline 1
    4.762s  n1    promotes its PostgreSQL to timeline 3 under ballot 2.1
    4.865s  n1    PostgreSQL accepts writes on 0/3040EA6 on timeline 3

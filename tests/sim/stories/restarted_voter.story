@@ -19,7 +19,7 @@ expect elections 1..2
    3.874s  n2    is no leader yet: no majority would promise (1 of 3 voters): "n3": it was started lately and waits another 574 ms
    4.018s  n1    is no leader yet: no majority would promise (1 of 3 voters)
    4.513s  n2    asks for the lead with ballot 2.2, WAL 0/3040CF2 on timeline 1
-   4.518s  n2    was promised ballot 2.2 by a majority
+   4.518s  n2    was promised ballot 2.2 by a majority, after the lease of "n1" ran out
    4.521s  n2    promotes its PostgreSQL to timeline 3 under ballot 2.2
    4.592s  n2    PostgreSQL accepts writes on 0/3040D42 on timeline 3
    4.593s  n2    is the primary on timeline 3, which begins at 0/3040CF2

@@ -15,7 +15,7 @@ expect elections 1..2
    2.709s  n1    released ballot 1.1: the lease could not be renewed; no answer from "n2", "n3"
    2.709s  n1    its PostgreSQL does not run; starts it as a standby
    2.847s  n3    asks for the lead with ballot 2.3, WAL 0/3040E56 on timeline 1
-   2.873s  n3    was promised ballot 2.3 by a majority
+   2.873s  n3    was promised ballot 2.3 by a majority, after the lease of "n1" ran out
    2.876s  n3    promotes its PostgreSQL to timeline 3 under ballot 2.3
    2.906s  n3    PostgreSQL accepts writes on 0/3040EA6 on timeline 3
    2.906s  n3    is the primary on timeline 3, which begins at 0/3040E56

@@ -23,7 +23,7 @@ expect elections 1..2
    7.294s  n1    released ballot 1.1: the lease could not be renewed; no answer from "n2", "n3"
    7.294s  n1    its PostgreSQL does not run; starts it as a standby
    7.928s  n2    asks for the lead with ballot 2.2, WAL 0/30944B0 on timeline 1
-   7.957s  n2    was promised ballot 2.2 by a majority
+   7.957s  n2    was promised ballot 2.2 by a majority, after the lease of "n1" ran out
    7.962s  n2    promotes its PostgreSQL to timeline 3 under ballot 2.2
    7.972s  n1    is no leader yet: no majority would promise (1 of 3 voters)
    8.056s  n2    PostgreSQL accepts writes on 0/3094500 on timeline 3

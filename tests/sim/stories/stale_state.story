@@ -19,11 +19,11 @@ expect lost 0
    4.001s  n1    stops accepting writes: its PostgreSQL has died
    4.003s  n1    released ballot 1.1: its PostgreSQL has died
    4.003s  n1    its PostgreSQL does not run; starts it as a standby
-   4.004s  n5    "n1" released its lease under ballot 1.1
-   4.004s  n2    "n1" released its lease under ballot 1.1
-   4.006s  n4    "n1" released its lease under ballot 1.1
+   4.004s  n5    "n1" released its lease under ballot 1.1: its PostgreSQL has died
+   4.004s  n2    "n1" released its lease under ballot 1.1: its PostgreSQL has died
+   4.006s  n4    "n1" released its lease under ballot 1.1: its PostgreSQL has died
    4.034s  n2    asks for the lead with ballot 2.2, WAL 0/30751B5 on timeline 1
-   4.039s  n2    was promised ballot 2.2 by a majority; "n1": its PostgreSQL is busy
+   4.039s  n2    was promised ballot 2.2 by a majority, after "n1" released its lease under ballot 1.1: its PostgreSQL has died; "n1": its PostgreSQL is busy
    4.044s  n2    promotes its PostgreSQL to timeline 3 under ballot 2.2
    4.125s  n2    PostgreSQL accepts writes on 0/3075205 on timeline 3
    4.125s  n2    is the primary on timeline 3, which begins at 0/30751B5

@@ -20,7 +20,7 @@ expect lost 0
    2.495s  n1    its PostgreSQL does not run; starts it as a standby
    2.913s  n2    is no leader yet: ballot 2.2 found no majority
    3.107s  n1    asks for the lead with ballot 2.1, WAL 0/3041574 on timeline 1
-   3.111s  n1    was promised ballot 2.1 by a majority
+   3.111s  n1    was promised ballot 2.1 by a majority, after this node gave up its own lease: switchover to "n2"
    3.115s  n1    promotes its PostgreSQL to timeline 3 under ballot 2.1
    3.168s  n1    PostgreSQL accepts writes on 0/30415C4 on timeline 3
    3.169s  n1    is the primary on timeline 3, which begins at 0/3041574

@@ -24,7 +24,7 @@ calm at 13s
    9.748s  n1    released ballot 1.1: the lease could not be renewed; no answer from "n2", "n3"
    9.748s  n1    its PostgreSQL does not run; starts it as a standby
    9.889s  n2    asks for the lead with ballot 2.2, WAL 0/30F235F on timeline 1
-   9.892s  n2    was promised ballot 2.2 by a majority
+   9.892s  n2    was promised ballot 2.2 by a majority, after the lease of "n1" ran out
    9.895s  n2    promotes its PostgreSQL to timeline 3 under ballot 2.2
    9.981s  n2    PostgreSQL accepts writes on 0/30F23AF on timeline 3
    9.982s  n2    is the primary on timeline 3, which begins at 0/30F235F
