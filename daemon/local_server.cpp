@@ -28,6 +28,7 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
     };
     context.upgrade_seed = [this](std::uint64_t from) { return ask_for_seed(from); };
     context.hold_clients = hooks.hold_clients;
+    context.is_member = [this] { return is_member(); };
     context.leader = [this] { return leader(); };
     context.interval = [this, pace = look_pace()]() mutable {
         const postgres::observation& seen = server->last();

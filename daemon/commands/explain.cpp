@@ -25,7 +25,7 @@ std::string span(duration d) {
 std::string evidence_of(const note& n) {
     std::string text;
     for (const auto& [key, value] : n.evidence)
-        text += (text.empty() ? "" : ", ") + key + " " + value;
+        text += (text.empty() ? "" : "; ") + key + ": " + value;
     return text.empty() ? text : " (" + text + ")";
 }
 

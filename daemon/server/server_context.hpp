@@ -31,6 +31,7 @@ struct server_host_context {
     std::function<task<result<std::string>>(node_id, wal_position from, duration limit)> unsent_wal;
     // R40: from the leader's daemon.
     postgres::seed_source upgrade_seed;
+    std::function<bool()> is_member;
     std::function<node_id()> leader;
     std::function<duration()> interval;
     // Waits on the timer for that time at most.

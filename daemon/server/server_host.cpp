@@ -109,7 +109,8 @@ task<postgres::observation> server_host::look() {
     if (seen.core.state == server_state::primary) was_standby_ = false;
     if (seen.by_files && login().text.empty()) login_.soon();
     copies_.release_wal(seen.core.streaming);
-    if (!in_hand)
+    // A host that is yet to join may have no data directory.
+    if (!in_hand && context_.is_member())
         if (const auto told = unknown_.look(seen.core, platform::boot_now())) context_.tell(*told);
     server_observation told = seen.core;
     if (seen.by_files && seen.core.state == server_state::primary) {

@@ -29,9 +29,13 @@ result<std::optional<fire_note>> take_note(const std::filesystem::path& run) {
 
 std::string describe(const fire_note& note, boot_time now) {
     std::string text = "the guard fenced PostgreSQL " + ms(now - note.ended) +
-                       " ago: " + std::string(note.why.view()) + "; " +
-                       std::to_string(note.killed) + " processes were killed, the last one gone " +
-                       ms(note.ended - note.deadline) + " after the deadline";
+                       " ago: " + std::string(note.why.view()) + "; ";
+    // As after a crash of the whole host: the time would read as if the server had run that long.
+    if (note.killed == 0)
+        text += "nothing of it ran any more";
+    else
+        text += std::to_string(note.killed) + " processes were killed, the last one gone " +
+                ms(note.ended - note.deadline) + " after the deadline";
     if (!note.signal_there) text += "; standby.signal could not be written";
     return text;
 }

@@ -4,6 +4,7 @@ import os
 import shutil
 import signal
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -279,3 +280,12 @@ def test_a_folder_that_postgres_may_not_read(new_lab):
     sandbox.give(closed)
     lab.join(second, first)
     lab.wait_healthy(60)
+
+
+def test_a_host_that_waits_for_its_first_copy_raises_no_alarm(new_lab):
+    needs_product()
+    lab = new_lab("waits")
+    host = lab.add("n1", 1)
+    lab.start_daemon(host)
+    time.sleep(5)   # not for a state: a member tells of an unknown server after 3 s
+    assert "does not know whether its PostgreSQL is writable" not in host.log_text()

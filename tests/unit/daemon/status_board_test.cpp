@@ -226,6 +226,14 @@ TEST_CASE("a status travels whole, and a broken one is refused") {
     }
 }
 
+TEST_CASE("a voter that is shown as not reachable is not counted as reached") {
+    status_board board = healthy(boot_time{10s});
+    board.put(node_of(9, "witness"), boot_time{5s});
+    const auto shown = board.show(three(), leading(), 1, boot_time{10s});
+    CHECK(shown.body["nodes"][2]["reachable"] == false);
+    CHECK(shown.body["quorum"]["reached"] == 2);
+}
+
 TEST_CASE("the schema shows a witness of many clusters as active between its heartbeats") {
     const auto active = [](bool few_rounds, duration silence) {
         status_board board = healthy(boot_time{10s});

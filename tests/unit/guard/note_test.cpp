@@ -63,4 +63,7 @@ TEST_CASE("a note is reported once, and in one sentence") {
         describe(example(), boot_time(101s + 9ms)) ==
         "the guard fenced PostgreSQL 1000 ms ago: the deadline passed; no daemon was attached; 12 "
         "processes were killed, the last one gone 9 ms after the deadline");
+    auto in_vain = example();
+    in_vain.killed = 0;
+    CHECK(describe(in_vain, boot_time(101s + 9ms)).ends_with("; nothing of it ran any more"));
 }
