@@ -5,6 +5,8 @@ import os
 import signal
 
 from lab import settings
+from lab.lab import wait_for
+from lab.sql import Connection
 
 from faults.catalogue import scenario
 from faults.trial import set_values
@@ -94,6 +96,20 @@ def own_settings(host):
     return {name: value for name, value in rows if name not in moving}
 
 
+@contextlib.contextmanager
+def same_wal(trial):
+    """The writers wait for a lock, and every standby has received all WAL."""
+    link = Connection(trial.old.local_dsn)
+    try:
+        link.execute("begin")
+        link.execute("lock table lab_written in share mode")
+        wait_for(lambda: {host.value("select pg_last_wal_receive_lsn()") for host in trial.standbys}
+                 == {trial.old.value("select pg_current_wal_flush_lsn()")}, 10, "the standbys have the same WAL")
+        yield
+    finally:
+        link.close()
+
+
 @scenario("L.D5", topology="trio", failover="yes")
 def successor_lets_nobody_in(trial):
     """One standby lacks the pg_hba.conf lines for other hosts when the primary dies: the other one is promoted."""
@@ -105,7 +121,8 @@ def successor_lets_nobody_in(trial):
         # The daemons try each other's servers within 5 s when they find other settings, else every two minutes.
         trial.old.replctl("cluster", "settings", "history_retention", "8d")
         trial.stand_still(7)
-        trial.kill_postmaster(trial.old)
-        new = trial.await_successor()
+        with same_wal(trial):   # more WAL goes first all the same (R37)
+            trial.kill_postmaster(trial.old)
+            new = trial.await_successor()
         trial.check(new is good, f"{good.name} is promoted, not {closed.name}, to which nobody can connect")
         new.replctl("cluster", "settings", "history_retention", "7d")
