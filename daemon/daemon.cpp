@@ -10,6 +10,14 @@
 
 namespace repld {
 
+namespace {
+
+// An election changes the status of every node several times, and each would tell it to all others
+// while clients wait. Most elections are over by then.
+constexpr duration election_first = std::chrono::milliseconds(150);
+
+}  // namespace
+
 node_daemon::node_daemon(asio::io_context& loop, daemon_start start, logging::logger& log)
     : ended_(std::move(start.ended)),
       node_(loop, std::move(start), log, hooks()),
@@ -95,7 +103,7 @@ void node_daemon::tell_change(bool at_once) {
         return publish_status(node_);
     }
     if (std::exchange(change_waits_, true)) return;
-    change_timer_.expires_after(changes_collected_for(node_.state()));
+    change_timer_.expires_after(election_first);
     change_timer_.async_wait([this](const boost::system::error_code& cancelled) {
         if (!cancelled) tell_change(true);
     });

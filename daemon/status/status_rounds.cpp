@@ -29,12 +29,6 @@ bool uses_figures(const member& to, const node_status& own) {
 
 }  // namespace
 
-duration changes_collected_for(const cluster_state* known) {
-    using namespace std::chrono_literals;
-    const auto members = known != nullptr ? static_cast<int>(known->members.size()) : 0;
-    return std::clamp<duration>(members * 35ms, 150ms, 1s);
-}
-
 void status_rounds::met(node_id other, bool asks) {
     if (asks)
         expecting_.erase(other);

@@ -22,10 +22,6 @@ inline constexpr duration status_rest = std::chrono::seconds(10);
 // The same between a witness and the others, who use nothing of it but the changes.
 inline constexpr duration witness_status_rest = std::chrono::minutes(2);
 
-// An election changes the status of every node several times, and each would tell it to all others
-// while clients wait. Most elections are over after this time. Null: the node is in no cluster.
-[[nodiscard]] duration changes_collected_for(const cluster_state* known);
-
 class status_rounds {
 public:
     // The link to a member's process has come up. `asks`: net::hello::asks_for_status. One that

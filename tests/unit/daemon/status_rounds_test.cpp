@@ -106,15 +106,3 @@ TEST_CASE(
     CHECK(rounds.due(own, s, first_round + 3s).empty());
     CHECK(rounds.pause(1s, true) == status_rest);
 }
-
-TEST_CASE("the more members would hear the changes of an election, the longer they are collected") {
-    const auto among = [](std::size_t members) {
-        cluster_state s;
-        s.members.resize(members);
-        return changes_collected_for(&s);
-    };
-    CHECK(changes_collected_for(nullptr) == 150ms);
-    CHECK(among(4) == 150ms);
-    CHECK(among(10) == 350ms);
-    CHECK(among(100) == 1s);
-}
