@@ -172,8 +172,7 @@ status_board::shown status_board::show(const cluster_state& state, const node_vi
     if (view.failovers_rest > duration::zero())
         warn(nullptr, "failover",
              no_failover_for(view.failovers_rest, state.settings.failover_limit), acknowledge);
-    const std::size_t reached =
-        leader_here ? std::min(view.reached, reachable_voters) : reachable_voters;
+    const auto reached = leader_here ? std::min(view.reached, reachable_voters) : reachable_voters;
     if (2 * reachable_voters <= state.voters.size())
         warn(nullptr, "voters",
              "only " + std::to_string(reachable_voters) + " of " +
