@@ -256,6 +256,8 @@ def named_by(lab, host, section):
         lab.start_daemon(host, limit=30)
     restart(f"{before}poolers:\n{section}")
     try:
+        # A switchover knows only of the poolers of those that its checks have reached.
+        wait_for(lambda: lab.show(host)["leader"], 30, f"{host.name} hears the primary again")
         yield
     finally:
         restart(before)
