@@ -5,6 +5,7 @@
 
 #include "platform/boottime.hpp"
 #include "postgres/connection.hpp"
+#include "postgres/server_reload_errors.hpp"
 #include "schema/cluster_objects.hpp"
 
 namespace repld {
@@ -13,7 +14,6 @@ using json = nlohmann::json;
 
 namespace {
 
-// A setting that waits for a restart is no error in a file, although the view says so.
 constexpr const char* doctor_question = R"(
 SELECT pg_catalog.json_build_object(
   'version', current_setting('server_version'),
@@ -38,22 +38,23 @@ SELECT pg_catalog.json_build_object(
   'repmgr_preloaded', current_setting('shared_preload_libraries') ~ '\mrepmgr\M',
   'tablespaces', (SELECT coalesce(json_agg(spcname), '[]') FROM pg_tablespace
      WHERE spcname NOT IN ('pg_default', 'pg_global')),
-  'hba_errors', CASE WHEN (pg_stat_file(current_setting('hba_file'), true)).size IS NULL
-     THEN '["the file is not there"]' ELSE
-     (SELECT coalesce(json_agg('line ' || line_number || ': ' || error), '[]')
-     FROM pg_hba_file_rules WHERE error IS NOT NULL) END,
-  'file_errors', (SELECT coalesce(json_agg(coalesce(name, '?') || ': ' || error), '[]')
-     FROM pg_file_settings f WHERE error IS NOT NULL AND error NOT LIKE
-       'parameter "%" cannot be changed without restarting the server' AND NOT EXISTS
-       (SELECT FROM pg_settings s WHERE s.name = f.name AND s.pending_restart)),
   'pending_restart', (SELECT coalesce(json_agg(name), '[]') FROM pg_settings
      WHERE pending_restart),
+  'subscriptions', (SELECT coalesce(json_agg(subname ORDER BY subname), '[]') FROM pg_subscription
+     WHERE subenabled),
+  'local_commits', (SELECT coalesce(json_agg(concat_ws(' in ', 'role ' || r.rolname,
+       'database ' || d.datname, CASE WHEN setrole = 0 AND setdatabase = 0 THEN 'all roles' END)),
+       '[]')
+     FROM pg_db_role_setting LEFT JOIN pg_roles r ON r.oid = setrole
+       LEFT JOIN pg_database d ON d.oid = setdatabase
+     WHERE EXISTS (SELECT FROM unnest(setconfig) c
+       WHERE c ~* '^synchronous_commit=(off|false|no|0|local)$')),
   'held_settings', (SELECT coalesce(json_agg(name ORDER BY name), '[]') FROM pg_settings WHERE
      (name = 'synchronous_standby_names' AND setting ~ '_repld_hold')
      OR (name = 'wal_keep_size' AND setting = '1048577')
      OR (name = 'restore_command' AND setting = 'false'
-         AND (pg_stat_file('repld.restore_command', true)).size IS NOT NULL))
-)::text AS facts)";
+         AND (pg_stat_file('repld.restore_command', true)).size IS NOT NULL)),
+)";
 
 std::string array_text(const std::vector<std::string>& values) {
     std::string text = "{";
@@ -64,13 +65,26 @@ std::string array_text(const std::vector<std::string>& values) {
 
 }  // namespace
 
+std::string file_errors_sql() {
+    return R"(
+  'hba_errors', CASE WHEN (pg_stat_file(current_setting('hba_file'), true)).size IS NULL
+     THEN '["the file is not there"]' ELSE
+     (SELECT coalesce(json_agg('line ' || line_number || ': ' || error), '[]')
+     FROM pg_catalog.pg_hba_file_rules() WHERE error IS NOT NULL) END,
+  'file_errors', (SELECT coalesce(json_agg(concat_ws(': ',
+       nullif(e->>'file', '') || ':' || (e->>'line'), nullif(e->>'name', ''), e->>'reason')), '[]')
+     FROM json_array_elements()" +
+           postgres::config_errors_sql() + ") e)";
+}
+
 task<result<json>> ask_doctor_facts(std::string conninfo, std::string role, duration limit) {
     const boot_time deadline = platform::boot_now() + limit;
     auto opened = co_await postgres::connection::open(std::move(conninfo), limit);
     if (!opened) co_return opened.error();
     std::vector<std::optional<std::string>> parameters{std::move(role),
                                                        array_text(schema::rewind_functions())};
-    const auto rows = co_await (*opened)->query(doctor_question, std::move(parameters),
+    std::string sql = doctor_question + file_errors_sql() + ")::text AS facts";
+    const auto rows = co_await (*opened)->query(std::move(sql), std::move(parameters),
                                                 deadline - platform::boot_now());
     if (!rows) co_return rows.error();
     json facts = json::parse(rows->text(0, "facts"), nullptr, false);

@@ -17,4 +17,7 @@ namespace repld {
 [[nodiscard]] task<result<nlohmann::json>> ask_doctor_facts(std::string conninfo, std::string role,
                                                             duration limit);
 
+// The arguments of json_build_object() that yield the facts for judge_files().
+[[nodiscard]] std::string file_errors_sql();
+
 }  // namespace repld

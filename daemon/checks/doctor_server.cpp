@@ -35,7 +35,12 @@ double limit_of(const json& facts, const char* key) {
 class server_checkup {
 public:
     server_checkup(const doctor_view& view, const member& m, const doctor_told& told)
-        : v_(view), state_(*view.state), me_(m), facts_(told.server), more_(told.more) {}
+        : v_(view),
+          state_(*view.state),
+          me_(m),
+          told_(told),
+          facts_(told.server),
+          more_(told.more) {}
 
     std::vector<doctor_finding> all() {
         if (!facts_.is_object() || !facts_.contains("limits")) {
@@ -62,6 +67,7 @@ public:
         settings();
         held_settings();
         files();
+        asynchronous_commits();
         tablespaces();
         return std::move(found_);
     }
@@ -259,7 +265,31 @@ private:
                           : "changed by repld until it can give them back: " + names);
     }
 
+    // In synchronous mode the health monitor reports subscriptions.
+    void asynchronous_commits() {
+        if (!leads()) return;
+        const std::string exempt = joined(member_of(more_, "local_commits"));
+        const std::string subscriptions = joined(member_of(more_, "subscriptions"));
+        if (state_.settings.synchronous > 0 && !exempt.empty())
+            add("durability", verdict::warning,
+                "synchronous_commit is off or local for " + exempt +
+                    ": a failover can lose their acknowledged commits",
+                "If that is not intended: ALTER ROLE or ALTER DATABASE ... RESET "
+                "synchronous_commit.");
+        if (state_.settings.synchronous == 0 && !subscriptions.empty())
+            add("durability", verdict::warning,
+                "a failover can lose rows that the publisher will not send again, in "
+                "subscription " +
+                    subscriptions,
+                "Run \"replctl cluster settings synchronous 1\" and ALTER SUBSCRIPTION ... SET "
+                "(synchronous_commit = on).");
+    }
+
     void files() {
+        // A daemon of an earlier version does not report these errors itself.
+        if (told_.troubles)
+            for (const host_trouble& problem : *told_.troubles)
+                if (problem.check == "files") return;
         const auto errors = judge_files(more_);
         for (const server_remark& e : errors) add("files", verdict::problem, e.text, e.hint);
         if (errors.empty()) add("files", verdict::ok, "no errors in the configuration files");
@@ -275,6 +305,7 @@ private:
     const doctor_view& v_;
     const cluster_state& state_;
     const member& me_;
+    const doctor_told& told_;
     const json& facts_;
     const json& more_;
     std::vector<doctor_finding> found_;

@@ -24,6 +24,7 @@ public:
 
     std::vector<node_check> all() {
         cluster();
+        health();
         if (!v_.has_server) return std::move(found_);
         role();
         const bool known = v_.facts.is_object() && v_.facts.contains("limits");
@@ -64,6 +65,22 @@ private:
             add("quorum", level::critical, "no node holds the lease");
         else
             add("quorum", level::ok, "the lease is held by " + name(v_.leader));
+    }
+
+    // The problems of other nodes are named, but only their own check raises the alarm.
+    void health() {
+        const member* me = state_.find(v_.self);
+        std::string own;
+        std::string others;
+        for (const json& warning : v_.warnings) {
+            const std::string node = text_in(warning, "node");
+            if (node.empty() || flag_in(warning, "advisory")) continue;
+            std::string& list = me != nullptr && node == me->name ? own : others;
+            list += (list.empty() ? "" : "; ") + text_in(warning, "text");
+        }
+        const std::string text = own.empty() ? "no problems on this node" : own;
+        add("health", own.empty() ? level::ok : level::critical,
+            others.empty() ? text : text + "; elsewhere: " + others);
     }
 
     void role() {

@@ -30,7 +30,8 @@ struct node_check_view {
     node_id upstream = 0;
     node_id agreed_upstream = 0;  // it is to stream from there now; 0: not known
     double lag_seconds = 0;
-    nlohmann::json facts;  // server_facts
+    nlohmann::json facts;       // server_facts
+    nlohmann::json warnings{};  // of `cluster show`
     // repmgr's defaults.
     double lag_warning = 300;
     double lag_critical = 600;

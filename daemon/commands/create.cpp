@@ -2,6 +2,8 @@
 // without a restart. Everything before the register's first write can be done again.
 #include "commands/create.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "checks/own_address.hpp"
 #include "checks/server_facts.hpp"
 #include "commands/table.hpp"
@@ -12,6 +14,7 @@
 #include "node_parts.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/conninfo.hpp"
+#include "postgres/server_rule.hpp"
 #include "schema/cluster_objects.hpp"
 #include "schema/hba_lines.hpp"
 #include "schema/password.hpp"
@@ -24,6 +27,7 @@ namespace {
 constexpr duration ask_limit = std::chrono::seconds(3);
 // The time for a guard that is being started, or waits for the end of the last daemon.
 constexpr duration guard_patience = std::chrono::seconds(5);
+constexpr duration strict_rule_patience = std::chrono::seconds(15);
 
 // A cluster begins with a primary that can have standbys.
 std::optional<error> why_no_cluster_on(const postgres::observation& seen,
@@ -79,6 +83,43 @@ std::string about_synchronous_names(const std::string& names, const cluster_sett
     return was +
            " and stays so, because \"synchronous\" is 0: commits wait for those names. After a "
            "failover the configuration files of the new primary decide";
+}
+
+// Success must not be reported while commits are still acknowledged without a standby.
+task<result<void>> await_strict_rule(node_parts& here, cluster_settings settings) {
+    if (!settings.strict || settings.synchronous == 0) co_return result<void>();
+    const auto in_effect = [&here] {
+        const postgres::observation& seen = here.server->last();
+        return seen.core.commits_wait && !postgres::is_hold(seen.synchronous_standby_names);
+    };
+    const bool enforced =
+        co_await here.changes.until(in_effect, platform::boot_now() + strict_rule_patience);
+    if (enforced) co_return result<void>();
+    co_return error{errc::timed_out,
+                    "the cluster was created, but strict mode is not in effect yet",
+                    "repld keeps trying to set synchronous_standby_names.",
+                    "\"replctl cluster show\" names the cause."};
+}
+
+std::string about_missing_standbys(const cluster_settings& settings) {
+    if (settings.strict)
+        return fmt::format("strict is on: commits will wait until {} joined and {} streaming",
+                           settings.synchronous == 1
+                               ? "a standby has"
+                               : fmt::format("{} standbys have", settings.synchronous),
+                           settings.synchronous == 1 ? "is" : "are");
+    return fmt::format("synchronous is {}, but commits are asynchronous until a standby has joined",
+                       settings.synchronous);
+}
+
+json created_answer(json summary, const postgres::observation& seen,
+                    const cluster_settings& settings) {
+    json response = answer(std::move(summary));
+    if (!seen.synchronous_standby_names.empty())
+        response["notices"].push_back(
+            about_synchronous_names(seen.synchronous_standby_names, settings));
+    if (settings.synchronous > 0) response["notices"].push_back(about_missing_standbys(settings));
+    return response;
 }
 
 // A server whose data bears the mark of a cluster, on a host that knows of none: its state
@@ -217,12 +258,14 @@ task<json> api_create(node_parts& here, command_call call) {
         {"host " + schema::hba_word(objects.database) + " " + schema::hba_word(objects.role) +
              " samenet scram-sha-256",
          "host replication " + schema::hba_word(objects.role) + " samenet scram-sha-256"});
-    if (dry_run)
-        co_return answer({{"cluster", name},
-                          {"dry_run", true},
-                          {"system_identifier", std::to_string(seen.system_identifier)},
-                          {"steps", plan->statements},
-                          {"pg_hba", std::move(hba)}});
+    json summary = {{"cluster", name},
+                    {"system_identifier", std::to_string(seen.system_identifier)},
+                    {"steps", plan->statements},
+                    {"pg_hba", std::move(hba)}};
+    if (dry_run) {
+        summary["dry_run"] = true;
+        co_return created_answer(std::move(summary), seen, settings);
+    }
 
     const auto key = co_await have_key(here);
     if (!key) co_return refuse(key.error());
@@ -246,14 +289,10 @@ task<json> api_create(node_parts& here, command_call call) {
     create.position = *seen.core.position;
     const auto created = co_await here.core.request(std::move(create), std::chrono::seconds(10));
     if (!created) co_return refuse(created.error());
-    json result = {{"cluster", name},
-                   {"system_identifier", std::to_string(seen.system_identifier)},
-                   {"steps", made->statements},
-                   {"pg_hba", std::move(hba)}};
-    json response = answer(std::move(result));
-    if (!seen.synchronous_standby_names.empty())
-        response["notices"].push_back(
-            about_synchronous_names(seen.synchronous_standby_names, settings));
+    const auto enforced = co_await await_strict_rule(here, settings);
+    if (!enforced) co_return refuse(enforced.error());
+    summary["steps"] = made->statements;
+    json response = created_answer(std::move(summary), seen, settings);
     if (!here.proofs.secrets().password() && !own->has("passfile") && plan->role_has_password)
         response["notices"].push_back(
             "role \"" + objects.role +

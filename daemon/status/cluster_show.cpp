@@ -77,6 +77,7 @@ void tell_of_host(const member& m, const node_status& s, json& warnings, bool& p
                            "\" is switched off: when its repld hangs or is killed, nothing keeps "
                            "its PostgreSQL from accepting writes after its lease",
                        "Set guard.enabled to on in repld.yaml and restart repld there."));
+        warnings.back()["advisory"] = true;
         return;
     }
     warnings.push_back(warning_of(

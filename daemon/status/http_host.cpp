@@ -9,12 +9,20 @@ namespace repld {
 namespace {
 
 constexpr duration listen_retry = std::chrono::seconds(2);
+const activity http_listening{"http", "listen on http.listen",
+                              "Health checks and metrics are unavailable. Free the address, or "
+                              "change http.listen in repld.yaml.",
+                              true};
 
 }  // namespace
 
 http_host::http_host(asio::any_io_executor executor, net::http_handler handler,
-                     logging::logger& log)
-    : executor_(std::move(executor)), handler_(std::move(handler)), log_(log), again_(executor_) {}
+                     logging::logger& log, health_monitor& health)
+    : executor_(std::move(executor)),
+      handler_(std::move(handler)),
+      log_(log),
+      health_(health),
+      again_(executor_) {}
 
 void http_host::use(const std::optional<config::http_section>& wanted) {
     const bool same = wanted ? wanted_ && wanted->listen == wanted_->listen : !wanted_;
@@ -23,6 +31,7 @@ void http_host::use(const std::optional<config::http_section>& wanted) {
     server_.reset();
     again_.cancel();
     trouble_.clear();
+    health_.clear(http_listening);
     wanted_ = wanted;
     if (wanted_) try_to_listen();
 }
@@ -40,6 +49,7 @@ void http_host::try_to_listen() {
         log_.error("http.listen: " + now_wrong +
                    "; there are no health checks and no metrics, it is tried again");
     trouble_ = now_wrong;
+    health_.report(http_listening, taken);
     if (taken) return;
     again_.expires_after(listen_retry);
     again_.async_wait([this](const boost::system::error_code& ended) {

@@ -12,12 +12,14 @@
 #include "config/host_config.hpp"
 #include "logging/log.hpp"
 #include "net/http_server.hpp"
+#include "status/health.hpp"
 
 namespace repld {
 
 class http_host {
 public:
-    http_host(asio::any_io_executor executor, net::http_handler handler, logging::logger& log);
+    http_host(asio::any_io_executor executor, net::http_handler handler, logging::logger& log,
+              health_monitor& health);
 
     // Listens on the address in `wanted` from now on; nothing: switched off. If the address cannot
     // be taken, that is logged and tried again. It does not end the daemon, which may keep a
@@ -34,6 +36,7 @@ private:
     asio::any_io_executor executor_;
     net::http_handler handler_;
     logging::logger& log_;
+    health_monitor& health_;
     std::optional<config::http_section> wanted_;
     std::unique_ptr<net::http_server> server_;
     std::string trouble_;

@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <array>
 #include <cstdio>
+#include <set>
 #include <string_view>
 #include <type_traits>
 #include <utility>
 #include <vector>
 
+#include "checks/server_facts.hpp"
 #include "status/told_values.hpp"
 
 namespace repld {
@@ -112,6 +114,26 @@ void add_register(exposition& to, const metrics_facts& f) {
         to.gauge("repld_quorum", "1 while a majority holds up a lease.",
                  quorum.at("has_quorum").get<bool>() ? 1 : 0);
     }
+}
+
+// The verdict of `cluster show`, with the cause of each problem of a member.
+void add_health(exposition& to, const metrics_facts& f) {
+    if (!f.shown.is_object() || !f.shown.contains("warnings")) return;
+    bool healthy = true;
+    std::set<std::vector<label>> problems;  // Prometheus rejects duplicate samples
+    for (const json& warning : f.shown.at("warnings")) {
+        if (flag_in(warning, "advisory")) continue;
+        healthy = false;
+        // Warnings about the whole cluster have metrics of their own, and texts that count seconds.
+        if (const std::string node = text_in(warning, "node"); !node.empty())
+            problems.insert({{"member", node},
+                             {"check", text_in(warning, "check")},
+                             {"cause", text_in(warning, "text")}});
+    }
+    to.gauge("repld_healthy", "1 while cluster show finds no problem.", healthy ? 1 : 0);
+    if (problems.empty()) return;
+    to.family("repld_member_problem", "gauge", "1 for each problem of a member, with its cause.");
+    for (const auto& labels : problems) to.sample(1, labels);
 }
 
 // WAL that may fill the disk unnoticed.
@@ -252,6 +274,7 @@ std::string metrics_text(const metrics_facts& facts) {
                 "Jumps of this host's clock, each of which voids the lease for a round.");
     text.sample(facts.clock_jumps);
     add_register(text, facts);
+    add_health(text, facts);
     add_server(text, facts);
     if (facts.shown.is_object()) add_members(text, facts.shown.at("nodes"));
     if (!facts.left_behind.empty()) {

@@ -36,6 +36,7 @@ node_status own_status(const node_parts& here) {
     if (here.archive) s.archived_history = here.archive->known();
     if (here.server) s.guard = here.guard ? here.guard->trouble() : "off";
     s.troubles = here.troubles();
+    s.shutting_down = here.host_shuts_down;
     s.few_rounds = here.shared != nullptr;
     if (here.proofs.certificate()) {
         s.certificate = here.proofs.certificate()->shown.fingerprint();
@@ -105,16 +106,6 @@ json show_response(const node_parts& here) {
             {{{"text", "this node is not a member of the cluster any more"},
               {"hint", std::string("Its answer may be old; ask another node. \"replctl ") +
                            (here.server ? "node" : "witness") + " join\" brings it back."}}});
-    if (!here.metadata.trouble().empty() && here.leads()) {
-        shown.problems = true;
-        shown.body["warnings"].push_back(
-            {{"node", nullptr},
-             {"check", "metadata"},
-             {"text", "the metadata schema could not be written: " + here.metadata.trouble()},
-             {"hint",
-              "Dashboards and \"cluster event\" are stale until it can; nothing else depends on "
-              "it."}});
-    }
     return answer(std::move(shown.body), shown.problems ? 25 : 0);
 }
 

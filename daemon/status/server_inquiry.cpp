@@ -12,7 +12,9 @@
 #include "platform/boottime.hpp"
 #include "postgres/archive_status.hpp"
 #include "postgres/connection.hpp"
+#include "postgres/server_reload_errors.hpp"
 #include "schema/event_reader.hpp"
+#include "status/guarantees.hpp"
 
 namespace repld {
 
@@ -58,8 +60,9 @@ task<void> server_inquiry::run() {
         const bool is_due = platform::boot_now() >= due;
         const bool is_new = postmaster() != 0 && postmaster() != last_.postmaster;
         if (here_.config.http && (is_due || is_new)) co_await look();
-        if (here_.config.http && is_due) {
-            co_await learn_timelines();
+        if (is_due) {
+            co_await check_health();
+            if (here_.config.http) co_await learn_timelines();
             due = platform::boot_now() + inquiry_interval - first_inquiry_interval;
         }
         if (here_.stopped) co_return;
@@ -113,6 +116,53 @@ task<void> server_inquiry::look() {
         found.archive_fails = found.archive_fails && waiting && !waiting->empty();
     }
     last_ = std::move(found);
+}
+
+task<void> server_inquiry::check_health() {
+    // The statements of a freeze or a promotion use the same session, and clients wait for them.
+    const cluster_state* s = here_.state();
+    if (!here_.server || (s != nullptr && s->switchover) || !here_.server->doing().empty())
+        co_return;
+    co_await check_configuration();
+    co_await check_subscriptions();
+}
+
+task<void> server_inquiry::check_configuration() {
+    // If these errors keep the server down, the failure to start it names them.
+    if (postmaster() == 0 || !here_.is_member()) co_return here_.health.set("files", {});
+    const auto answered =
+        co_await here_.server->server().query_value(configuration_question(), shared_link_limit);
+    if (!answered) co_return;
+    const json facts = json::parse(*answered, nullptr, false);
+    // PostgreSQL does not list a file whose only line is disabled.
+    std::set<std::string> files = faulty_files_;
+    for (const json& file : member_of(facts, "files"))
+        if (file.is_string()) files.insert(file.get<std::string>());
+    using lines = std::vector<postgres::config_error>;
+    std::function<result<lines>()> scan = [files] {
+        return result<lines>(postgres::find_disabled_lines(files));
+    };
+    const auto disabled = co_await here_.server->server().read_disk(std::move(scan), inquiry_limit);
+    if (!disabled || here_.state() == nullptr) co_return;
+    faulty_files_.clear();
+    for (const auto& line : *disabled) faulty_files_.insert(line.file);
+    for (const auto& line : postgres::read_config_errors(member_of(facts, "errors")))
+        faulty_files_.insert(line.file);
+    here_.health.set("files", judge_configuration(facts, *disabled, here_.state()->settings));
+}
+
+// In a session of its own, because the catalog may be locked.
+task<void> server_inquiry::check_subscriptions() {
+    const bool matters = here_.leads() && postmaster() != 0 && here_.state() != nullptr &&
+                         here_.state()->settings.synchronous > 0;
+    if (!matters) co_return here_.health.set("subscriptions", {});
+    auto opened =
+        co_await postgres::connection::open(here_.conninfo.own_session(), shared_link_limit);
+    if (!opened) co_return;
+    const auto rows = co_await (*opened)->query_simple(subscriptions_question, shared_link_limit);
+    if (!rows) co_return;
+    const json found = json::parse(rows->text(0, "subscriptions"), nullptr, false);
+    here_.health.set("subscriptions", judge_subscriptions(found));
 }
 
 // Reads the table of events, which is the same on every server. Seldom, because it takes a session.

@@ -1,12 +1,13 @@
-// Facts about this host's server that an observation does not have. For HTTP the server is asked
-// from time to time while the endpoint is on, because an answer must not wait for it.
-// Event loop only.
+// Facts about this host's server that an observation does not have. The server is asked from time
+// to time, for the health verdict and, while the endpoint is on, for HTTP, whose answers must not
+// wait. Event loop only.
 #pragma once
 
 #include <sys/types.h>
 
 #include <cstddef>
 #include <optional>
+#include <set>
 #include <string>
 
 #include <nlohmann/json.hpp>
@@ -26,6 +27,9 @@ public:
     explicit server_inquiry(local_node& here);
     task<void> run();
     void stop() { timer_.cancel(); }
+    // Reports errors in the server's configuration files, and commits that bypass synchronous
+    // replication, to the health monitor.
+    task<void> check_health();
 
     struct findings {
         pid_t postmaster = 0;              // of which they are; 0: none ran
@@ -45,12 +49,15 @@ private:
     [[nodiscard]] pid_t postmaster() const;  // 0: none answers
     task<void> look();
     task<void> learn_timelines();
+    task<void> check_configuration();
+    task<void> check_subscriptions();
 
     local_node& here_;
     asio::steady_timer timer_;
     findings last_;
     timeline_times timelines_;
     std::optional<database_sizes> sizes_;  // of the present data directory
+    std::set<std::string> faulty_files_;   // had an error or a disabled line at the last check
     timeline_id looked_for_ = 0;
     unsigned looks_ = 0;  // for that one
 };

@@ -73,6 +73,13 @@ std::optional<wal_position> status_board::primary_end(boot_time since) const {
     return newest;
 }
 
+node_set status_board::shutting_down() const {
+    node_set ids;
+    for (const auto& [id, one] : rows_)
+        if (one.status.shutting_down) ids.insert(id);
+    return ids;
+}
+
 schema::snapshot status_board::snapshot(const cluster_state& state, node_id leader,
                                         boot_time now) const {
     schema::snapshot all;
@@ -119,6 +126,9 @@ schema::snapshot status_board::snapshot(const cluster_state& state, node_id lead
         told.term = s.term;
         if (known) told.last_seen_age = silence;
         told.reason = s.reason;
+        if (reachable)
+            for (const host_trouble& problem : s.troubles)
+                told.reason += (told.reason.empty() ? "" : "; ") + problem.text;
         all.nodes.push_back(std::move(n));
         all.status.push_back(std::move(told));
     }

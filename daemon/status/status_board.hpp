@@ -1,4 +1,4 @@
-// The last known status of every node. For people and dashboards only: no decision uses it. Ages
+// The last known status of every node. No safety rule depends on it. Ages
 // are by this host's clock. Whether a node can be reached is judged by its link, not by the age of
 // its status: members tell each other little while nothing changes (status_rounds.hpp).
 #pragma once
@@ -45,6 +45,8 @@ public:
     // How far a primary had written by its last status, if that came not before `since`; of two,
     // the one on the later timeline.
     [[nodiscard]] std::optional<wal_position> primary_end(boot_time since) const;
+    // The nodes whose last status announced the shutdown of their host.
+    [[nodiscard]] node_set shutting_down() const;
 
     // cluster_show.cpp: the content of `replctl cluster show`. Precondition: the node is in a
     // cluster.

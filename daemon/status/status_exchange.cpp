@@ -55,6 +55,7 @@ void take_status(node_parts& here, node_id from, const json& told) {
     const auto status = decode_status(told);
     if (!status || status->id != from) return;
     here.board.put(*status, platform::boot_now());
+    if (status->shutting_down && here.leads()) here.server->observe_soon();
     if (here.archive) here.archive->learn(status->archived_history);
     here.proofs.meet(from, {status->certificate, status->certificate_begin});
 }

@@ -88,6 +88,7 @@ json encode(const node_status& s) {
         {"troubles", encode(s.troubles)}};
     status_writer writer{body};
     each_field(s, writer);
+    if (s.shutting_down) body["shutting_down"] = true;
     if (!s.waiting.empty()) body["waiting"] = encode_waiting(s.waiting);
     return body;
 }
@@ -98,6 +99,7 @@ std::optional<node_status> decode_status(const json& body) {
         status_reader reader{body};
         each_field(s, reader);
         s.troubles = decode_troubles(body.value("troubles", json()));
+        reader.optional("shutting_down", s.shutting_down);
         s.waiting = decode_waiting(member_of(body, "waiting"));
         if (const auto age = body.find("replay_age_seconds"); age != body.end() && !age->is_null())
             s.replay_age_seconds = age->get<double>();

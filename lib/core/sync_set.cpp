@@ -154,16 +154,20 @@ std::string describe(const synchronous_set& set, const cluster_state& state) {
 std::string describe(const commit_rule& rule, const cluster_state& state) {
     if (rule.hold) return "nobody (commits are held)";
     if (rule.needed == 0) return "nobody";
+    if (rule.standbys.empty()) return "standbys that are yet to join";
     return "any " + std::to_string(rule.needed) + " of " + list_names(rule.standbys, state);
 }
 
-void flush_progress::see(lsn flushed, lsn end, boot_time at) {
-    const bool moved = !seen_at_.time_since_epoch().count() || flushed > flushed_;
+void flush_progress::see(lsn flushed, lsn end, boot_time at, duration waited) {
+    const bool first = seen_at_ == boot_time{};
+    const bool moved = first || flushed > flushed_;
+    stalled_ = flushed < end && !moved && owes_since_;
     if (flushed >= end)
         owes_since_.reset();
-    else if (moved || !owes_since_)
-        owes_since_ = at;
-    flushed_ = flushed;
+    else if (!stalled_)
+        owes_since_ = first ? at : std::max(seen_at_, at - waited);
+    // A new connection shows no position at first; the old one after that is no progress.
+    if (flushed.valid()) flushed_ = flushed;
     seen_at_ = at;
 }
 

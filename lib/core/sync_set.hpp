@@ -51,7 +51,7 @@ struct standby_choice {
     node_id id = 0;
     int priority = 100;
     bool streaming = false;  // one walsender of it is connected, and its data counts (R25)
-    bool gone = false;       // it has been away longer than degrade_delay
+    bool gone = false;       // away for degrade_delay, or its host is shutting down
     bool cascades = false;   // it is to stream from another standby (R27)
 };
 
@@ -61,8 +61,12 @@ struct standby_choice {
 class flush_progress {
 public:
     // One look at pg_stat_replication: the standby's flushed position, and the end of the primary's
-    // WAL.
-    void see(lsn flushed, lsn end, boot_time at);
+    // WAL. `waited`: how long commits have been waiting, which dates a stall between two looks.
+    void see(lsn flushed, lsn end, boot_time at, duration waited = {});
+    // Since when it has lacked WAL without progress; nothing: it lacks none.
+    [[nodiscard]] std::optional<boot_time> owes_since() const { return owes_since_; }
+    // It lacks WAL and has not moved between the last two looks.
+    [[nodiscard]] bool is_stalled() const { return stalled_; }
     // True if it has lacked WAL for this long without any progress. Only the time between looks
     // counts: a primary that does not answer says nothing about its standbys.
     [[nodiscard]] bool silent_for(duration limit) const;
@@ -71,6 +75,7 @@ private:
     lsn flushed_{};
     std::optional<boot_time> owes_since_;
     boot_time seen_at_{};
+    bool stalled_ = false;
 };
 
 // The standbys that should be synchronous now, for `synchronous = wanted` (> 0). Members of the

@@ -205,7 +205,8 @@ task<result<void>> rule_keeper::rule_change::put_back(std::string setting) {
     const boot_time limit = platform::boot_now() + rule_put_back_limit;
     auto back = co_await apply(std::move(setting), limit);
     if (back && lists) back = co_await release_waiting(limit);
-    if (back) co_return back;
+    // A server that ignores reloads has not read the hold either.
+    if (back || back.error().code == errc::configuration) co_return back;
     error e = back.error();
     e.detail += (e.detail.empty() ? "" : " ") +
                 std::string("PostgreSQL may hold every commit until its commit rule is set again.");

@@ -117,10 +117,6 @@ bool is_unmarked_list(std::string_view setting) {
 result<std::string> rule_setting(const commit_rule& rule, const member_names& names) {
     if (rule.hold) return hold_setting();
     if (rule.needed == 0) return std::string();
-    if (rule.needed > rule.standbys.size()) {
-        return cannot("It needs " + std::to_string(rule.needed) + " of " +
-                      std::to_string(rule.standbys.size()) + " standbys.");
-    }
     std::string out = "ANY " + std::to_string(rule.needed) + " (";
     for (const node_id id : rule.standbys) {
         const auto found = names.find(id);

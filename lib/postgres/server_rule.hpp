@@ -41,9 +41,10 @@ inline constexpr std::string_view copy_name = "_repld_copy";
 // (list_note.hpp).
 [[nodiscard]] bool is_unmarked_list(std::string_view setting);
 
-// 'ANY k ("n2","n3","_repld_rule")'; empty for a rule that needs no standby. Errors: refused: a
-// member has no name; two names are the same to PostgreSQL, which ignores case; PostgreSQL would
-// cut or change a name, or take it for every standby; the rule needs more members than there are.
+// 'ANY k ("n2","n3","_repld_rule")'; empty for a rule that needs no standby. PostgreSQL accepts a k
+// above the number of names, and commits then wait. Errors: refused: a member has no name; two
+// names are the same to PostgreSQL, which ignores case; PostgreSQL would cut or change a name, or
+// take it for every standby.
 [[nodiscard]] result<std::string> rule_setting(const commit_rule& rule, const member_names& names);
 
 // The names of the rule's standbys in `names`. Precondition: rule_setting succeeded.

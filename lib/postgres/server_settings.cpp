@@ -32,9 +32,17 @@ bool somebody_alters(pid_t postmaster) {
 }  // namespace
 
 task<result<void>> running_settings::reload(boot_time deadline) {
-    if (server_.is_shut_out()) co_return co_await server_.signal(SIGHUP, until(deadline));
-    auto told = co_await link_.statement_until("SELECT pg_reload_conf()", deadline);
-    if (!told) co_return std::move(told).error();
+    auto done = co_await force_reload(deadline);
+    if (!done && done.error().code != errc::configuration) co_return done;
+    co_return result<void>{};
+}
+
+// One by one: ALTER SYSTEM is refused in a group of statements.
+task<result<void>> running_settings::alter_system(setting_changes changes, boot_time deadline) {
+    for (const auto& [name, value] : changes) {
+        auto done = co_await link_.statement_until(alter(name, value), deadline);
+        if (!done) co_return std::move(done).error();
+    }
     co_return result<void>{};
 }
 
@@ -54,7 +62,7 @@ task<result<bool>> running_settings::alter_system_works(boot_time deadline) {
 task<result<void>> running_settings::change(setting_changes changes, boot_time deadline) {
     auto stored = co_await store(std::move(changes), deadline);
     if (!stored) co_return stored;
-    co_return co_await reload(deadline);
+    co_return co_await force_reload(deadline);
 }
 
 // Uses ALTER SYSTEM, for which sessions take turns. Without a session, or if ALTER SYSTEM is not
@@ -63,12 +71,12 @@ task<result<void>> running_settings::store(setting_changes changes, boot_time de
     const auto works = co_await alter_system_works(deadline);
     if (!works) co_return works.error();
     if (*works) {
-        // One by one: ALTER SYSTEM is refused in a group of statements.
-        for (const auto& [name, value] : changes) {
-            auto done = co_await link_.statement_until(alter(name, value), deadline);
-            if (!done) co_return std::move(done).error();
-        }
-        co_return result<void>{};
+        auto altered = co_await alter_system(changes, deadline);
+        if (altered || altered.error().code != errc::postgres) co_return altered;
+        // It refuses to rewrite a postgresql.auto.conf that has a syntax error.
+        const auto repaired = co_await disable_blocking_lines(deadline);
+        if (!repaired || !*repaired) co_return altered;
+        co_return co_await alter_system(std::move(changes), deadline);
     }
     std::function<result<bool>()> look = [pid = server_.last_postmaster.pid] {
         return result<bool>(somebody_alters(pid));

@@ -17,13 +17,16 @@ std::string names_sql(const sync_wait& wait) {
            ") AS database";
 }
 
-// Without connections that only look or copy: their confirmations release no commit, and they come
-// and go.
-std::vector<std::pair<pid_t, lsn>> confirmations(const observation& seen) {
-    std::vector<std::pair<pid_t, lsn>> out;
-    for (const auto& s : seen.senders) out.emplace_back(s.pid, s.flush);
-    std::sort(out.begin(), out.end());
-    return out;
+// Everything that can release a commit, as text to compare. Positions are not enough: a walsender
+// releases commits only when its standby replies, which may be long after the flush, as when it was
+// still catching up then or has read a new list since (ProcessStandbyReplyMessage in walsender.c).
+std::string release_state(const observation& seen) {
+    std::string state = seen.synchronous_standby_names;
+    for (const sender_facts& s : seen.senders)
+        if (s.sync_priority > 0)
+            state += "\n" + std::to_string(s.pid) + " " + s.state + " " + to_string(s.flush) + " " +
+                     s.last_reply;
+    return state;
 }
 
 bool waits(const observation& seen, const sync_wait& before) {
@@ -34,32 +37,23 @@ bool waits(const observation& seen, const sync_wait& before) {
 
 }  // namespace
 
-std::vector<sync_wait> waits_without_confirmation(const observation& before,
-                                                  const observation& after) {
-    std::vector<sync_wait> out;
-    if (before.synchronous_standby_names.empty() ||
-        before.synchronous_standby_names != after.synchronous_standby_names ||
-        confirmations(before) != confirmations(after))
-        return out;
-    for (const auto& w : before.sync_waits)
-        if (!waits(after, w)) out.push_back(w);
-    return out;
-}
-
 // A session that was ended shows its last statement until it is gone. One whose wait was cancelled
 // goes on to something else. So a suspect is kept until one of the two is clear.
 task<void> cancelled_waits::find(observation& seen, process_life life, boot_time deadline) {
-    if (seen.in_recovery || life != waited_in_) {
-        suspects_.clear();
-    } else {
-        for (auto& w : waits_without_confirmation(waited_, seen))
-            if (suspects_.size() < suspects_max) suspects_.push_back(std::move(w));
-    }
+    const bool same_primary = !seen.in_recovery && life == waited_in_;
+    std::string state = release_state(seen);
+    const bool quiet = same_primary && state == release_state_;
+    if (!same_primary) suspects_.clear();
+    // The interval before must have been quiet too: a session that was released just before a look
+    // still shows its wait in that look.
+    if (quiet && was_quiet_)
+        for (sync_wait& w : waiting_)
+            if (!waits(seen, w) && suspects_.size() < suspects_max)
+                suspects_.push_back(std::move(w));
     waited_in_ = life;
-    waited_ = {};
-    waited_.senders = seen.senders;
-    waited_.synchronous_standby_names = seen.synchronous_standby_names;
-    waited_.sync_waits = seen.sync_waits;
+    was_quiet_ = quiet;
+    release_state_ = std::move(state);
+    waiting_ = seen.sync_waits;
     if (suspects_.empty()) co_return;
     std::string pids;
     for (const auto& s : suspects_) pids += (pids.empty() ? "" : ",") + std::to_string(s.pid);

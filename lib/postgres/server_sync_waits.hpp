@@ -1,6 +1,8 @@
-// Finds commits whose wait for synchronous standbys was cancelled.
+// Finds commits whose wait for synchronous standbys was cancelled. A wait that ends while standbys
+// reply counts as confirmed, so the result is certain but not complete.
 #pragma once
 
+#include <string>
 #include <vector>
 
 #include "postgres/server_link.hpp"
@@ -17,7 +19,11 @@ public:
 private:
     kept_link& link_;
     process_life waited_in_{};
-    observation waited_{};  // the last look, only the fields that are needed
+    // At the last look:
+    std::vector<sync_wait> waiting_{};
+    std::string release_state_{};
+    bool was_quiet_ = false;  // nothing could release a commit between it and the look before
+
     std::vector<sync_wait> suspects_{};
 };
 

@@ -20,14 +20,4 @@ struct sync_wait {
     bool operator==(const sync_wait&) const = default;
 };
 
-struct observation;
-
-// The sessions that waited in `before` and not in `after`, although no confirmation has released
-// them: the rule and every standby's flushed position are the same in both. A wait that ends while
-// confirmations arrive counts as confirmed. So the result is certain but not complete. A session
-// that is gone was ended, not cancelled, and only another look can tell that. Both looks are at the
-// same postmaster.
-[[nodiscard]] std::vector<sync_wait> waits_without_confirmation(const observation& before,
-                                                                const observation& after);
-
 }  // namespace repld::postgres

@@ -10,6 +10,7 @@ namespace {
 
 constexpr duration rule_limit = std::chrono::seconds(10);
 constexpr duration rule_retry = std::chrono::milliseconds(200);
+constexpr duration repeated_rule_retry = std::chrono::seconds(1);
 // Time for late answers to the second round without a majority.
 constexpr duration hold_grace = std::chrono::milliseconds(25);
 
@@ -48,6 +49,10 @@ void commit_rules::wake(alarm& next) const {
     next.at(not_before_);
     for (const auto& [id, since] : away_since_)
         next.at(since + rounds_.sent_value().settings.degrade_delay);
+    if (rounds_.sent_value().sync)
+        for (const auto& [id, progress] : progress_)
+            if (progress.is_stalled())
+                next.at(*progress.owes_since() + rounds_.sent_value().settings.degrade_delay);
     if (holds_without_majority()) next.at(hold_due());
 }
 
@@ -88,9 +93,12 @@ bool commit_rules::fits_promotion() {
 bool commit_rules::done(const set_commit_rule& task, const server_task_done& e) {
     if (!reign_.goes_on()) return false;
     if (!e.ok || (!task.rule.hold && !e.position)) {
-        not_before_ = now_ + rule_retry;
-        postgres_.explain("synchronous_standby_names could not be changed: " + e.text);
-        out_.say(severity::warning, "synchronous_change_failed", postgres_.explanation());
+        const std::string text = "synchronous_standby_names could not be changed: " + e.text;
+        // Each attempt reloads the server, and each event runs hooks.
+        const bool repeated = text == postgres_.explanation();
+        not_before_ = now_ + (repeated ? repeated_rule_retry : rule_retry);
+        postgres_.explain(text);
+        if (!repeated) out_.say(severity::warning, "synchronous_change_failed", text);
         return false;
     }
     postgres_.explain({});
@@ -172,14 +180,16 @@ std::vector<standby_choice> commit_rules::standby_choices() {
         c.streaming = seen != server_.standbys.end() && seen->connections == 1 &&
                       seen->flushed.valid() && rounds_.data_counts(m.id);
         const auto progress = progress_.find(m.id);
-        if (c.streaming && progress != progress_.end() &&
-            progress->second.silent_for(agreed.settings.degrade_delay)) {
+        const bool silent = c.streaming && progress != progress_.end() &&
+                            progress->second.silent_for(agreed.settings.degrade_delay);
+        if (silent || server_.shutting_down.contains(m.id)) {
             c.streaming = false;
             c.gone = true;
         } else if (c.streaming) {
             away_since_.erase(m.id);
+            if (progress != progress_.end()) confirm_silence(progress->second);
         } else {
-            const auto [it, first] = away_since_.emplace(m.id, now_);
+            const auto [it, first] = away_since_.emplace(m.id, absent_since(m.id));
             c.gone = now_ - it->second >= agreed.settings.degrade_delay;
         }
         others.push_back(c);
@@ -187,14 +197,35 @@ std::vector<standby_choice> commit_rules::standby_choices() {
     return others;
 }
 
+// Only a look can show that a standby is silent, and commits should not wait for the regular one.
+void commit_rules::confirm_silence(const flush_progress& progress) {
+    if (!progress.is_stalled()) return;
+    const boot_time due = *progress.owes_since() + rounds_.committed()->settings.degrade_delay;
+    if (now_ < due || look_requested_ >= due) return;
+    look_requested_ = now_;
+    out_.put(observe_now{});
+}
+
+// One clock runs for a standby from its last confirmation, with or without a connection: the end of
+// a walsender by wal_sender_timeout does not restart it.
+boot_time commit_rules::absent_since(node_id standby) const {
+    const auto progress = progress_.find(standby);
+    if (progress != progress_.end() && progress->second.is_stalled())
+        return *progress->second.owes_since();
+    return now_ -
+           std::min(server_.longest_commit_wait, rounds_.committed()->settings.heartbeat_interval);
+}
+
 // How far the standbys are, by this look.
 void commit_rules::look() {
     seen_since_ = true;
     std::map<node_id, flush_progress> present;
     if (server_.state != server_state::primary || !server_.position) return;
+    for (const auto& [id, progress] : progress_)
+        if (progress.is_stalled()) present[id] = progress;
     for (const standby_seen& s : server_.standbys) {
         auto& p = present[s.id] = progress_[s.id];
-        p.see(s.flushed, server_.position->end, now_);
+        p.see(s.flushed, server_.position->end, now_, server_.longest_commit_wait);
     }
     progress_ = std::move(present);
 }
@@ -240,8 +271,7 @@ void commit_rules::keep_asynchronous() {
 // acknowledged meanwhile.
 bool commit_rules::names_taken_away() {
     const auto& rule = in_effect_;
-    if (!rule || rule->hold || rule->needed == 0 || rule->standbys.empty() || !seen_since_ ||
-        server_.commits_wait)
+    if (!rule || rule->hold || rule->needed == 0 || !seen_since_ || server_.commits_wait)
         return false;
     in_effect_.reset();
     uncertain_ = true;

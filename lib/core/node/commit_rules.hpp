@@ -47,6 +47,8 @@ private:
     bool readmit_voided();
     bool names_taken_away();
     [[nodiscard]] std::vector<standby_choice> standby_choices();
+    void confirm_silence(const flush_progress& progress);
+    [[nodiscard]] boot_time absent_since(node_id standby) const;
     [[nodiscard]] bool target_has_flushed(const sync_target& target) const;
     void take_step(const sync_step& step, const sync_target& target);
 
@@ -65,6 +67,7 @@ private:
     lsn since_{};              // WAL end, read after it came into effect (L0)
     std::map<node_id, boot_time> away_since_;  // data nodes that do not stream
     std::map<node_id, flush_progress> progress_;
+    boot_time look_requested_{};
     boot_time not_before_{};  // after a failed change
     bool degraded_told_ = false;
 };

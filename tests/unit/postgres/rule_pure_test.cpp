@@ -46,9 +46,12 @@ TEST_CASE("a commit rule is written as PostgreSQL reads it") {
     CHECK(names_in(rule_of({2, 3}, 1), two) == std::vector<std::string>{"n2", "n3"});
     CHECK(names_in(hold, two).empty());
 
+    // Strict mode with too few standbys: commits wait.
+    CHECK(rule_setting(rule_of({}, 1), two).value() == "ANY 1 (\"_repld_rule\")");
+    CHECK(rule_setting(rule_of({3}, 2), two).value() == "ANY 2 (\"n3\",\"_repld_rule\")");
+
     // Two names that PostgreSQL takes for one; names for everybody or nobody; nobody of that id.
-    for (const auto& wrong :
-         {rule_of({2}, 1), rule_of({5}, 1), rule_of({6}, 1), rule_of({9}, 1), rule_of({3}, 2)}) {
+    for (const auto& wrong : {rule_of({2}, 1), rule_of({5}, 1), rule_of({6}, 1), rule_of({9}, 1)}) {
         const auto refused = rule_setting(wrong, names);
         REQUIRE_FALSE(refused);
         CHECK(refused.error().code == errc::refused);

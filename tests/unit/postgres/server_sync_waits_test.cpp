@@ -78,3 +78,24 @@ TEST_CASE("a cancelled wait for standbys is found, an ended or confirmed one is 
         CHECK(found(*a, group, 6).empty());
     }
 }
+
+TEST_CASE("a commit that is released while no flushed position moves was not cancelled") {
+    test_group group;
+    auto a = group.primary("a");
+    auto b = group.standby("b", *a);
+    REQUIRE(a->wait_for("SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'", "1"));
+    a->sql("ALTER SYSTEM SET synchronous_commit = remote_apply");
+    a->sql("ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (b)'");
+    a->sql("SELECT pg_reload_conf()");
+    REQUIRE(a->wait_for("SELECT sync_state FROM pg_stat_replication", "quorum"));
+    held_process replay(pid_of(*b, "backend_type = 'startup'"));
+
+    const auto answered = client(group, *a);
+    REQUIRE(group.loop().run_until([&] { return a->observe().sync_waits.size() == 1; }));
+    REQUIRE(
+        a->wait_for("SELECT flush_lsn = pg_current_wal_flush_lsn() FROM pg_stat_replication", "t"));
+    CHECK(found(*a, group, 4).empty());
+    replay.release();
+    REQUIRE(group.loop().run_until([&] { return *answered; }));
+    CHECK(found(*a, group, 6).empty());
+}

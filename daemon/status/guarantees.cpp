@@ -1,0 +1,117 @@
+#include "status/guarantees.hpp"
+
+#include <algorithm>
+
+#include <spdlog/fmt/fmt.h>
+
+#include "checks/doctor_facts.hpp"
+#include "checks/server_checks.hpp"
+#include "checks/server_facts.hpp"
+
+namespace repld {
+
+namespace {
+
+const activity synchronous_commits{"synchronous", "provide synchronous replication", "", true};
+
+result<void> judge_synchronous(const cluster_state& state, const server_observation& seen) {
+    const unsigned wanted = state.settings.synchronous;
+    if (wanted == 0 || state.switchover || seen.state != server_state::primary) return {};
+    const auto streaming = static_cast<unsigned>(
+        std::count_if(seen.standbys.begin(), seen.standbys.end(),
+                      [](const standby_seen& s) { return s.connections == 1; }));
+    if (state.settings.strict && seen.commits_wait && streaming < wanted)
+        return error{
+            errc::refused,
+            fmt::format("commits are blocked, because strict is on and {} of the {} required "
+                        "standbys are streaming",
+                        streaming, wanted),
+            "", "Join or start a standby, or run \"replctl cluster settings strict off\"."};
+    const unsigned guaranteed = state.sync ? state.sync->slack() : 0;
+    if (guaranteed >= wanted) return {};
+    if (streaming > guaranteed)
+        return error{errc::refused,
+                     fmt::format("{} of the {} required standbys are streaming, but only {} are "
+                                 "known to have every acknowledged commit",
+                                 std::min(streaming, wanted), wanted, guaranteed),
+                     "", "They may still be catching up; see the lag in \"replctl cluster show\"."};
+    const char* hint = "Join or start a standby, or lower the setting \"synchronous\".";
+    if (guaranteed == 0)
+        return error{errc::refused,
+                     "no synchronous standby is available; acknowledged commits may exist only on "
+                     "the primary, so automatic failover is disabled",
+                     "", hint};
+    return error{errc::refused,
+                 fmt::format("commits are confirmed by only {} of the {} required standbys",
+                             guaranteed, wanted),
+                 "", hint};
+}
+
+}  // namespace
+
+void check_synchronous(health_monitor& health, const cluster_state* led,
+                       const server_observation& seen) {
+    health.report(synchronous_commits,
+                  led != nullptr ? judge_synchronous(*led, seen) : result<void>());
+}
+
+// repld's own session overrides synchronous_commit, so the value comes from the files.
+std::string configuration_question() {
+    return R"(WITH entry AS MATERIALIZED (SELECT * FROM pg_catalog.pg_show_all_file_settings())
+SELECT json_build_object(
+  'files', (SELECT json_agg(DISTINCT sourcefile) FROM entry),
+  'local_commits', (SELECT CASE WHEN lower(setting) IN ('off', 'false', 'no', '0', 'local')
+      THEN sourcefile || ':' || sourceline END
+    FROM entry WHERE lower(name) = 'synchronous_commit' ORDER BY seqno DESC LIMIT 1),
+  'errors', )" +
+           postgres::config_errors_sql() + "," + file_errors_sql() + ")::text";
+}
+
+std::vector<host_trouble> judge_configuration(const nlohmann::json& facts,
+                                              const std::vector<postgres::config_error>& disabled,
+                                              const cluster_settings& settings) {
+    std::vector<host_trouble> found;
+    for (const server_remark& wrong : judge_files(facts))
+        found.push_back({wrong.text, wrong.hint, "files"});
+    const auto errors = postgres::read_config_errors(member_of(facts, "errors"));
+    const auto blocks = [](const postgres::config_error& e) { return e.blocks_reload; };
+    if (!found.empty() && std::any_of(errors.begin(), errors.end(), blocks))
+        found.front().hint =
+            "PostgreSQL ignores every reload and will not start again until you fix this. If "
+            "repld needs a reload first, it will try to comment the line out.";
+    if (!disabled.empty())
+        found.push_back({"repld has commented out invalid configuration to reload PostgreSQL: " +
+                             describe(disabled),
+                         fmt::format("Fix or delete the lines that begin with \"{}\", and review "
+                                     "any that repld has added at the end of the file.",
+                                     postgres::disabled_mark),
+                         "files"});
+    const std::string place = text_in(facts, "local_commits");
+    if (settings.synchronous > 0 && !place.empty())
+        found.push_back({fmt::format("synchronous_commit is off or local ({}), so commits on this "
+                                     "server do not wait for a synchronous standby",
+                                     place),
+                         "Set synchronous_commit = on and reload PostgreSQL.", "durability"});
+    return found;
+}
+
+std::vector<host_trouble> judge_subscriptions(const nlohmann::json& subscriptions) {
+    std::vector<host_trouble> found;
+    if (!subscriptions.is_array()) return found;
+    for (const auto& one : subscriptions) {
+        const std::string name = text_in(one, "name");
+        const std::string database = text_in(one, "database");
+        found.push_back(
+            {fmt::format(
+                 "subscription {} in database \"{}\" does not wait for synchronous "
+                 "standbys: a failover can lose rows that the publisher will not send again",
+                 name, database),
+             fmt::format(
+                 "In database \"{}\" run: ALTER SUBSCRIPTION {} SET (synchronous_commit = on)",
+                 database, name),
+             "durability"});
+    }
+    return found;
+}
+
+}  // namespace repld

@@ -1,0 +1,37 @@
+// States in which a guarantee of the cluster is not in force although no task fails. They go to the
+// health monitor.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include <nlohmann/json.hpp>
+
+#include "core/cluster_state.hpp"
+#include "core/server.hpp"
+#include "postgres/server_reload_errors.hpp"
+#include "status/health.hpp"
+
+namespace repld {
+
+// After each observation: do commits wait for as many standbys as `synchronous` says, and do these
+// stream? `led`: the cluster, if this node is its leader.
+void check_synchronous(health_monitor& health, const cluster_state* led,
+                       const server_observation& seen);
+
+// Yields one JSON object. It reads no table.
+[[nodiscard]] std::string configuration_question();
+[[nodiscard]] std::vector<host_trouble> judge_configuration(
+    const nlohmann::json& facts, const std::vector<postgres::config_error>& disabled,
+    const cluster_settings& settings);
+
+// A subscription has its own synchronous_commit, which defaults to off. Its worker then confirms
+// rows to the publisher that no standby has, and after a failover they are never sent again.
+inline constexpr const char* subscriptions_question = R"(
+SELECT json_agg(json_build_object('name', quote_ident(s.subname), 'database', d.datname)
+                ORDER BY d.datname, s.subname) AS subscriptions
+  FROM pg_catalog.pg_subscription s JOIN pg_catalog.pg_database d ON d.oid = s.subdbid
+  WHERE s.subenabled AND lower(s.subsynccommit) IN ('off', 'false', 'no', '0', 'local'))";
+[[nodiscard]] std::vector<host_trouble> judge_subscriptions(const nlohmann::json& subscriptions);
+
+}  // namespace repld
