@@ -17,8 +17,8 @@ struct check_options {
 
 // Names of the checks; as options they choose one.
 constexpr const char* check_names[] = {
-    "role",  "replication-lag", "archive-ready",         "upstream", "downstream",
-    "slots", "missing-slots",   "data-directory-config", "daemon",   "quorum"};
+    "role",          "replication-lag",       "archive-ready", "upstream", "downstream", "slots",
+    "missing-slots", "data-directory-config", "daemon",        "quorum",   "health"};
 
 int level_of(const std::string& status) {
     if (status == "OK") return 0;

@@ -147,6 +147,8 @@ add_library(repld_daemon STATIC
   server/timeline_checkpoint.cpp
   server/unknown_notice.cpp
   status/cluster_show.cpp
+  status/guarantees.cpp
+  status/health.cpp
   status/http.cpp
   status/http_answers.cpp
   status/http_host.cpp
@@ -159,6 +161,7 @@ add_library(repld_daemon STATIC
   status/status_exchange.cpp
   status/status_message.cpp
   status/status_rounds.cpp
+  status/task_health.cpp
   status/told_event.cpp
   upgrade/major_upgrade.cpp
   upgrade/new_home.cpp

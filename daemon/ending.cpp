@@ -5,6 +5,7 @@
 #include "daemon.hpp"
 #include "limits.hpp"
 #include "platform/boottime.hpp"
+#include "status/status_exchange.hpp"
 
 namespace repld {
 
@@ -95,6 +96,8 @@ task<void> node_daemon::leave_with_host() {
     if (node_.leaving) co_return;
     ending_.leaving = true;
     node_.log.info("the host goes down");
+    node_.host_shuts_down = true;
+    publish_status(node_);
     if (node_.server && node_.leads()) co_await hand_over(node_);
     co_await step_down_with_host(node_);
     co_await node_.poolers.end();

@@ -107,6 +107,7 @@ core_effects local_node::effects_for(const node_hooks& hooks) {
         mesh.send_text(m.to, protocol::encode_message(m.from, m.body));
     };
     effects.run_server_task = [this](std::uint64_t task, const server_task& what) {
+        task_outcomes.begin(task, what);
         if (server) server->run(task, what);
     };
     effects.observe_now = [this] {

@@ -28,8 +28,10 @@
 #include "server/archive_keeper.hpp"
 #include "server/server_host.hpp"
 #include "shared_process.hpp"
+#include "status/health.hpp"
 #include "status/journal.hpp"
 #include "status/status_board.hpp"
+#include "status/task_health.hpp"
 
 namespace repld {
 
@@ -132,6 +134,9 @@ public:
         boot_time started;
     } process;
     journal notes;
+    health_monitor health{log, platform::boot_now};
+    task_health task_outcomes{health};
+    bool host_shuts_down = false;  // announced in the status (R21)
     join_state joining;
     leader_absence without_leader{process.started};
     change_signal changes;  // of the core, and of other values that coroutines wait for

@@ -5,13 +5,21 @@
 #include "server/foreign_timeline.hpp"
 #include "server/look_pace.hpp"
 #include "server/own_server.hpp"
+#include "status/guarantees.hpp"
 #include "upgrade/new_home.hpp"
 
 namespace repld {
 
 server_host_context local_node::server_context(const node_hooks& hooks) {
     server_host_context context;
-    context.feed = [this](event e) { core.feed(std::move(e)); };
+    context.feed = [this](event e) {
+        task_outcomes.see(e, platform::boot_now());
+        if (auto* observed = std::get_if<server_seen>(&e)) {
+            observed->seen.shutting_down = board.shutting_down();
+            check_synchronous(health, leads() ? state() : nullptr, observed->seen);
+        }
+        core.feed(std::move(e));
+    };
     context.tell = [this](const note& n) { tell(n); };
     context.upstream_conninfo = [this](node_id of) { return conninfo.upstream(of); };
     context.member_names = [this] {

@@ -24,10 +24,11 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
       restores(std::make_unique<restore_host>(*this, shared_threads())),
       http(
           loop.get_executor(),
-          [this](const net::http_request& request) { return answer_http(*this, request); }, log),
+          [this](const net::http_request& request) { return answer_http(*this, request); }, log,
+          health),
       inquiry(*this),
       listening(*this, hooks.answer),
-      files(*this, http, secret_changes, [this] { return troubles(); }),
+      files(*this, http, secret_changes, [this] { return host_troubles(); }),
       login(*this, secret_changes,
             [this] {
                 files.soon();  // people are told at once
@@ -86,6 +87,12 @@ task<bool> node_parts::needs_pause(nonce work) {
 }
 
 std::vector<host_trouble> node_parts::troubles() const {
+    std::vector<host_trouble> all = host_troubles();
+    for (host_trouble& one : health.problems()) all.push_back(std::move(one));
+    return all;
+}
+
+std::vector<host_trouble> node_parts::host_troubles() const {
     std::vector<host_trouble> all = files.troubles();
     if (!listening.trouble().text.empty()) all.push_back(listening.trouble());
     if (!login.trouble().empty())

@@ -41,8 +41,10 @@ public:
     void start_loops();
     void stop_loops();
 
-    // Problems on this host that a person has to solve.
+    // Every problem of this node, for all reports: those of `health`, and host_troubles().
     [[nodiscard]] std::vector<host_trouble> troubles() const;
+    // Problems with this host's files, addresses and logins.
+    [[nodiscard]] std::vector<host_trouble> host_troubles() const;
     // R34: whether an upgrade or a restore on this host needs the pause with that number, or may
     // need it.
     task<bool> needs_pause(nonce work);

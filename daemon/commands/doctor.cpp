@@ -103,6 +103,7 @@ json tell_proofs(const node_parts& here) {
 
 // This node's report for `doctor` on another node.
 task<json> look_at_self(node_parts& here) {
+    co_await here.inquiry.check_health();
     const node_view v = here.core.core().view();
     json told = {{"program_version", here.process.program_version},
                  {"guard", own_status(here).guard},

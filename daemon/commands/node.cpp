@@ -10,6 +10,7 @@
 #include "node_parts.hpp"
 #include "platform/boottime.hpp"
 #include "status/node_status.hpp"
+#include "status/status_exchange.hpp"
 
 namespace repld {
 
@@ -52,6 +53,8 @@ task<json> api_node_status(node_parts& here, command_call) {
 task<json> api_node_check(node_parts& here, command_call call) {
     node_check_view view;
     view.facts = co_await own_facts(here);
+    co_await here.inquiry.check_health();
+    co_await renew_statuses(here);
     if (here.server) view.facts["slots_coming"] = here.slots.coming();
     view.state = here.state();
     view.self = here.config.node.id;
@@ -70,6 +73,8 @@ task<json> api_node_check(node_parts& here, command_call call) {
     view.lag_critical = call.args.value("lag_critical", view.lag_critical);
     view.ready_warning = call.args.value("archive_ready_warning", view.ready_warning);
     view.ready_critical = call.args.value("archive_ready_critical", view.ready_critical);
+    const json shown = show_response(here);
+    view.warnings = member_of(member_of(shown, "result"), "warnings");
     const auto checks = check_node(view);
     json rows = json::array();
     bool problems = false;

@@ -17,6 +17,9 @@ namespace {
 constexpr duration history_interval_least = std::chrono::seconds(1);
 // After a promotion: clients connect again at that moment.
 constexpr duration clients_first = std::chrono::milliseconds(300);
+const activity metadata_writing{
+    "metadata", "write the metadata schema",
+    "Dashboards and \"replctl cluster event\" are stale until this is fixed."};
 
 schema::writer_options options_for(const config::host_config& config) {
     schema::writer_options writer;
@@ -38,9 +41,10 @@ task<void> metadata_keeper::run() {
         const bool leads_writable =
             here_.leads() && here_.core.core().view().writable && here_.state() != nullptr;
         if (leads_writable && !led) writes_from = platform::boot_now() + clients_first;
-        if (leads_writable && (!led || !trouble_.empty()))
+        if (leads_writable && (!led || failed_))
             writer_.reach(here_.conninfo.metadata(), here_.state()->data_identifier());
         led = leads_writable;
+        if (!leads_writable) here_.health.clear(metadata_writing);
         const duration rests = writes_from - platform::boot_now();
         if (leads_writable && rests > duration::zero()) {
             timer_.expires_after(rests);
@@ -75,11 +79,8 @@ task<void> metadata_keeper::write() {
     const auto written =
         co_await writer_.write(here_.config.node.id, std::move(rows),
                                std::max<duration>(2 * here_.interval(), std::chrono::seconds(2)));
-    const std::string now_wrong =
-        written ? "" : written.error().message + " " + written.error().detail;
-    if (now_wrong != trouble_ && !now_wrong.empty())
-        here_.log.warning("could not write the metadata schema: " + now_wrong);
-    trouble_ = now_wrong;
+    failed_ = !written;
+    here_.health.report(metadata_writing, written);
 }
 
 // Events of this node reach the schema through the leader.

@@ -19,8 +19,6 @@ public:
     void hand_over_events();
     // An event of another node.
     void add_event(schema::event_row row) { writer_.add_event(std::move(row)); }
-    // Why the last write failed; empty: it did not.
-    [[nodiscard]] const std::string& trouble() const { return trouble_; }
 
 private:
     task<void> write();
@@ -28,7 +26,7 @@ private:
     local_node& here_;
     schema::metadata_writer writer_;
     asio::steady_timer timer_;
-    std::string trouble_;
+    bool failed_ = false;  // the last write
     boot_time next_history_{};
 };
 

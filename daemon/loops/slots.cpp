@@ -34,6 +34,11 @@ constexpr const char* release_sql =
     "pg_catalog.pg_replication_slots, pg_catalog.pg_control_checkpoint() c WHERE "
     "slot_type = 'physical' AND NOT active AND starts_with(slot_name, 'repld_') AND restart_lsn >= "
     "c.redo_lsn AND (pg_catalog.pg_is_in_recovery() OR slot_name = 'repld_rewind')";
+
+const activity slot_upkeep{"slots", "keep the replication slots",
+                           "Without its slot a standby may lose WAL that it needs."};
+const activity standby_settings{"settings", "apply the standby settings of repld.yaml"};
+
 }  // namespace
 
 slot_keeper::slot_keeper(local_node& here) : here_(here), timer_(here.loop) {}
@@ -53,9 +58,13 @@ task<void> slot_keeper::run() {
             co_await keep(*s);
         } else if (s != nullptr && up && s->find(here_.config.node.id) == nullptr && !joins) {
             const auto dropped = co_await drop_left();
-            trouble_ = dropped ? "" : dropped.error().message;
+            failed_ = !dropped;
+            here_.health.report(slot_upkeep, dropped);
+        } else {
+            here_.health.clear(slot_upkeep);
+            here_.health.clear(standby_settings);
         }
-        const bool waits = !trouble_.empty() || (s != nullptr && !up);
+        const bool waits = failed_ || (s != nullptr && !up);
         timer_.expires_after(waits ? duration(std::chrono::seconds(1)) : slots_interval);
         co_await timer_.async_wait(as_result);
     }
@@ -88,10 +97,8 @@ task<void> slot_keeper::keep(cluster_state s) {
     tried_in_ = before.postmaster;
     if (done) tell_lost(before);
     if (here_.server->doing().empty()) co_await keep_standby_settings();
-    const std::string now_wrong = done ? "" : done.error().message + " " + done.error().detail;
-    if (now_wrong != trouble_ && !now_wrong.empty())
-        here_.log.warning("could not keep the replication slots: " + now_wrong);
-    trouble_ = now_wrong;
+    failed_ = !done;
+    here_.health.report(slot_upkeep, done);
 }
 
 // The slot keeps the WAL from now on, so that the clone can follow however long it takes.
@@ -125,10 +132,7 @@ task<void> slot_keeper::forget_synchronized() {
 // have changed them for a while.
 task<void> slot_keeper::keep_standby_settings() {
     const auto kept = co_await here_.server->server().keep_settings();
-    const std::string wrong = kept ? "" : kept.error().message + " " + kept.error().detail;
-    if (!wrong.empty() && wrong != standby_settings_trouble_)
-        here_.log.warning("could not set what repld.yaml says of a standby: " + wrong);
-    standby_settings_trouble_ = wrong;
+    here_.health.report(standby_settings, kept);
 }
 
 std::vector<std::string> slot_keeper::wanted() const {

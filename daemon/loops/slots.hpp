@@ -52,8 +52,7 @@ private:
 
     local_node& here_;
     asio::steady_timer timer_;
-    std::string trouble_;
-    std::string standby_settings_trouble_;
+    bool failed_ = false;  // the last round
     struct admitted_host {
         boot_time until{};
         nonce identity = 0;

@@ -9,6 +9,13 @@
 
 namespace repld {
 
+namespace {
+
+const activity upstream_queries{"upstream", "query the upstream server",
+                                "See \"replctl doctor\" for the connections between the nodes."};
+
+}  // namespace
+
 upstream_probe::upstream_probe(local_node& here, foreign_slot_keeper& foreign_slots)
     : here_(here), foreign_slots_(foreign_slots), timer_(here.loop) {}
 
@@ -25,7 +32,7 @@ task<void> upstream_probe::look_for_needed_wal(postgres::connection& upstream, n
 
 task<void> upstream_probe::ask(postgres::connection& upstream, node_id id) {
     const auto answered = co_await upstream.query("SELECT 1", {}, std::chrono::seconds(2));
-    trouble_ = answered ? "" : answered.error().message;
+    here_.health.report(upstream_queries, answered);
     answers_ = answered.has_value();
     co_await look_for_needed_wal(upstream, id);
     co_await drop_replaced_slots(upstream, id);
@@ -48,23 +55,21 @@ task<void> upstream_probe::run() {
             to_upstream.reset();
             connected_to = wanted ? upstream : 0;
             answers_ = false;
+            here_.health.clear(upstream_queries);
         }
         if (wanted) {
-            const std::string before = trouble_;
             if (!to_upstream || !to_upstream->usable()) {
                 auto opened = co_await postgres::connection::open(here_.conninfo.upstream(upstream),
                                                                   std::chrono::seconds(2));
                 if (opened)
                     to_upstream = std::move(*opened);
                 else
-                    trouble_ = opened.error().message + " " + opened.error().detail;
+                    here_.health.failed(upstream_queries, opened.error());
             }
             if (to_upstream && to_upstream->usable())
                 co_await ask(*to_upstream, upstream);
             else
                 answers_ = false;
-            if (trouble_ != before && !trouble_.empty())
-                here_.log.warning("the upstream does not answer queries: " + trouble_);
         }
         const auto pause = std::max<duration>(here_.interval(), std::chrono::seconds(1));
         co_await here_.beat.within(timer_, pause);

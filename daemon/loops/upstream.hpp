@@ -30,7 +30,6 @@ private:
     foreign_slot_keeper& foreign_slots_;
     asio::steady_timer timer_;
     bool answers_ = false;
-    std::string trouble_;
     boot_time next_slots_look_{};
 };
 

@@ -9,6 +9,7 @@ namespace repld {
 namespace {
 
 constexpr duration work_pause_interval = std::chrono::seconds(5);
+const activity late_resume{"pause", "resume the cluster", "Run \"replctl cluster resume\"."};
 
 }  // namespace
 
@@ -18,6 +19,8 @@ work_pause_watch::work_pause_watch(local_node& here, question is_needed)
 task<void> work_pause_watch::run() {
     while (!here_.stopped) {
         co_await here_.beat.next(timer_, work_pause_interval);
+        if (!here_.leads() || here_.state() == nullptr || !here_.state()->paused)
+            here_.health.clear(late_resume);
         if (here_.stopped || here_.leaving || !here_.leads() || here_.state() == nullptr) continue;
         const auto& paused = here_.state()->paused;
         if (!paused || paused->work == 0) continue;
@@ -37,7 +40,9 @@ task<void> work_pause_watch::end_pause(nonce work) {
     const auto done = co_await here_.core.request(order, commit_limit);
     const auto& left = here_.state()->paused;
     if (!done && left && left->work == work)
-        here_.log.warning("could not resume the cluster yet: " + to_string(done.error()));
+        here_.health.failed(late_resume, done.error());
+    else
+        here_.health.clear(late_resume);
     if (done)
         here_.tell({severity::notice,
                     "",

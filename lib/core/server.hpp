@@ -45,6 +45,10 @@ struct server_observation {
     // repld has set synchronous_standby_names. A list of the server's owner does not count: in
     // asynchronous mode it stays.
     bool commits_wait = false;
+    // How long the oldest commit that waits for standbys has been waiting, at most.
+    duration longest_commit_wait{};
+    // R21: members that have announced the shutdown of their host.
+    node_set shutting_down{};
     // It is starting and waits for WAL that no upstream sends, as after a rewind.
     bool wants_upstream = false;
     // A rewound server that is down or starting lets nobody in before it has the WAL up to this

@@ -85,6 +85,7 @@ add_library(repld_postgres STATIC
   server_probe.cpp
   server_promote.cpp
   server_reload.cpp
+  server_reload_errors.cpp
   server_rule.cpp
   server_rule_owner.cpp
   server_rule_view.cpp

@@ -85,7 +85,8 @@ task<result<void>> local_server::state::promote_by_service(boot_time deadline) {
 task<result<void>> local_server::reload(duration limit) {
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + limit;
-    if (held->settings.service.reload.empty()) co_return co_await held->running.reload(deadline);
+    if (held->settings.service.reload.empty())
+        co_return co_await held->running.reload_unedited(deadline);
     service_command what{"reload", held->settings.service.reload, "reload PostgreSQL"};
     co_return co_await held->run_service(std::move(what), limit);
 }

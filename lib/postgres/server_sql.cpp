@@ -1,5 +1,6 @@
 #include "postgres/server_sql.hpp"
 
+#include <algorithm>
 #include <charconv>
 
 #include <nlohmann/json.hpp>
@@ -46,7 +47,8 @@ SELECT r.rec AS in_recovery,
   (SELECT system_identifier FROM pg_control_system()) AS system_identifier,
   (SELECT json_agg(json_build_object('pid', p.pid, 'name', c.application_name,
       'state', p.state, 'address', c.client_addr, 'sent', p.sent_lsn, 'flush', p.flush_lsn,
-      'replay', p.replay_lsn, 'sync_state', p.sync_state, 'priority', p.sync_priority))
+      'replay', p.replay_lsn, 'sync_state', p.sync_state, 'priority', p.sync_priority,
+      'reply', p.reply_time))
     FROM pg_stat_get_wal_senders() p JOIN everybody c ON c.pid = p.pid) AS senders,
   (SELECT json_agg(json_build_object('name', l.slot_name, 'active', l.active,
       'physical', l.slot_type = 'physical', 'restart', l.restart_lsn, 'status', l.wal_status,
@@ -56,7 +58,8 @@ SELECT r.rec AS in_recovery,
     (SELECT json_agg(json_build_object('pid', c.pid,
         'session', c.pid || '@' || extract(epoch FROM c.backend_start),
         'statement', extract(epoch FROM c.query_start)::text, 'user', c.usesysid::text,
-        'database', c.datid::text, 'application', c.application_name))
+        'database', c.datid::text, 'application', c.application_name,
+        'ms', least(extract(epoch FROM clock_timestamp() - c.query_start) * 1000, 1e9)::int))
       FROM everybody c WHERE c.wait_event = 'SyncRep' AND c.pid <> pg_backend_pid())
     END AS sync_waits
 FROM r LEFT JOIN pg_stat_get_wal_receiver() w ON r.rec AND w.pid IS NOT NULL
@@ -153,6 +156,8 @@ void read_waits(const json& waits, observation& seen) {
         w.user = text_of(row, "user");
         w.database = text_of(row, "database");
         w.application = text_of(row, "application");
+        seen.core.longest_commit_wait = std::max<duration>(
+            seen.core.longest_commit_wait, std::chrono::milliseconds(integer_of(row, "ms")));
         seen.sync_waits.push_back(std::move(w));
     }
 }
@@ -184,6 +189,7 @@ result<std::vector<sender_facts>> read_senders(const row_set& rows, std::string_
         s.replay = position_of(row, "replay");
         s.sync_state = text_of(row, "sync_state");
         s.sync_priority = integer_of(row, "priority");
+        s.last_reply = text_of(row, "reply");
         out.push_back(std::move(s));
     }
     return out;

@@ -80,6 +80,7 @@ struct sender_facts {
     lsn replay{};
     std::string sync_state{};
     int sync_priority = 0;
+    std::string last_reply{};  // by the standby's clock; only compared
     bool operator==(const sender_facts&) const = default;
 };
 

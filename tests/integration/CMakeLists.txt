@@ -55,6 +55,7 @@ foreach(topic
     slips
     partition
     synchronous
+    health
     membership
     shared_witness
     certificates

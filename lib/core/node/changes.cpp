@@ -196,7 +196,10 @@ void changes::request(std::uint64_t id, const change_settings& r) {
     shrinking_since_ = {};
     cluster_state next = *rounds_.committed();
     next.settings = settings;
-    if (waits_for_ever(next))
+    // A cluster that was created strict may still be waiting for its standbys to join.
+    const bool no_worse = waits_for_ever(*rounds_.committed()) &&
+                          settings.synchronous <= rounds_.committed()->settings.synchronous;
+    if (waits_for_ever(next) && !no_worse)
         return out_.put(reply{
             id, error{errc::refused, "commits would wait for ever",
                       "\"strict\" is on, and the cluster has fewer than " +

@@ -79,3 +79,22 @@ TEST_CASE("the clock's beginning and the wall clock of a host mean nothing to th
     CHECK(w.count_said("fence") == 0);
     CHECK_SAFE(w);
 }
+
+TEST_CASE("a cluster that is created strict waits for its standbys, and its settings can change") {
+    script_options o;
+    o.data = 3;
+    o.settings.synchronous = 2;
+    o.settings.strict = true;
+    script w(o);
+    w.create();
+    w.run_for(5s);
+    w.ask(1, change_settings{{{"max_lag", "32MB"}}});
+    w.ask(1, change_settings{{{"synchronous", "3"}}});
+    w.run_for(1s);
+    CHECK(w.value(1).settings.max_lag_bytes == 32U << 20U);
+    CHECK(w.value(1).settings.synchronous == 2);
+    w.join(2);
+    w.join(3);
+    CHECK(w.run_until([&] { return w.value(1).sync && w.value(1).sync->slack() == 2; }, 30s));
+    CHECK_SAFE(w);
+}

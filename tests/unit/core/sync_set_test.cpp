@@ -182,3 +182,38 @@ TEST_CASE("synchronous mode goes on without a standby whose link fell silent, an
     CHECK(w.run_until(both, std::chrono::seconds(20)));
     CHECK_SAFE(w);
 }
+
+TEST_CASE("R21 the end of a silent standby's walsender does not restart degrade_delay") {
+    script_options o;
+    o.data = 2;
+    o.witnesses = 1;
+    o.settings.synchronous = 1;
+    script w(o);
+    w.wal_sender_timeout = std::chrono::seconds(9);
+    w.create_and_join_all();
+    const auto members = [&] { return w.value(1).sync ? w.value(1).sync->members : node_set{}; };
+    REQUIRE(w.run_until([&] { return members().size() == 2; }, std::chrono::seconds(20)));
+    w.run_for(std::chrono::seconds(5));
+    w.cut(1, 2);
+    w.run_for(std::chrono::milliseconds(9500));
+    CHECK(members().size() == 2);
+    CHECK(w.run_until([&] { return members().size() == 1; }, std::chrono::seconds(3)));
+    CHECK_SAFE(w);
+}
+
+TEST_CASE("R21 a stall is dated by the commits that wait, and a reconnection is no progress") {
+    using std::chrono::milliseconds;
+    const auto at = [](int ms) { return boot_time{} + milliseconds(ms); };
+    flush_progress p;
+    p.see(lsn{100}, lsn{100}, at(1000));
+    p.see(lsn{200}, lsn{300}, at(2000), milliseconds(700));
+    CHECK(p.owes_since() == at(1300));
+    CHECK_FALSE(p.is_stalled());
+    p.see(lsn{}, lsn{300}, at(3000));
+    p.see(lsn{200}, lsn{300}, at(4000));
+    CHECK(p.is_stalled());
+    CHECK(p.silent_for(milliseconds(2700)));
+    // A long statement does not date it before the last look.
+    p.see(lsn{250}, lsn{300}, at(5000), milliseconds(60000));
+    CHECK(p.owes_since() == at(4000));
+}

@@ -13,6 +13,7 @@ repld_unit(daemon
   due_trials_test.cpp
   fence_command_test.cpp
   first_data_test.cpp
+  health_test.cpp
   hooks_test.cpp
   host_facts_test.cpp
   http_answers_test.cpp

@@ -172,7 +172,8 @@ TEST_CASE("R14 a mistake in postgresql.conf keeps no standby from being cut off 
     auto a = group.primary("a");
     auto b = group.standby("b", *a);
     b->set({"no_such_setting = 1"});
-    // It never reads the empty primary_conninfo, and would stream again from a primary that lives.
+    // repld cannot comment the line out, so the server never reads the empty primary_conninfo.
+    fs::permissions(b->data() / "postgresql.conf", fs::perms::owner_read);
     a->kill_postmaster();
     must(group.loop().run(b->server().freeze(2s)));
     CHECK(b->sql("SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming'") == "0");
