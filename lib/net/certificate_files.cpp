@@ -11,7 +11,7 @@
 #include <cstring>
 
 #include "net/certificate.hpp"
-#include "net/tls.hpp"
+#include "net/tls_context.hpp"
 #include "platform/files.hpp"
 
 namespace repld::net {
@@ -159,6 +159,14 @@ result<own_certificate_ptr> make_certificate(certificate_files files, certificat
     if (const auto tried = make_tls_acceptor({}, made); !tried)
         return bad_pem(certificate_kind, made->files.certificate,
                        "OpenSSL refuses it: " + tried.error().detail + ".");
+    if (const auto tried = try_handshake(made); !tried) {
+        const std::string& why = tried.error().detail;
+        return bad_pem(
+            certificate_kind, made->files.certificate,
+            "A TLS 1.3 handshake with it fails: " + why + (why.ends_with('.') ? "" : "."),
+            "Use an ECDSA (P-256, P-384, P-521), Ed25519 or RSA key, and a certificate "
+            "signed with SHA-256 or stronger.");
+    }
     return own_certificate_ptr(made);
 }
 

@@ -1,8 +1,13 @@
 #include "net/http_server.hpp"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+
+#include <algorithm>
 #include <array>
 #include <exception>
 #include <list>
+#include <utility>
 
 #include "async/deadline.hpp"
 #include "async/spawn.hpp"
@@ -14,9 +19,15 @@
 namespace repld::net {
 namespace {
 
-// The pause between two connections. A flood on this port gets at most 1000 answers a second, and
-// cannot take the time of the event loop that renews the lease.
+// Accepting pauses this long for each answer. A flood on this port gets at most 1000 answers a
+// second, and cannot take the time of the event loop that renews the lease.
 constexpr duration accept_pace = std::chrono::milliseconds(1);
+// Connections without a request cost little, and are cleared from the queue in batches. A batch
+// is read before later ones can push it out.
+constexpr std::size_t accept_batch = http_connections_max / 4;
+// The kernel holds a new connection back until it has data, for about this many seconds. Otherwise
+// a burst of idle connections could push a client out between its connect and its request.
+constexpr int defer_accept_seconds = 1;
 // The limit for bytes after a request. A client that sends more may lose its answer.
 constexpr std::size_t rest_bytes_max = std::size_t{64} * 1024;
 
@@ -66,6 +77,7 @@ private:
     log_limiter complaints_;
     duration time_limit_;
     std::list<socket_ptr> open_;  // oldest first
+    int answers_ = 0;             // since the last pause
     bool stopped_ = false;
 };
 
@@ -74,6 +86,11 @@ result<void> http_core::listen(const std::string& host, std::uint16_t port) {
         return repld::error{.code = errc::internal, .message = "cannot listen for HTTP (again)"};
     }
     if (auto taken = listen_on(acceptor_, host, port); !taken) return taken;
+    static_cast<void>(::setsockopt(acceptor_.native_handle(), IPPROTO_TCP, TCP_DEFER_ACCEPT,
+                                   &defer_accept_seconds, sizeof defer_accept_seconds));
+    boost::system::error_code failed;
+    acceptor_.non_blocking(true, failed);
+    if (failed) return repld::error{errc::io, "could not listen for HTTP", failed.message()};
     async::spawn(executor_, accept_loop(shared_from_this()));
     return {};
 }
@@ -95,7 +112,14 @@ task<void> http_core::accept_loop(std::shared_ptr<http_core> self) {
             self->complain("could not accept an HTTP connection: " + code.message());
         else
             self->take(std::move(accepted));
-        self->accept_pause_.expires_after(code ? accept_retry : accept_pace);
+        for (std::size_t taken = 1; !code && taken < accept_batch; ++taken) {
+            boost::system::error_code none_waits;
+            auto next = self->acceptor_.accept(none_waits);
+            if (none_waits) break;
+            self->take(std::move(next));
+        }
+        const int answers = std::max(1, std::exchange(self->answers_, 0));
+        self->accept_pause_.expires_after(code ? accept_retry : answers * accept_pace);
         co_await self->accept_pause_.async_wait(as_result);
     }
 }
@@ -154,6 +178,7 @@ task<void> http_core::serve(std::shared_ptr<http_core> self, socket_ptr socket) 
     if (self->stopped_ || !socket->is_open()) co_return;
     const bool whole = http_head_ends(received) || received.size() > http_head_bytes_max;
     if (!whole) co_return;
+    ++self->answers_;
     const std::string text = co_await answer(self, std::move(received));
     if (self->stopped_ || !socket->is_open()) co_return;
     const auto [failure, written] =

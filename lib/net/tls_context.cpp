@@ -279,4 +279,41 @@ result<ssl_context> make_certified_client(own_certificate_ptr own) {
     return made;
 }
 
+result<void> try_handshake(const own_certificate_ptr& own) {
+    const auto client_context = make_certified_client(own);
+    if (!client_context) return client_context.error();
+    const auto server_context = make_server({}, own);
+    if (!server_context) return server_context.error();
+    using ssl_ptr = std::unique_ptr<SSL, decltype(&SSL_free)>;
+    handshake_notes notes;
+    const ssl_ptr client(SSL_new(client_context->get()), SSL_free);
+    const ssl_ptr server(SSL_new(server_context->get()), SSL_free);
+    BIO* client_end = nullptr;
+    BIO* server_end = nullptr;
+    if (!client || !server || BIO_new_bio_pair(&client_end, 0, &server_end, 0) != 1)
+        return openssl_error();
+    SSL_set_bio(client.get(), client_end, client_end);
+    SSL_set_bio(server.get(), server_end, server_end);
+    SSL_set_connect_state(client.get());
+    SSL_set_accept_state(server.get());
+    for (SSL* end : {client.get(), server.get()}) {
+        take_notes(end, notes);
+        X509_VERIFY_PARAM_set_flags(SSL_get0_param(end), X509_V_FLAG_NO_CHECK_TIME);
+    }
+    constexpr int rounds_max = 16;  // the largest chain takes a few buffers in each direction
+    for (int round = 0; round < rounds_max; ++round) {
+        for (SSL* end : {client.get(), server.get()}) {
+            const int done = SSL_do_handshake(end);
+            const int why = SSL_get_error(end, done);
+            if (done == 1 || why == SSL_ERROR_WANT_READ || why == SSL_ERROR_WANT_WRITE) continue;
+            repld::error failed = openssl_error();
+            ERR_clear_error();
+            if (!notes.certificate.empty()) failed.detail = notes.certificate;
+            return failed;
+        }
+        if (SSL_is_init_finished(server.get()) == 1) return {};
+    }
+    return repld::error{errc::internal, "could not set up TLS", "the handshake does not finish"};
+}
+
 }  // namespace repld::net

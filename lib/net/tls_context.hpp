@@ -51,6 +51,10 @@ const tls_context_state& take_notes(SSL* connection, handshake_notes& notes);
 [[nodiscard]] result<ssl_context> make_certified_client(own_certificate_ptr own);
 [[nodiscard]] result<ssl_context> make_server(find_key keys, own_certificate_ptr own);
 
+// A handshake in memory between two ends that both show `own`, whatever its period of validity.
+// OpenSSL loads certificates that TLS 1.3 has no signature scheme for. The error's detail says why.
+[[nodiscard]] result<void> try_handshake(const own_certificate_ptr& own);
+
 // The last error that OpenSSL has reported.
 [[nodiscard]] repld::error openssl_error();
 

@@ -49,9 +49,9 @@ class Site:
         with open(os.path.join(self.dir, name), encoding="utf-8") as file:
             return file.read()
 
-    def sign(self, names, begins=-3600, ends=86400 * 30):
+    def sign(self, names, begins=-3600, ends=86400 * 30, key="ec -pkeyopt ec_paramgen_curve:P-256"):
         """(certificate, private key) for `names`, as subjectAltName has them; times in seconds from now."""
-        self.openssl("req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+        self.openssl("req", "-new", "-newkey", *key.split(), "-nodes",
                      "-subj", "/CN=host", "-keyout", "host.key", "-out", "host.csr")
         self.write("host.ext", f"subjectAltName = {names}\nextendedKeyUsage = serverAuth\n")
         self.openssl("ca", "-batch", "-config", "ca.cnf", "-keyfile", "ca.key", "-cert", "ca.crt", "-notext",
