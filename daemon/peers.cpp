@@ -1,5 +1,7 @@
 #include "peers.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/spawn.hpp"
 #include "config/endpoint.hpp"
 #include "halt_point.hpp"
@@ -47,7 +49,74 @@ task<void> peer_list::forget(node_id id, duration time) {
     if (!here_.stopped && here_.state() != nullptr) update(*here_.state());
 }
 
+void peer_list::also_dial(node_id id, const std::string& address) {
+    const member* m = here_.state() != nullptr ? here_.state()->find(id) : nullptr;
+    if (m == nullptr) return;
+    const auto known = moved_.find(id);
+    if (address == (known != moved_.end() ? known->second : m->address)) return;
+    moved_[id] = address;
+    update(*here_.state());
+}
+
+void peer_list::share_addresses() {
+    json addresses = json::object();
+    for (const auto& link : here_.mesh.links()) {
+        if (!link.up) continue;
+        also_dial(link.peer, link.remote.advertise);
+        if (moved_.contains(link.peer))
+            addresses[std::to_string(link.peer)] = link.remote.advertise;
+    }
+    if (!addresses.empty()) here_.tell_others({{"addresses", std::move(addresses)}});
+}
+
+void peer_list::receive_addresses(const json& addresses) {
+    for (const auto& link : here_.mesh.links()) {
+        const auto found = addresses.find(std::to_string(link.peer));
+        if (!link.up && found != addresses.end() && found->is_string())
+            also_dial(link.peer, found->get<std::string>());
+    }
+}
+
+std::optional<host_trouble> peer_list::unrecorded_address() const {
+    if (!here_.is_member() || here_.leader() != 0) return std::nullopt;
+    const std::string advertised = config::to_string(here_.config.peer.advertise);
+    const std::string& listed = here_.state()->find(here_.id())->address;
+    if (listed == advertised) return std::nullopt;
+    std::string commands;
+    for (const auto& link : here_.mesh.links()) {
+        const member* m = here_.state()->find(link.peer);
+        if (m == nullptr || link.up) continue;
+        commands +=
+            fmt::format("{}on {} run \"replctl {} join {}\"", commands.empty() ? "" : "; ", m->name,
+                        m->role == node_role::witness ? "witness" : "node", advertised);
+    }
+    if (commands.empty()) return std::nullopt;
+    return host_trouble{
+        fmt::format("peer.advertise is {}, but the other members know this node as {}", advertised,
+                    listed),
+        fmt::format("If they have new addresses too, reconnect them (no data is copied): {}.",
+                    commands),
+        "daemon"};
+}
+
+std::vector<host_trouble> peer_list::troubles() const {
+    std::vector<host_trouble> all;
+    if (auto moved = unrecorded_address()) all.push_back(std::move(*moved));
+    for (const auto& link : here_.mesh.links())
+        for (const std::string& host : link.copies)
+            all.push_back(
+                {fmt::format("refused a second repld at {} that claims to be node {}; it is "
+                             "probably a copy of that node's machine",
+                             host, here_.quoted_name(link.peer)),
+                 fmt::format("Stop repld and PostgreSQL on the copy at {}.", host), "daemon"});
+    return all;
+}
+
 void peer_list::update(const cluster_state& s) {
+    std::erase_if(moved_, [&s](const auto& moved) {
+        const member* m = s.find(moved.first);
+        return m == nullptr || m->address == moved.second;
+    });
     for (const member& m : s.members) here_.proofs.tokens().spend(m.identity);
     std::vector<net::peer_endpoint> endpoints;
     json file = {{"cluster", s.cluster}, {"peers", json::array()}};
@@ -56,6 +125,11 @@ void peer_list::update(const cluster_state& s) {
         const auto at = config::parse_endpoint(m.address);
         if (!at) continue;
         endpoints.push_back({m.id, at->host, at->port});
+        if (const auto moved = moved_.find(m.id); moved != moved_.end())
+            if (const auto other = config::parse_endpoint(moved->second)) {
+                endpoints.back().other_host = other->host;
+                endpoints.back().other_port = other->port;
+            }
         file["peers"].push_back({{"id", m.id}, {"name", m.name}, {"address", m.address}});
     }
     for (const auto& [id, address] : departing_)

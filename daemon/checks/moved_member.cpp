@@ -1,6 +1,7 @@
 #include "checks/moved_member.hpp"
 
 #include "checks/own_address.hpp"
+#include "checks/own_reach.hpp"
 #include "checks/reach.hpp"
 #include "checks/server_facts.hpp"
 #include "config/endpoint.hpp"
@@ -31,6 +32,18 @@ task<result<node_id>> who_answers_at(local_node& here, node_id id, std::string a
 }
 
 }  // namespace
+
+task<std::optional<member>> find_moved_member(local_node& here, std::string address) {
+    // One attempt for each, since a certificate is checked against the member's name.
+    const std::vector<member> members = here.state()->members;
+    for (const member& m : members) {
+        if (m.id == here.id() || m.address == address || link_to(here, m.id).ok) continue;
+        const auto there = co_await who_answers_at(here, m.id, address, m.name);
+        if (there && *there == m.id) co_return m;
+        if (!there && there.error().code != errc::refused) break;
+    }
+    co_return std::nullopt;
+}
 
 task<std::optional<error>> why_not_moved(local_node& here, member before, member now) {
     const auto refused = [&](std::string what, std::string why, const char* setting) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <optional>
+#include <string>
 
 #include "async/asio.hpp"
 #include "core/cluster_state.hpp"
@@ -13,5 +14,8 @@ class local_node;
 
 // A wrong address would keep the others from that node.
 [[nodiscard]] task<std::optional<error>> why_not_moved(local_node& here, member before, member now);
+
+// The member that answers at `address`, if this node has no link to it and lists it elsewhere.
+[[nodiscard]] task<std::optional<member>> find_moved_member(local_node& here, std::string address);
 
 }  // namespace repld

@@ -51,6 +51,9 @@ std::optional<error> membership_conflict(const cluster_state& state, const membe
     if (auto unfit = unfit_text(added, again ? *before : member{})) return unfit;
     for (const member& known : state.members) {
         if (!takes_place_of(known, added)) continue;
+        // Members that have swapped addresses are updated one at a time. The leader has checked who
+        // answers at this one.
+        if (again && known.name != added.name) continue;
         const std::string owner = "It belongs to node \"" + known.name + "\" (id " +
                                   std::to_string(known.id) + ") at " + known.address + ".";
         const std::string way_out =

@@ -30,7 +30,8 @@ hello_outcome broken(connection& link, repld::error why, node_id node = 0) {
 }  // namespace
 
 task<hello_outcome> exchange_hello(std::shared_ptr<connection> link, hello own, hello_check check,
-                                   std::optional<envelope> first) {
+                                   std::optional<envelope> first,
+                                   const slow_hello_check* last_check) {
     envelope mine{.type = envelope_type::hello, .id = 0, .body = encode_hello(own)};
     if (auto posted = link->post(mine); !posted) co_return broken(*link, posted.error());
 
@@ -50,6 +51,7 @@ task<hello_outcome> exchange_hello(std::shared_ptr<connection> link, hello own, 
 
     auto judged = check_version(own, *other);
     if (judged && check) judged = check(*other);
+    if (judged && last_check != nullptr) judged = co_await (*last_check)(*other);
     if (!judged) {
         envelope no{.type = envelope_type::refuse, .id = 0, .body = encode_error(judged.error())};
         static_cast<void>(link->post(no));

@@ -16,6 +16,9 @@ namespace repld::net {
 // Success admits the other side. An error is sent to it word for word.
 using hello_check = std::function<result<void>(const hello&)>;
 
+// The same for a check that has to wait for the network.
+using slow_hello_check = std::function<task<result<void>>(const hello&)>;
+
 struct refusal {
     enum class side { here, there, nobody };  // nobody: the connection failed or broke the protocol
     side by = side::nobody;
@@ -41,8 +44,9 @@ private:
 // Precondition: the connection was started, and nothing was read from it but `read_already`, the
 // first message of the other side. After a success its
 // limits are those of peers. After a failure it is closed or about to be. It has no time limit of
-// its own.
+// its own. `last_check` runs when `check` has passed, and must outlive the call.
 task<hello_outcome> exchange_hello(std::shared_ptr<connection> link, hello own, hello_check check,
-                                   std::optional<envelope> read_already = std::nullopt);
+                                   std::optional<envelope> read_already = std::nullopt,
+                                   const slow_hello_check* last_check = nullptr);
 
 }  // namespace repld::net

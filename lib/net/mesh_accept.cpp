@@ -128,13 +128,22 @@ task<void> mesh_core::serve_inbound(self_ptr self, asio::ip::tcp::socket socket,
     if (self->stopped_) co_return;
     auto stream = std::make_shared<connection>(self->executor_, tls, self->limits());
     stream->start();
-    hello_check check = [self, origin](const hello& other) {
-        return self->check_hello(other, origin, 0);
-    };
-    auto outcome = co_await exchange_hello(stream, self->callbacks_.own_hello(), std::move(check));
+    std::optional<envelope> unread;
+    auto outcome = co_await greet(self, stream, origin, std::move(unread));
     guard.cancel();
     self->remove_unauthenticated(tls);
     self->start_serving(std::move(stream), std::move(origin), outcome, std::move(place));
+}
+
+task<hello_outcome> mesh_core::greet(self_ptr self, std::shared_ptr<connection> stream,
+                                     link_origin origin, std::optional<envelope> first) {
+    hello_check check = [&](const hello& other) { return self->check_hello(other, origin, 0); };
+    const slow_hello_check probe = [&](const hello& other) {
+        return refuse_copy(self, other, origin.address);
+    };
+    hello own = self->callbacks_.own_hello();
+    co_return co_await exchange_hello(stream, std::move(own), std::move(check), std::move(first),
+                                      &probe);
 }
 
 // In a coroutine of its own: that of the handshake would keep some kilobytes as long as the link
@@ -214,12 +223,8 @@ task<void> mesh_core::welcome(self_ptr self, early_caller caller) {
                        .address = tls->address(),
                        .psk_identity = tls->psk_identity(),
                        .shown = std::nullopt};
-    hello_check check = [self, origin](const hello& other) {
-        return self->check_hello(other, origin, 0);
-    };
     std::optional<envelope> first(std::move(caller.first));
-    auto outcome = co_await exchange_hello(caller.stream, self->callbacks_.own_hello(),
-                                           std::move(check), std::move(first));
+    auto outcome = co_await greet(self, caller.stream, origin, std::move(first));
     guard.cancel();
     self->start_serving(std::move(caller.stream), std::move(origin), outcome, std::move(place));
 }

@@ -24,7 +24,8 @@ repld::error refuse(std::string message, std::string hint) {
                         .hint = std::move(hint)};
 }
 
-// The address in "10.0.0.1:7432" or "[fd00::1]:7432".
+}  // namespace
+
 std::optional<asio::ip::address> address_of(const std::string& endpoint) {
     std::string host = endpoint.substr(0, endpoint.rfind(':'));
     if (host.size() > 2 && host.front() == '[') host = host.substr(1, host.size() - 2);
@@ -33,8 +34,6 @@ std::optional<asio::ip::address> address_of(const std::string& endpoint) {
     if (failed) return std::nullopt;
     return address;
 }
-
-}  // namespace
 
 std::shared_ptr<peer_link> peer_state::live() const {
     for (auto link = links.rbegin(); link != links.rend(); ++link) {
@@ -75,6 +74,13 @@ void mesh_core::set_peers(const std::vector<peer_endpoint>& peers) {
         const auto peer = peer_of(endpoint.node);
         if (peer->endpoint == endpoint) continue;
         const bool dialed_already = peer->endpoint.has_value();
+        if (!dialed_already || peer->endpoint->host != endpoint.host) {
+            peer->listed.clear();
+            if (const auto numeric = address_of(endpoint.host + ":"))
+                peer->listed.push_back(*numeric);
+            for (const auto& link : peer->links)
+                link->listed = peer->is_listed_at(link->stream->address());
+        }
         peer->endpoint = endpoint;
         peer->redial = settings_.redial_min;
         if (dialed_already) {
@@ -141,6 +147,11 @@ std::vector<link_status> mesh_core::links() const {
         status.peer = id;
         status.last_failure = peer->last_failure;
         status.failure_kind = peer->failure_kind;
+        // A copy that still runs calls again after redial_refused.
+        const auto lately = std::chrono::steady_clock::now() - 3 * settings_.redial_refused;
+        for (const auto& copy : peer->copies)
+            if (copy.refused_at > lately && std::ranges::count(status.copies, copy.host) == 0)
+                status.copies.push_back(copy.host);
         if (const auto link = peer->live()) {
             status.up = true;
             status.address = link->stream->address();
@@ -221,6 +232,7 @@ mesh_core::link_ptr mesh_core::add_link(std::shared_ptr<connection> stream, hell
     auto link = std::make_shared<peer_link>(
         peer_link{.stream = std::move(stream), .rpc = std::move(rpc), .remote = std::move(remote)});
     link->certified = origin.shown.has_value();
+    link->listed = peer->is_listed_at(origin.address);
     log_.say(log_level::info,
              "link to node " + std::to_string(peer->id) + " is up (" +
                  (origin.way == link_origin::direction::inbound ? "from " : "to ") +

@@ -1,6 +1,6 @@
 // The inner part of peer_mesh. The coroutines hold this object, so that the mesh itself may be
 // destroyed at any time. mesh_core.cpp keeps the table of peers and links, mesh_dial.cpp makes
-// outgoing connections, mesh_accept.cpp accepts incoming ones.
+// outgoing connections, mesh_accept.cpp accepts incoming ones, mesh_copies.cpp keeps copies out.
 #pragma once
 
 #include <list>
@@ -21,12 +21,23 @@ namespace repld::net {
 // Each incoming connection holds a copy of the mesh's own, which so counts them.
 using inbound_place = std::shared_ptr<const char>;
 
+// The address in "10.0.0.1:7432" or "[fd00::1]:7432".
+[[nodiscard]] std::optional<asio::ip::address> address_of(const std::string& endpoint);
+
+// A process that was seen running at the same time as the peer that it claims to be.
+struct refused_copy {
+    nonce boot = 0;
+    std::string host{};
+    std::chrono::steady_clock::time_point refused_at{};
+};
+
 // One accepted connection to a peer.
 struct peer_link {
     std::shared_ptr<connection> stream;
     std::shared_ptr<rpc_endpoint> rpc;
     hello remote;
     bool certified = false;  // made with certificates
+    bool listed = false;     // the other end is at the peer's listed address
     // Finishes its open requests but takes no new ones: a newer link does.
     bool draining = false;
     // The other side has said that it will send nothing new.
@@ -53,8 +64,13 @@ struct peer_state {
     std::optional<asio::ip::address> proven{};  // its last address, in case the name is wrong
     tcp_socket_ptr connecting{};                // of the dial under way
     std::weak_ptr<byte_stream> opening{};
+    std::vector<asio::ip::address> listed{};  // what the endpoint's host last resolved to
+    std::uint64_t dials = 0;                  // finished attempts to reach that host
+    nonce answered = 0;                       // boot nonce of the process that answered there
+    std::vector<refused_copy> copies{};       // least recently refused first
 
     [[nodiscard]] std::shared_ptr<peer_link> live() const;
+    [[nodiscard]] bool is_listed_at(const std::string& address) const;
 };
 
 // An incoming connection whose other end has proved to hold a key, and has said hello.
@@ -94,6 +110,7 @@ private:
     using self_ptr = std::shared_ptr<mesh_core>;
     using peer_ptr = std::shared_ptr<peer_state>;
     using link_ptr = std::shared_ptr<peer_link>;
+    using time_point = std::chrono::steady_clock::time_point;
 
     // mesh_core.cpp
     bool post(node_id peer, const std::string& text);
@@ -117,7 +134,8 @@ private:
     // mesh_dial.cpp
     void start_dialer(const peer_ptr& peer);
     static task<void> dial_loop(self_ptr self, peer_ptr peer);
-    static task<result<void>> dial(self_ptr self, peer_ptr peer);
+    static task<result<void>> dial(self_ptr self, peer_ptr peer, std::string host,
+                                   std::uint16_t port);
     static task<result<tcp_socket_ptr>> connect(self_ptr self, peer_ptr peer,
                                                 asio::ip::tcp::endpoint address);
     static task<result<void>> open_link(self_ptr self, peer_ptr peer, tcp_socket_ptr socket,
@@ -134,12 +152,19 @@ private:
     [[nodiscard]] bool is_full() const;
     static task<void> serve_inbound(self_ptr self, asio::ip::tcp::socket socket,
                                     inbound_place place);
+    static task<hello_outcome> greet(self_ptr self, std::shared_ptr<connection> stream,
+                                     link_origin origin, std::optional<envelope> first);
     void start_serving(std::shared_ptr<connection> stream, link_origin origin,
                        const hello_outcome& outcome, inbound_place place);
     static task<void> serve_client(self_ptr self, std::shared_ptr<connection> stream,
                                    link_origin origin, inbound_place place);
     void add_unauthenticated(const std::shared_ptr<tls_stream>& stream);
     void remove_unauthenticated(const std::shared_ptr<tls_stream>& stream);
+
+    // mesh_copies.cpp
+    static task<result<void>> refuse_copy(self_ptr self, hello caller, std::string address);
+    static task<nonce> ask_listed_address(self_ptr self, peer_ptr peer, time_point deadline);
+    static task<bool> responds(link_ptr link, time_point deadline);
 
     asio::any_io_executor executor_;
     mesh_settings settings_;

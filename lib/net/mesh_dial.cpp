@@ -41,10 +41,17 @@ task<void> mesh_core::dial_loop(self_ptr self, peer_ptr peer) {
             co_await wait(peer, self->settings_.first_dial_delay);
             continue;
         }
-        auto dialed = co_await dial(self, peer);
+        const peer_endpoint target = *peer->endpoint;
+        auto dialed = co_await dial(self, peer, target.host, target.port);
+        ++peer->dials;
+        if (!dialed && !target.other_host.empty()) {
+            auto moved = co_await dial(self, peer, target.other_host, target.other_port);
+            if (moved || moved.error().code == errc::refused) dialed = std::move(moved);
+        }
         if (self->stopped_ || peer->removed) break;
         // In the meantime the peer's own link may have come up, or the new link may have ended.
         if (peer->live()) continue;
+        if (peer->endpoint != target) continue;  // the new address need not wait
         auto pause = self->settings_.redial_min;
         if (!dialed) {
             self->note_dial_failure(*peer, dialed.error());
@@ -75,15 +82,20 @@ void mesh_core::note_dial_failure(peer_state& peer, const repld::error& why) {
                  "could not reach node " + std::to_string(peer.id) + ": " + peer.last_failure);
 }
 
-task<result<void>> mesh_core::dial(self_ptr self, peer_ptr peer) {
-    const auto target = *peer->endpoint;
-    auto addresses = co_await async::name_resolver::resolve(
-        self->resolver_, target.host, target.port, self->settings_.resolve_limit);
+task<result<void>> mesh_core::dial(self_ptr self, peer_ptr peer, std::string host,
+                                   std::uint16_t port) {
+    auto addresses = co_await async::name_resolver::resolve(self->resolver_, host, port,
+                                                            self->settings_.resolve_limit);
     if (!addresses) co_return addresses.error();
     if (addresses->size() > addresses_tried_max) addresses->resize(addresses_tried_max);
+    const bool listed = host == peer->endpoint->host;
+    if (listed) {
+        peer->listed.clear();
+        for (const auto& address : *addresses) peer->listed.push_back(address.address());
+    }
     // Even if the name leads to another host now, this node reaches its peer.
-    if (peer->proven) {
-        const asio::ip::tcp::endpoint before(*peer->proven, target.port);
+    if (listed && peer->proven) {
+        const asio::ip::tcp::endpoint before(*peer->proven, port);
         if (std::find(addresses->begin(), addresses->end(), before) == addresses->end())
             addresses->push_back(before);
     }
@@ -91,7 +103,7 @@ task<result<void>> mesh_core::dial(self_ptr self, peer_ptr peer) {
     if (proofs.empty())
         co_return repld::error{.code = errc::configuration,
                                .message = "there is no cluster key yet"};
-    repld::error last{.code = errc::unreachable, .message = "no address for " + target.host};
+    repld::error last{.code = errc::unreachable, .message = "no address for " + host};
     for (const auto& address : *addresses) {
         bool answered = false;
         for (const auto& proof : proofs) {
@@ -160,7 +172,9 @@ task<result<void>> mesh_core::open_link(self_ptr self, peer_ptr peer, tcp_socket
                        .psk_identity = tls->psk_identity(),
                        .shown = tls->shown()};
     hello_check check = [self, origin, peer](const hello& other) {
-        return self->check_hello(other, origin, peer->id);
+        auto admitted = self->check_hello(other, origin, peer->id);
+        if (admitted && peer->is_listed_at(origin.address)) peer->answered = other.boot;
+        return admitted;
     };
     auto outcome = co_await exchange_hello(stream, self->callbacks_.own_hello(), std::move(check));
     guard.cancel();

@@ -31,6 +31,9 @@ struct peer_endpoint {
     std::string host{};  // name or numeric address
     std::uint16_t port = 0;
     bool leaves = false;  // no member any more: a leader sends it no heartbeats
+    // Where the peer may have moved to; dialed when `host` fails. Empty: nowhere.
+    std::string other_host{};
+    std::uint16_t other_port = 0;
     bool operator==(const peer_endpoint&) const = default;
 };
 
@@ -102,6 +105,8 @@ struct link_status {
     bool certified = false;      // it was made with certificates
     std::string last_failure{};  // of the last dial, "" after a success
     error_kind failure_kind{};   // of that failure
+    // Hosts from which a second process with this peer's identity was refused lately.
+    std::vector<std::string> copies{};
 };
 
 class mesh_core;

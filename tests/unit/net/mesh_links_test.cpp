@@ -127,16 +127,42 @@ TEST_CASE("a peer that is restarted goes down, comes up, and is linked again qui
 
 TEST_CASE("a new process of a peer replaces the old one's link, which nobody has closed") {
     event_loop loop;
-    test_node a(loop, {.id = 1});
-    test_node old(loop, {.id = 2});
+    event_loop frozen;
+    mesh_settings patient;
+    patient.idle_limit = 60s;
+    test_node a(loop, {.id = 1, .settings = patient});
+    test_node old(frozen, {.id = 2});
     old.set_peers({&a});
-    REQUIRE(loop.until([&] { return a.linked_to(2); }));
+    REQUIRE(loop.until([&] {
+        frozen.run_for(1ms);
+        return a.linked_to(2);
+    }));
     test_node fresh(loop, {.id = 2});
     fresh.set_peers({&a});
     REQUIRE(loop.until([&] { return a.changes.size() == 3; }));
     CHECK(a.changes[1] == std::pair<node_id, bool>(2, false));
     CHECK(a.changes[2] == std::pair<node_id, bool>(2, true));
     CHECK(a.mesh->links()[0].remote.boot == fresh.chosen.boot);
+}
+
+TEST_CASE("a second process of a peer is refused while the first one responds, and afterwards") {
+    event_loop loop;
+    test_node a(loop, {.id = 1});
+    auto original = std::make_unique<test_node>(loop, test_node::options{.id = 2});
+    a.set_peers({original.get()});
+    REQUIRE(loop.until([&] { return a.linked_to(2); }));
+    mesh_settings eager;
+    eager.redial_refused = 20ms;
+    test_node copy(loop, {.id = 2, .settings = eager});
+    copy.set_peers({&a});
+    REQUIRE(loop.until([&] { return !a.mesh->links()[0].copies.empty(); }));
+    CHECK(a.mesh->links()[0].copies == std::vector<std::string>{"127.0.0.1"});
+    CHECK(a.changes.size() == 1);
+    original.reset();
+    REQUIRE(loop.until([&] { return !a.linked_to(2); }));
+    const auto calls = a.admitted.size();
+    REQUIRE(loop.until([&] { return a.admitted.size() > calls + 2; }));
+    CHECK(a.changes.size() == 2);
 }
 
 TEST_CASE("the silence of a peer: pings end it, and the end of the link does not") {

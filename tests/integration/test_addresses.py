@@ -1,0 +1,89 @@
+"""Members at unexpected addresses: a copy of the primary's machine, and a whole cluster that has moved."""
+import os
+import re
+
+import pytest
+
+from conftest import PATIENT, Shelf, needs_product
+from lab import settings
+from lab.lab import wait_for
+
+MEMBERS = ("n1", "n2", "n3", "w")
+
+
+@pytest.fixture(scope="module")
+def shelf():
+    needs_product()
+    made = Shelf(lambda lab: lab.build(data=3, witness=True, settings_=PATIENT))
+    yield made
+    made.drop()
+
+
+def warnings(lab, host):
+    return " ".join(warning["text"] for warning in lab.show(host)["warnings"])
+
+
+def test_a_copy_of_the_primary_is_refused_and_reported(shelf):
+    lab = shelf.take()
+    members = [lab[name] for name in MEMBERS]
+    primary = lab.wait_healthy(members=members)
+    copy = lab.add("copy", 15, id=primary.node_id, name=primary.node_name)
+    try:
+        copy.pg("pg_basebackup", "-d", primary.local_dsn, "-D", copy.data, "--checkpoint=fast", "--no-sync")
+        settings.write_postgres(copy)
+        copy.run("cp", "-a", primary.key_file, os.path.join(primary.dir, "state"), copy.dir)
+        term, postmaster = lab.show(primary)["term"], primary.postmaster()
+        lab.start_daemon(copy)
+        refusal = f"refused node {primary.node_id} at {copy.address}"
+        wait_for(lambda: all(refusal in host.log_text() for host in members if host is not primary), 30,
+                 "every other member refuses the copy")
+        wait_for(lambda: copy.address in warnings(lab, primary), 30, "cluster show names the copy's address")
+
+        # A restarted peer has no link to compare with, and the restarted original is away for a moment.
+        for host in (lab["w"], primary):
+            refusals = lab["w"].log_text().count(refusal)
+            host.stop_daemon()
+            lab.start_daemon(host)
+            if host is not primary:
+                wait_for(lambda: lab["w"].log_text().count(refusal) > refusals, 30, "the witness refuses it again")
+            assert lab.wait_healthy(members=members) is primary
+        assert primary.postmaster() == postmaster and lab.show(primary)["term"] >= term
+        assert not any(f"is up (from {copy.address}" in host.log_text() for host in members)
+        assert not lab.primaries([copy])
+    finally:
+        copy.power_off()
+        del lab.hosts["copy"]
+    wait_for(lambda: copy.address not in warnings(lab, primary), 60, "the warning ends with the copy")
+
+
+def test_all_hosts_move_and_explain_has_the_way_out(shelf):
+    """The two standbys also swap addresses, as they may with DHCP."""
+    lab = shelf.take()
+    primary = lab.wait_healthy()
+    primary.sql("create table orders as select 1 as id")
+    first, second = (host for host in lab.data_hosts() if host is not primary)
+    inodes = [os.stat(host.data).st_ino for host in lab.data_hosts()]
+    for host in lab.hosts.values():
+        host.power_off()
+    numbers = {primary: 41, lab["w"]: 49, first: second.number, second: first.number}
+    for host, number in numbers.items():
+        host.address = host.called = lab.network.move(host.name, number)
+        host.peer = f"{host.address}:7432"
+        settings.write_repld(host)
+        if host.role == "data":
+            settings.write_postgres(host)
+    for host in lab.hosts.values():
+        lab.start_daemon(host)
+
+    explained = primary.replctl("cluster", "explain").out
+    commands = re.findall(r'on (\w+) run "replctl ([^"]+)"', " ".join(explained.split()))
+    assert len(commands) == 3, explained
+    for name, command in commands:
+        assert f"at its new address {primary.peer}" in lab[name].replctl(*command.split()).out
+
+    def recorded():
+        return {node["name"]: node["address"] for node in lab.show(lab["w"])["nodes"]} == {
+            host.name: host.peer for host in lab.hosts.values()}
+    wait_for(recorded, 90, "the list of members has all new addresses")
+    assert lab.wait_healthy(60).value("select count(*) from orders") == 1
+    assert [os.stat(host.data).st_ino for host in lab.data_hosts()] == inodes, "nothing was cloned"
