@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "commands.hpp"
+#include "config/typed_text.hpp"
 #include "outcome_view.hpp"
 #include "platform/files.hpp"
 #include "text.hpp"
@@ -76,6 +77,7 @@ result<std::string> read_password(const password_options& options) {
     } else {
         std::getline(std::cin, text);
     }
+    text = config::decoded_text(text);  // Windows editors save UTF-16 or a byte order mark
     text = text.substr(0, text.find('\n'));
     if (text.ends_with('\r')) text.pop_back();
     if (text.empty())

@@ -4,21 +4,12 @@
 #include "commands.hpp"
 #include "config/loader.hpp"
 #include "net/key_file.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/conninfo_check.hpp"
 #include "protocol/state_codec.hpp"
 #include "storage/register_store.hpp"
 
 namespace repld::cli {
 namespace {
-
-result<void> check_own_conninfo(const std::string& text) {
-    auto parsed = postgres::conninfo::parse(text);
-    if (parsed) return {};
-    error e = std::move(parsed).error();
-    // The loader shows the message alone.
-    if (!e.detail.empty()) e.message += ": " + e.detail;
-    return e;
-}
 
 // A member keeps its id. Without access to the state directory it is not known.
 result<void> check_id(const config::host_config& c) {
@@ -60,8 +51,10 @@ void show(const session& s, const config::host_config& c) {
         case output_format::as_json: {
             json values = json::object();
             for (const auto& setting : settings) values[setting.key] = setting.value;
-            s.out.print(pretty(
-                {{"file", c.file.string()}, {"valid", true}, {"settings", std::move(values)}}));
+            json all = {
+                {"file", c.file.string()}, {"valid", true}, {"settings", std::move(values)}};
+            if (!c.warnings.empty()) all["warnings"] = c.warnings;
+            s.out.print(pretty(all));
             return;
         }
         case output_format::as_csv: {
@@ -81,11 +74,12 @@ void show(const session& s, const config::host_config& c) {
 }
 
 exit_code run_check(session& s) {
-    const auto loaded = config::load(s.config_file, check_own_conninfo);
+    const auto loaded = config::load(s.config_file, postgres::check_conninfo);
     if (!loaded) {
         s.out.fail(loaded.error());
         return exit_code::usage;
     }
+    for (const std::string& warning : loaded->warnings) s.out.warning(warning);
     if (const auto files = check_files(s, *loaded); !files) {
         s.out.fail(files.error());
         return exit_code::usage;

@@ -1,10 +1,13 @@
 // `replctl node join` and `replctl witness join`: make this host a member of a cluster.
 #include <unistd.h>
 
+#include <iostream>
 #include <memory>
 
 #include "commands.hpp"
+#include "config/typed_text.hpp"
 #include "copy_options.hpp"
+#include "platform/files.hpp"
 
 namespace repld::cli {
 namespace {
@@ -12,6 +15,7 @@ namespace {
 struct join_options {
     std::string address;
     std::string token;
+    std::string token_file;
     copy_options copy;
     std::string upstream;
     bool replace = false;
@@ -39,10 +43,39 @@ void show_joined_csv(const session& s, const json& result) {
     s.out.print(rows);
 }
 
+// Empty if none was given. Spaces, line breaks and quotes come from pasting.
+result<std::string> read_token(const join_options& options) {
+    constexpr std::size_t token_file_max = 4096;
+    if (options.token.empty() && options.token_file.empty()) return std::string();
+    std::string text = options.token;
+    if (options.token_file == "-") {
+        std::getline(std::cin, text);
+    } else if (!options.token_file.empty()) {
+        auto read = platform::read_file(options.token_file, token_file_max);
+        if (!read) return read.error();
+        text = std::move(*read);
+    }
+    text = config::plain_text(text);
+    std::erase_if(text, [](char c) {
+        return std::string_view(" \t\n'\"").find(c) != std::string_view::npos;
+    });
+    if (text.empty())
+        return error{errc::usage,
+                     "the join token is empty",
+                     {},
+                     "Run \"replctl cluster token\" on a member to get one."};
+    return text;
+}
+
 exit_code run_join(session& s, member_kind kind, const join_options& options) {
-    const auto address = parse_address(options.address);
+    const auto address = parse_address(config::trimmed_text(options.address));
     if (!address) {
         s.out.fail(address.error());
+        return exit_code::usage;
+    }
+    const auto token = read_token(options);
+    if (!token) {
+        s.out.fail(token.error());
         return exit_code::usage;
     }
     const bool v6 = address->host.find(':') != std::string::npos;
@@ -53,7 +86,7 @@ exit_code run_join(session& s, member_kind kind, const join_options& options) {
                      {"dry_run", options.dry_run}};
     if (options.replace_member) question.args["replace_member"] = true;
     put_copy_options(options.copy, question.args);
-    if (!options.token.empty()) question.args["token"] = options.token;
+    if (!token->empty()) question.args["token"] = *token;
     if (!options.upstream.empty()) question.args["upstream"] = options.upstream;
     progress_display display(isatty(STDERR_FILENO) == 1);
     auto [code, answer] = ask(s, question, {changing_limit, silence_limit}, &display);
@@ -75,6 +108,11 @@ void add_join(CLI::App* group, command& chosen, member_kind kind, const char* me
     app->add_option("--token", options->token,
                     "from `replctl cluster token`; not needed where the key file is here already")
         ->type_name("TOKEN");
+    app->add_option(
+           "--token-file", options->token_file,
+           "read the token from this file, so that `ps` cannot show it; \"-\": standard input")
+        ->type_name("FILE")
+        ->excludes("--token");
     if (kind == member_kind::data) {
         app->add_flag("--replace", options->replace,
                       "clone even if the data directory is not empty; its content is given up");

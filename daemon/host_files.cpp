@@ -11,7 +11,7 @@
 #include "config/loader.hpp"
 #include "config/server_files.hpp"
 #include "net/key_file.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/conninfo_check.hpp"
 #include "postgres/controldata.hpp"
 #include "postgres/postmaster.hpp"
 #include "protocol/state_codec.hpp"
@@ -21,10 +21,16 @@ namespace repld {
 
 namespace {
 
-result<void> check_own_conninfo(const std::string& text) {
-    const auto parsed = postgres::conninfo::parse(text);
-    if (!parsed) return parsed.error();
-    return {};
+result<config::host_config> load_checked(const std::filesystem::path& file,
+                                         const config::conninfo_check& check) {
+    auto loaded = config::load(file, check);
+    if (!loaded || !loaded->postgres || !loaded->postgres->bin_directory.empty()) return loaded;
+    const char* path = std::getenv("PATH");
+    auto found =
+        config::find_bin_directory(loaded->postgres->data_directory, path == nullptr ? "" : path);
+    if (!found) return found.error();
+    loaded->postgres->bin_directory = *found;
+    return loaded;
 }
 
 bool holds_state(const std::filesystem::path& directory) {
@@ -106,14 +112,7 @@ host_trouble trouble_of(const error& e) {
 }
 
 result<config::host_config> load_config(const std::filesystem::path& file) {
-    auto loaded = config::load(file, check_own_conninfo);
-    if (!loaded || !loaded->postgres || !loaded->postgres->bin_directory.empty()) return loaded;
-    const char* path = std::getenv("PATH");
-    auto found =
-        config::find_bin_directory(loaded->postgres->data_directory, path == nullptr ? "" : path);
-    if (!found) return found.error();
-    loaded->postgres->bin_directory = *found;
-    return loaded;
+    return load_checked(file, postgres::check_conninfo);
 }
 
 std::optional<durable_state> member_state(const config::host_config& c) {
@@ -126,7 +125,11 @@ std::optional<durable_state> member_state(const config::host_config& c) {
 
 result<start_config> load_start_config(const std::filesystem::path& file) {
     auto loaded = load_config(file);
-    auto kept = config::find_kept(file, check_own_conninfo);
+    auto kept = config::find_kept(file, postgres::check_conninfo);
+    // The first release kept no copy, and checked only the syntax. Its members must still start.
+    if (!loaded && !kept)
+        if (auto tolerated = load_checked(file, postgres::check_conninfo_syntax))
+            kept = std::move(*tolerated);
     const auto own = kept ? member_state(*kept) : std::nullopt;
     std::optional<error> wrong;
     if (!loaded)

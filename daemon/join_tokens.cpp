@@ -18,10 +18,13 @@ constexpr std::string_view prefix = "join:";
 }  // namespace
 
 result<net::psk> psk_of_token(std::string_view token) {
-    const error bad{
-        errc::usage, "invalid join token",
-        "A token looks like \"1a2b3c4d-0123...\", as \"replctl cluster token\" prints it."};
-    if (token.size() != 2 * id_bytes + 1 + 2 * secret_size || token[2 * id_bytes] != '-' ||
+    constexpr std::size_t length = 2 * id_bytes + 1 + 2 * secret_size;
+    error bad{errc::usage, "invalid join token",
+              "A token looks like \"1a2b3c4d-0123...\", as \"replctl cluster token\" prints it."};
+    if (token.size() != length)
+        bad.detail += " It has " + std::to_string(length) + " characters, and this one has " +
+                      std::to_string(token.size()) + ".";
+    if (token.size() != length || token[2 * id_bytes] != '-' ||
         token.find_first_of("ABCDEF") != std::string_view::npos)
         return bad;
     net::psk key;

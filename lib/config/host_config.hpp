@@ -133,6 +133,8 @@ struct paths_section {
 struct host_config {
     std::filesystem::path file{};  // where it was read from
     std::string text{};            // the text of the file there; may hold a password
+    // Probable mistakes in that text, each as "file:line: key: text".
+    std::vector<std::string> warnings{};
     node_section node{};
     std::optional<postgres_section> postgres{};  // present exactly when node.role is data
     guard_section guard{};

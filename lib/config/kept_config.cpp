@@ -90,6 +90,8 @@ std::optional<host_config> read_kept(const fs::path& state, const std::string& f
     const auto kept = content ? decode_kept(*content) : std::nullopt;
     if (!kept || kept->file != file) return std::nullopt;
     auto judged = parse(kept->yaml, check);
+    // The version that accepted it may have checked less.
+    if (!judged.problems.empty()) judged = parse(kept->yaml);
     if (!judged.problems.empty() || judged.value.paths.state != state) return std::nullopt;
     judged.value.file = file;
     judged.value.text = kept->yaml;

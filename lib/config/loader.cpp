@@ -14,6 +14,7 @@
 #include "config/sections.hpp"
 #include "config/typed_text.hpp"
 #include "config/upgraded_values.hpp"
+#include "config/warnings.hpp"
 #include "config/yaml_tree.hpp"
 
 namespace repld::config {
@@ -113,12 +114,14 @@ outcome parse(const std::string& bytes, const conninfo_check& check) {
         outcome found;
         const auto document = parse_yaml(yaml, found.problems);
         if (document.syntax_ok) found.value = read_sections(document.root, check, found.problems);
+        if (found.problems.empty()) warn_of_values(document.root, found.warnings);
         return found;
     };
     // A file without a slip is taken literally, also a curly quote in a password.
     o = read(decoded_text(bytes));
-    if (o.problems.empty()) return o;
-    o = read(plain_yaml(text));
+    const std::string plain = plain_yaml(text);
+    if (!o.problems.empty()) o = read(plain);
+    warn_of_commented_sections(plain, o.problems.empty() ? o.warnings : o.problems);
     std::stable_sort(o.problems.begin(), o.problems.end(),
                      [](const problem& a, const problem& b) { return a.line < b.line; });
     return o;
@@ -130,6 +133,7 @@ result<host_config> load(const std::filesystem::path& file, const conninfo_check
     auto o = parse(*text, check);
     if (!o.problems.empty()) return to_error(file.string(), std::move(o.problems));
     o.value.file = file;
+    for (const problem& p : o.warnings) o.value.warnings.push_back(to_string(file.string(), p));
     o.value.text = std::move(*text);
     if (auto used = use_upgraded(o.value); !used) return std::move(used).error();
     return std::move(o.value);

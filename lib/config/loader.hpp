@@ -27,6 +27,7 @@ using conninfo_check = std::function<result<void>(const std::string&)>;
 struct outcome {
     host_config value{};
     std::vector<problem> problems{};
+    std::vector<problem> warnings{};  // only where there are no problems
 };
 [[nodiscard]] outcome parse(const std::string& bytes, const conninfo_check& check = {});
 

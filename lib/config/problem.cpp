@@ -11,23 +11,24 @@ void add_problem(std::vector<problem>& problems, problem p) {
     if (problems.size() < problems_max) problems.push_back(std::move(p));
 }
 
+std::string to_string(const std::string& file, const problem& p) {
+    return file + ":" + std::to_string(p.line) + ": " + (p.key.empty() ? "" : p.key + ": ") +
+           p.text;
+}
+
 error to_error(const std::string& file, std::vector<problem> problems) {
     std::stable_sort(problems.begin(), problems.end(),
                      [](const problem& a, const problem& b) { return a.line < b.line; });
     std::string detail;
     for (const auto& p : problems) {
         if (!detail.empty()) detail += '\n';
-        detail += file + ":" + std::to_string(p.line) + ": ";
-        if (!p.key.empty()) detail += p.key + ": ";
-        detail += p.text;
+        detail += to_string(file, p);
     }
     return {errc::configuration, "configuration file \"" + file + "\" contains errors",
             std::move(detail), ""};
 }
 
 std::string_view nearest(std::string_view typed, const std::vector<std::string_view>& known) {
-    constexpr std::size_t typed_max = 64;  // the distance takes quadratic time
-    if (typed.size() > typed_max) return {};
     std::string_view best;
     std::size_t best_distance = std::max<std::size_t>(1, typed.size() / 3) + 1;
     for (const auto candidate : known) {

@@ -22,6 +22,9 @@ inline constexpr std::size_t problems_max = 50;
 // Keeps at most problems_max.
 void add_problem(std::vector<problem>& problems, problem p);
 
+// "file:line: key: text"
+[[nodiscard]] std::string to_string(const std::string& file, const problem& p);
+
 // One error for all of them: DETAIL has one line "file:line: key: text" for each, in file order.
 // Precondition: problems is not empty.
 [[nodiscard]] error to_error(const std::string& file, std::vector<problem> problems);

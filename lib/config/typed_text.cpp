@@ -75,36 +75,59 @@ constexpr std::pair<std::string_view, std::string_view> plain_forms[] = {
     {"\xe2\x80\x9c", "\""}, {"\xe2\x80\x9d", "\""}, {"\xe2\x80\x98", "'"}, {"\xe2\x80\x99", "'"}};
 
 struct name_lister {
-    std::vector<std::string_view> names{};
+    std::vector<std::pair<std::string_view, std::string_view>> names{};  // section and key
+    std::string_view current{};
 
     template <class T, class Accepted>
     void operator()(const char* key, const T&, const Accepted&, const char* = "") {
-        names.emplace_back(key);
+        names.emplace_back(current, key);
     }
     template <class S, class... More>
-    void section(const char*, const S& place, More... more) {
+    void section(const char* name, const S& place, More... more) {
+        const auto outer = std::exchange(current, name);
         keys(*this, place, more...);
+        current = outer;
     }
     [[nodiscard]] static bool shows(bool) { return true; }
 };
 
+const auto& scalar_keys() {
+    static const auto all = [] {
+        name_lister list;
+        list.section("node", node_section{});
+        list.section("postgres", postgres_section{});
+        list.section("guard", guard_section{});
+        list.section("poolers", pooler_section{});
+        list.section("peer", peer_section{});
+        list.section("http", http_section{});
+        list.section("hooks", hooks_section{});
+        list.section("paths", paths_section{});
+        list.section("log", logging::options{});
+        return list.names;
+    }();
+    return all;
+}
+
 // Keys with one value; none of them is a word of a connection string, which may go on in a line of
 // its own.
 bool is_scalar_key(std::string_view key) {
-    static const std::vector<std::string_view> all = [] {
-        name_lister list;
-        list.section("", node_section{});
-        list.section("", postgres_section{});
-        list.section("", guard_section{});
-        list.section("", pooler_section{});
-        list.section("", peer_section{});
-        list.section("", http_section{});
-        list.section("", hooks_section{});
-        list.section("", paths_section{});
-        list.section("", logging::options{});
-        return list.names;
-    }();
-    return std::find(all.begin(), all.end(), key) != all.end();
+    return std::any_of(scalar_keys().begin(), scalar_keys().end(),
+                       [key](const auto& known) { return known.second == key; });
+}
+
+// YAML takes the bracket of "[fd00::1]:7432" for the start of a list.
+std::string with_quoted_ipv6(std::string line) {
+    for (const std::string_view key : {"listen: ", "advertise: "}) {
+        const auto found = line.find(key);
+        if (found == std::string::npos) continue;
+        const auto open = line.find_first_not_of(' ', found + key.size());
+        if (open == std::string::npos || line[open] != '[') continue;
+        const auto close = line.find_first_not_of("0123456789abcdefABCDEF:.", open + 1);
+        if (close == std::string::npos || line[close] != ']') continue;
+        line.insert(std::min(line.find_first_not_of(":0123456789", close + 1), line.size()), "'");
+        line.insert(open, "'");
+    }
+    return line;
 }
 
 std::size_t indentation(std::string_view line) {
@@ -164,12 +187,26 @@ std::string plain_yaml(std::string_view text) {
         for (const char c : line.substr(0, depth)) out.append(c == '\t' ? step : 1, ' ');
         std::string rest(line.substr(depth));
         std::replace(rest.begin(), rest.end(), '\t', ' ');
-        out += with_plain_colon(rest);
+        out += with_quoted_ipv6(with_plain_colon(rest));
         if (text.empty()) break;
         out += '\n';
         text.remove_prefix(1);
     }
     return out;
+}
+
+std::string trimmed_text(std::string_view bytes) {
+    std::string text = plain_text(bytes);
+    text.erase(text.find_last_not_of(" \t\n") + 1);
+    text.erase(0, text.find_first_not_of(" \t\n"));
+    return text;
+}
+
+std::vector<std::string_view> keys_of_section(std::string_view name) {
+    std::vector<std::string_view> found;
+    for (const auto& [section, key] : scalar_keys())
+        if (section == name) found.push_back(key);
+    return found;
 }
 
 }  // namespace repld::config

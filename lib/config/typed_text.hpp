@@ -5,6 +5,7 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace repld::config {
 
@@ -17,7 +18,13 @@ namespace repld::config {
 [[nodiscard]] std::string plain_text(std::string_view bytes);
 
 // repld.yaml with the slips taken out that YAML does not forgive and that can mean one thing only:
-// tabs that indent, "key = value", "key:value".
+// tabs that indent, "key = value", "key:value", an IPv6 endpoint without quotes.
 [[nodiscard]] std::string plain_yaml(std::string_view text);
+
+// Without the white space of any kind that pasting leaves around a word.
+[[nodiscard]] std::string trimmed_text(std::string_view bytes);
+
+// The keys of the section with this name, without its subsections. Empty if there is none.
+[[nodiscard]] std::vector<std::string_view> keys_of_section(std::string_view name);
 
 }  // namespace repld::config

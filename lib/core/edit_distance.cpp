@@ -7,6 +7,10 @@
 namespace repld {
 
 std::size_t edit_distance(std::string_view a, std::string_view b) {
+    // No typo is this long, and the caller may be on the event loop.
+    constexpr std::size_t length_max = 64;
+    if (const auto longer = std::max(a.size(), b.size()); longer > length_max)
+        return a == b ? 0 : longer;
     std::vector<std::size_t> before_last(b.size() + 1), last(b.size() + 1), row(b.size() + 1);
     for (std::size_t j = 0; j <= b.size(); ++j) last[j] = j;
     for (std::size_t i = 1; i <= a.size(); ++i) {

@@ -76,12 +76,19 @@ result<address> address_of(const repmgr_conf& conf, const repmgr_node& node,
     return address{host, std::move(*parsed)};
 }
 
-std::string log_level_of(const std::string& level) {
+// Empty: the default, which repmgr also uses for a level that it does not know.
+std::string log_level_of(const repmgr_conf& conf, std::vector<std::string>& warnings) {
+    const std::string level = conf.text("log_level");
     std::string word = level;
     for (char& c : word) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
     if (word == "debug" || word == "warning") return word;
-    if (word == "info" || word == "notice" || word.empty()) return {};  // the default
-    return "error";
+    if (word == "info" || word == "notice" || word.empty()) return {};
+    if (word == "err" || word == "error" || word == "alert" || word == "crit" || word == "emerg")
+        return "error";
+    warnings.push_back(
+        complaint(*conf.find("log_level"),
+                  "repmgr has no level \"" + level + "\"; the file uses the default, \"info\""));
+    return {};
 }
 
 std::string postgres_part(const repmgr_conf& conf, const repmgr_node& node, const address& at,
@@ -171,13 +178,13 @@ result<host_file> make_host_file(const repmgr_conf& conf, const repmgr_node& nod
     if (v6) text += "  listen: '[::]:" + std::to_string(peer_port) + "'\n";
     const std::string advertise = config::to_string(config::endpoint{at->host, peer_port});
     text += "  advertise: " + (v6 ? "'" + advertise + "'" : advertise) + "\n";
-    std::vector<std::string> of_hooks;
-    text += hooks_part(conf, of_hooks);
+    std::vector<std::string> of_conf;
+    text += hooks_part(conf, of_conf);
+    if (const std::string level = log_level_of(conf, of_conf); !level.empty())
+        text += "\nlog:\n  level: " + level + "\n";
     // Said once, not for each host.
     if (conf.text("node_name") == node.name)
-        warnings.insert(warnings.end(), of_hooks.begin(), of_hooks.end());
-    if (const std::string level = log_level_of(conf.text("log_level")); !level.empty())
-        text += "\nlog:\n  level: " + level + "\n";
+        warnings.insert(warnings.end(), of_conf.begin(), of_conf.end());
     return file;
 }
 

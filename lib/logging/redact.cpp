@@ -145,13 +145,36 @@ std::optional<secret_span> named_secret(std::string_view word, std::string_view 
     return secret_span{word.size() + found->begin, word.size() + found->end};
 }
 
+// The part of a PostgreSQL URI in which a password may end. People paste passwords without
+// percent-encoding them, so it reaches to the parameters, and past a space or quote if need be.
+std::string_view credentials_of_postgres(std::string_view rest) {
+    rest = rest.substr(0, rest.find("://"));
+    rest = rest.substr(0, rest.find_first_of("\r\n"));
+    for (auto at = rest.find('?'); at != std::string_view::npos; at = rest.find('?', at + 1))
+        if (rest.substr(at + 1 + run_length(rest.substr(at + 1), is_word)).starts_with('=')) {
+            rest = rest.substr(0, at);
+            break;
+        }
+    constexpr std::string_view ends = " \t'\"";
+    const auto word = rest.substr(0, rest.find_first_of(ends));
+    const auto colon = word.find(':');
+    if (colon == std::string_view::npos || word.find('/') < colon || word.starts_with('['))
+        return word.substr(0, word.find('/'));
+    const auto after = word.substr(colon + 1, word.find_first_of("/,", colon) - colon - 1);
+    const bool is_port = !after.empty() && run_length(after, is_digit) == after.size();
+    return is_port ? word : rest.substr(0, rest.find_first_of(ends, rest.find('@')));
+}
+
 // "scheme://user:password@host": the part between the second colon and the last '@' of the
 // authority.
-std::optional<secret_span> uri_password(std::string_view text) {
+std::optional<secret_span> uri_password(std::string_view text, std::string_view before) {
     constexpr std::string_view marker = "://";
     if (!text.starts_with(marker)) return std::nullopt;
     const auto rest = text.substr(marker.size());
-    const auto authority = rest.substr(0, rest.find_first_of("/ \t\r\n'\""));
+    auto authority = rest.substr(0, rest.find_first_of("/ \t\r\n'\""));
+    if (before.ends_with("postgresql") || before.ends_with("postgres"))
+        authority =
+            rest.substr(0, std::max(authority.size(), credentials_of_postgres(rest).size()));
     const auto at = authority.rfind('@');
     const auto colon = authority.find(':');
     if (at == std::string_view::npos || colon == std::string_view::npos || colon + 1 >= at)
@@ -222,7 +245,7 @@ std::string redact(std::string_view text) {
         const bool word_begins =
             is_word(rest.front()) && (before.empty() || !is_word(before.back()));
         std::optional<secret_span> found;
-        if (rest.front() == ':') found = uri_password(rest);
+        if (rest.front() == ':') found = uri_password(rest, before);
         if (rest.front() == '-') found = private_key(rest);
         if (word_begins) found = key_material(rest, before);
         if (!found && word_begins) {

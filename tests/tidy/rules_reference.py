@@ -68,4 +68,14 @@ def reference_is_complete(tree):
                 yield Finding(PAGE, told[name], "reference", f"no program knows `{name}`")
 
 
-RULES = [reference_is_complete]
+def hooks_know_all_events(tree):
+    """The names that hooks.events is checked against."""
+    path = "lib/config/event_names.hpp"
+    if PAGE not in tree.paths or path not in tree.paths:
+        return
+    listed = set(" ".join(re.findall(r'"([a-z_ ]+)"', tree.text(path))).split())
+    for name in sorted(listed ^ rows(tree, "Events").keys()):
+        yield Finding(path, 1, "reference", f"`{name}` must be both here and in {PAGE}")
+
+
+RULES = [reference_is_complete, hooks_know_all_events]

@@ -1,0 +1,148 @@
+"""Pasted, mistyped and oversized input, on a cluster of one data node."""
+import json
+import os
+import resource
+import signal
+import socket
+import time
+
+import pytest
+
+from conftest import SETTINGS, Shelf, needs_product
+from lab import http, settings
+from lab.lab import wait_for
+from lab.pki import Site
+
+
+@pytest.fixture(scope="module")
+def lab():
+    needs_product()
+
+    def build(made):
+        made.build(data=1, witness=False, settings_=SETTINGS)
+        made.start_daemon(made.add("w", 9, role="witness"))
+    shelf = Shelf(build)
+    yield shelf.take()
+    shelf.drop()
+
+
+def check(host, text):
+    """The outcome of `config check` for a file with this text."""
+    path = os.path.join(host.dir, "other.yaml")
+    settings.write_file(path, text)
+    return host.run(host.binary("replctl"), "--config", path, "config", "check", check=False)
+
+
+def yaml(conninfo="host=10.0.0.11 user=repld", advertise="10.0.0.11:7432", more=""):
+    return (f"node: {{id: 1, name: n1}}\npostgres:\n  data_directory: /srv/data\n  conninfo: {conninfo}\n"
+            f"peer:\n  advertise: {advertise}\n{more}")
+
+
+FILES = {
+    # name: (text, exit code, words of the output)
+    "port in the host": (yaml("host=10.0.0.11:5432"), 1, ["other.yaml:4", "host=HOST port=PORT"]),
+    "brackets in the host": (yaml("host=[fd00::1] port=5432"), 1, ["other.yaml:4", "without brackets"]),
+    "semicolons": (yaml("host=db1;port=5432"), 1, ["other.yaml:4", "plain spaces"]),
+    "port is no number": (yaml("host=db1 port=5432;"), 1, ["other.yaml:4", "not a number"]),
+    "IPv6 host": (yaml("host=fd00::1 port=5432"), 0, ["host=fd00::1 port=5432"]),
+    "no-break space after the host": (yaml("host=db1\u00a0port=5432"), 0, ["host=db1 port=5432"]),
+    "no-break space in a command": (yaml(more="hooks:\n  event: /bin/notify\u00a0%e\n"), 0,
+                                    ["WARNING", "other.yaml:8: hooks.event", "no-break space"]),
+    "unquoted IPv6": (yaml(advertise="[fd00::1]:7432  # here"), 0, ["[fd00::1]:7432"]),
+    "unknown event": (yaml(more="hooks:\n  event: /bin/true\n  events: promote_d, fence\n"), 0,
+                      ["WARNING", "other.yaml:9: hooks.events", '"promote_d"', 'did you mean "promote']),
+    "listen without http": (yaml(more="# http:\n  listen: 127.0.0.1:8432\n"), 0,
+                            ["WARNING", "other.yaml:8", '"http:" in line 7 is commented out']),
+    "level without log": (yaml(more="# log:\n  level: debug\n"), 1, ['"log:" in line 7 is commented out']),
+    "slash in a URI's password": (yaml("postgresql://repld:s3c/r3t@db1/repld"), 1, ["other.yaml:4", "%2F"]),
+    "at sign in a URI's password": (yaml("postgresql://repld:s3c@r3t@db1/repld"), 1, ["other.yaml:4", "%40"]),
+    "space in a URI's password": (yaml("postgresql://repld:s3c/ r3t@db1/repld"), 1, ["other.yaml:4"]),
+    "URI with an at sign in a parameter": (yaml("postgresql://db1:5432/repld?user=repld@db1"), 0,
+                                           ["db1:5432/repld?user=repld@db1"]),
+}
+
+
+@pytest.mark.parametrize("name", FILES)
+def test_configuration_is_understood_or_the_cause_is_named(lab, name):
+    text, code, words = FILES[name]
+    outcome = check(lab["n1"], text)
+    output = outcome.out + outcome.err
+    assert outcome.code == code and all(word in output for word in words), output
+    assert "s3c" not in output and "r3t" not in output
+    assert ("WARNING" in output) == ("WARNING" in words), output
+
+
+@pytest.mark.parametrize("key, usable", [
+    ("ec -pkeyopt ec_paramgen_curve:P-384", True), ("ed25519", True), ("rsa:2048", True),
+    ("ec -pkeyopt ec_paramgen_curve:secp256k1", False), ("ec -pkeyopt ec_paramgen_curve:P-224", False)])
+def test_a_certificate_must_complete_a_handshake(lab, tmp_path, key, usable):
+    host, site = lab["n1"], Site(str(tmp_path / "site"))
+    site.equip(host, key=key)
+    files = "".join(f"  {name}: {host.dir}/{file}\n" for name, file in (
+        ("ca_file", "ca.crt"), ("cert_file", "node.crt"), ("private_key_file", "node.key")))
+    outcome = check(host, yaml(more=files))
+    assert outcome.code == (0 if usable else 1), outcome
+    assert usable or ("TLS 1.3 handshake" in outcome.err and "node.crt" in outcome.err), outcome
+
+
+def test_pasted_tokens(lab):
+    token = lab["n1"].replctl("cluster", "token").out.strip()
+    join = ("witness", "join", lab["n1"].peer + "\r", "--dry-run")
+    for form in (token + "\r", f" {token} ", token + "\u00a0", f'"{token}"', token[:20] + "\n" + token[20:]):
+        lab["w"].replctl(*join, "--token", form)
+    path = os.path.join(lab["w"].dir, "token")
+    settings.write_file(path, f"\ufeff{token}\r\n")
+    lab["w"].replctl(*join, "--token-file", path)
+    assert "this one has 40" in lab["w"].replctl(*join, "--token", token[:-1], check=False).err
+
+
+def request(host, command, args):
+    body = json.dumps({"v": 1, "t": "request", "id": 1, "b": {"command": command, "args": args}}).encode()
+    with socket.socket(socket.AF_UNIX) as link:
+        link.settimeout(30)
+        link.connect(os.path.join(host.run_dir, "repld.sock"))
+        link.sendall(len(body).to_bytes(4, "big") + body)
+        stream = link.makefile("rb")
+        return json.loads(stream.read(int.from_bytes(stream.read(4), "big")))["b"]["value"]
+
+
+def test_oversized_arguments_are_refused_before_any_work(lab):
+    host = lab["n1"]
+    for command, args in (("cluster settings", {"key": "x" * 1000000}), ("cluster pause", {"reason": "x" * 1000000}),
+                          ("cluster create", {"settings": {"x" * 1000000: "1"}})):
+        assert "is too long" in request(host, command, args)["error"]["message"]
+    assert "unknown setting" in request(host, "cluster settings", {"key": "x" * 60000})["error"]["message"]
+
+
+def test_idle_connections_do_not_delay_health_checks(lab):
+    host, idle = lab["n1"], []
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    # Stopped, so that all of them are ahead of the check in the kernel's queue.
+    try:
+        host.daemon.send_signal(signal.SIGSTOP)
+        for _ in range(1500):
+            idle.append(socket.create_connection((host.address, settings.HTTP_PORT), timeout=10))
+            idle[-1].sendall(b"GET /")
+    finally:
+        host.daemon.send_signal(signal.SIGCONT)
+    begun = time.monotonic()
+    assert http.ask(host, "/liveness").code == 200
+    took = time.monotonic() - begun
+    for link in idle:
+        link.close()
+    assert took < 1.5, "one connection a millisecond would take longer"
+
+
+def test_a_member_starts_with_a_file_that_earlier_versions_accepted(lab):
+    host = lab["n1"]
+    host.stop_daemon()
+    text = settings.repld_text(host)
+    wrong = text.replace(f"host={host.called} ", f"host={host.called}:5432 ")
+    assert wrong != text
+    settings.write_file(host.config, wrong)
+    os.unlink(os.path.join(host.dir, "state", "repld.yaml.accepted"))  # the first release kept no copy
+    for _ in range(2):  # the second time, the kept copy has the mistake too
+        lab.start_daemon(host)
+        wait_for(lambda: any("host=HOST port=PORT" in warning["text"] for warning in lab.show(host)["warnings"]),
+                 20, "cluster show names the mistake")
+        host.stop_daemon()
