@@ -34,6 +34,7 @@ node_hooks node_daemon::hooks() {
     h.on_link = [this](node_id to, const net::hello& remote) {
         node_.rounds.met(to, remote.asks_for_status);
         send_status(node_, to);
+        node_.peers.share_addresses();
         if (!remote.asks_for_status) status_timer_.cancel();  // the pause may be too long for it
     };
     h.cannot_follow = [this] {
@@ -134,6 +135,8 @@ void node_daemon::on_peer_message(node_id from, const json& body) {
         node_.metadata.add_event(std::move(row));
     } else if (const auto fact = body.find("told"); fact != body.end()) {
         node_.notes.hooks().hear(from, *fact);
+    } else if (const auto addresses = body.find("addresses"); addresses != body.end()) {
+        node_.peers.receive_addresses(*addresses);
     }
 }
 

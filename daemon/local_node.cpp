@@ -89,6 +89,7 @@ local_node::local_node(asio::io_context& event_loop, daemon_start start, logging
       stopped(hooks.ending.stopped),
       answer_(hooks.answer) {
     notes.begin_hooks(loop.get_executor(), config.hooks, around_hooks());
+    for (const std::string& warning : config.warnings) log.warning(warning);
     if (config.postgres) make_server(hooks);
 }
 
@@ -207,6 +208,7 @@ void local_node::begin_upgrade(std::string programs) {
 void local_node::use_reloaded(const config::host_config& fresh) {
     if (fresh.paths.state == config.paths.state) config.text = fresh.text;
     config.http = fresh.http;
+    for (const std::string& warning : fresh.warnings) log.warning(warning);
 }
 
 member local_node::own_member() const {

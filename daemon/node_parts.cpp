@@ -94,6 +94,7 @@ std::vector<host_trouble> node_parts::troubles() const {
 
 std::vector<host_trouble> node_parts::host_troubles() const {
     std::vector<host_trouble> all = files.troubles();
+    for (host_trouble& t : peers.troubles()) all.push_back(std::move(t));
     if (!listening.trouble().text.empty()) all.push_back(listening.trouble());
     if (!login.trouble().empty())
         all.push_back({login.trouble(),

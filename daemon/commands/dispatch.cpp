@@ -3,6 +3,7 @@
 #include <pwd.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 
 #include "commands/request_rights.hpp"
@@ -16,6 +17,22 @@ namespace {
 
 constexpr duration name_limit = std::chrono::seconds(1);
 constexpr duration start_patience = std::chrono::seconds(10);
+
+// No argument needs more, except a certificate chain. One limit here keeps every command's parsing,
+// comparing, quoting and logging short, on the event loop that renews the lease.
+constexpr std::size_t argument_bytes_max = std::size_t{64} * 1024;
+
+std::optional<error> why_too_long(const json& value, const std::string& name) {
+    const std::size_t size = value.is_string() ? value.get_ref<const std::string&>().size() : 0;
+    if (std::max(size, name.size()) > argument_bytes_max)
+        return error{errc::usage, "argument \"" + name.substr(0, 64) + "\" is too long",
+                     "It has " + std::to_string(std::max(size, name.size())) +
+                         " bytes; the limit is " + std::to_string(argument_bytes_max) + "."};
+    if (!value.is_structured()) return std::nullopt;
+    for (auto it = value.begin(); it != value.end(); ++it)
+        if (auto why = why_too_long(*it, value.is_object() ? it.key() : name)) return why;
+    return std::nullopt;
+}
 
 error forbidden(const std::string& command, const net::request_origin& origin,
                 const cluster_state* known) {
@@ -131,6 +148,7 @@ task<json> run_command(node_parts& here, const command& row, json args, net::req
 
 task<json> answer_request(node_parts& here, json request, net::request_origin origin,
                           net::progress_sink progress) {
+    if (const auto why = why_too_long(request, "request")) co_return refuse(*why);
     const std::string name = request.is_object() ? request.value("command", std::string()) : "";
     json args = json::object();
     if (request.is_object() && request.contains("args")) args = std::move(request["args"]);

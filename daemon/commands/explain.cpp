@@ -147,6 +147,8 @@ json cluster_sentences(const node_parts& here, const std::map<node_id, json>& to
         if (!told.contains(m.id)) silent += (silent.empty() ? "" : ", ") + here.quoted_name(m.id);
     if (!silent.empty()) line += "; no answer from " + silent;
     lines.push_back(line + ".");
+    if (const auto moved = here.peers.unrecorded_address())
+        lines.push_back(moved->text + ". " + moved->hint);
     if (leads == 0 && reached(s.voters) < needed) {
         lines.push_back("What is missing for an election: " +
                         std::to_string(needed - reached(s.voters)) + " more voter(s).");

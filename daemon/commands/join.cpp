@@ -2,7 +2,9 @@
 // a member and may try again.
 #include <filesystem>
 
+#include "checks/moved_member.hpp"
 #include "checks/own_address.hpp"
+#include "checks/own_reach.hpp"
 #include "commands/clone.hpp"
 #include "commands/join_server.hpp"
 #include "commands/table.hpp"
@@ -270,8 +272,33 @@ task<json> join_as(node_parts& here, command_call call, node_role role) {
     co_return reply;
 }
 
+// A member joins again to learn the new address of another one. Nothing but the link changes.
+task<json> reconnect(node_parts& here, member moved, std::string address, bool dry_run) {
+    const std::string where = "node \"" + moved.name + "\" at its new address " + address;
+    if (!dry_run) {
+        here.peers.also_dial(moved.id, address);
+        const auto linked = [&] { return link_to(here, moved.id).ok; };
+        const bool up = co_await here.changes.until(linked, platform::boot_now() + member_limit);
+        if (!up)
+            co_return refuse({errc::unreachable, "could not connect to " + where,
+                              link_to(here, moved.id).failure});
+    }
+    co_return answer({{"node", here.config.node.name},
+                      {"cluster", here.core.core().durable().cluster},
+                      {"dry_run", dry_run},
+                      {"text", dry_run ? "would connect to " + where
+                                       : "connected to " + where +
+                                             "; the primary records it in the list of members"}});
+}
+
 // Who looks at the cluster next does not find the node joining.
 task<json> join_and_tell(node_parts& here, command_call call, node_role role) {
+    if (here.is_member()) {
+        const std::string address = call.args.value("address", std::string());
+        const bool dry_run = call.args.value("dry_run", false);
+        const auto moved = co_await find_moved_member(here, address);
+        if (moved) co_return co_await reconnect(here, *moved, address, dry_run);
+    }
     json reply = co_await join_as(here, std::move(call), role);
     publish_status(here);
     co_return reply;

@@ -16,6 +16,7 @@ add_library(repld_net STATIC
   key_file.cpp
   log_limiter.cpp
   mesh_accept.cpp
+  mesh_copies.cpp
   mesh_core.cpp
   mesh_dial.cpp
   mesh_log.cpp

@@ -14,6 +14,7 @@ add_library(repld_postgres STATIC
   clone_wal.cpp
   column_options.cpp
   conninfo.cpp
+  conninfo_check.cpp
   connection.cpp
   connection_state.cpp
   conf_files.cpp

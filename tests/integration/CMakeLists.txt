@@ -57,6 +57,8 @@ foreach(topic
     synchronous
     health
     membership
+    addresses
+    input
     shared_witness
     certificates
     point_in_time
