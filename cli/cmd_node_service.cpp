@@ -54,9 +54,9 @@ exit_code run_service(session& s, const service_options& options) {
                      {"force", options.force},
                      {"dry_run", options.dry_run}};
     progress_display display(isatty(STDERR_FILENO) == 1);
-    // A stop and a start take a minute each at the most. A checkpoint may take longer.
+    // The daemon reports while a stop or a start makes progress, and not during a checkpoint.
     const duration patience = std::chrono::minutes(options.checkpoint ? 13 : 3);
-    return ask_and_show(s, question, {patience}, &display);
+    return ask_and_show(s, question, {patience, patience}, &display);
 }
 
 }  // namespace
@@ -76,7 +76,7 @@ void add_node_service(CLI::App* group, command& chosen) {
                   "also if it is the primary: another node is then elected");
     app->add_flag("-F,--force", options->force,
                   "also if commits will wait for this node, or errors in its files keep it "
-                  "from starting again");
+                  "from starting again; ends a shutdown that is stuck, by an immediate one");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     app->callback([options, &chosen] {
         chosen = [options](session& s) { return run_service(s, *options); };

@@ -19,6 +19,8 @@ namespace {
 
 // A standby that has lost its primary tries again every 5 s (wal_retrieve_retry_interval).
 constexpr duration standbys_return_within = std::chrono::seconds(10);
+// Even a slow disk replays this in a moment.
+constexpr double backlog_bytes_negligible = 64.0 * 1024;
 constexpr double free_bytes_least = 64.0 * 1024 * 1024;
 constexpr double free_bytes_wanted = 1024.0 * 1024 * 1024;
 
@@ -30,6 +32,12 @@ std::string size_text(double bytes) {
     constexpr double megabyte = 1024.0 * 1024;
     if (bytes < megabyte) return format_size(static_cast<std::uint64_t>(bytes));
     return std::to_string(static_cast<long long>(bytes / megabyte)) + "MB";
+}
+
+// Only a promotion would let its replay continue.
+bool replay_is_held(const json& facts) {
+    return flag_in(facts, "replay_paused") || number_in(facts, "apply_delay_ms").value_or(0) > 0 ||
+           !member_of(facts, "replay_held_by").empty();
 }
 
 // The checks of one switchover; each method is one topic.
@@ -229,14 +237,23 @@ private:
             add("sessions there", grade::warning,
                 "sessions on " + name(to_) +
                     " are in the way of its replay, and end if it still waits then: " + held_by);
+        const std::string backlog =
+            name(to_) + " has " + size_text(behind) + " of WAL to replay before it can be promoted";
+        const bool large = behind > static_cast<double>(state_.settings.max_lag_bytes);
         if (flag_in(facts, "replay_paused"))
             add("replay", grade::refused, "replay is paused on " + name(to_),
                 "SELECT pg_wal_replay_resume() there.");
-        else if (number_in(facts, "apply_delay_ms").value_or(0) > 0 ||
-                 behind > static_cast<double>(state_.settings.max_lag_bytes))
+        else if (!v_.replay_obstacle.empty() || (large && replay_is_held(facts)))
+            add("replay", grade::blocked,
+                backlog + ", and " +
+                    (v_.replay_obstacle.empty() ? "its replay is held back" : v_.replay_obstacle),
+                "Writes would stop for the whole replay. Try again when it has caught up, or use "
+                "--force.");
+        else if (large)
             add("replay", grade::warning,
-                name(to_) + " has " + size_text(behind) +
-                    " of WAL to replay before it can be promoted");
+                backlog + "; the switchover waits for that while the primary accepts writes");
+        else if (number_in(facts, "apply_delay_ms").value_or(0) > 0)
+            add("replay", grade::warning, backlog);
         else
             add("replay", grade::good, name(to_) + " has " + size_text(behind) + " to replay");
     }
@@ -348,6 +365,11 @@ bool may_come_back(const switchover_view& view, duration leading_for) {
     const duration undisturbed_for =
         std::min(leading_for, view.to_started_for.value_or(leading_for));
     return possible && !ready && undisturbed_for < standbys_return_within;
+}
+
+bool should_catch_up(const json& facts) {
+    return number_in(facts, "replay_bytes_behind").value_or(0) > backlog_bytes_negligible &&
+           !replay_is_held(facts);
 }
 
 std::vector<finding> check_switchover(const switchover_view& view) {

@@ -44,6 +44,8 @@ struct switchover_view {
     std::size_t voters_reached = 0;  // the old primary included
     // Why the old primary could not stream from it afterwards; empty: it could.
     std::string to_refuses{};
+    // Why the wait for the target's replay was given up; empty: it was not.
+    std::string replay_obstacle{};
     // In the files of the old primary, which is stopped and started again.
     std::vector<server_remark> file_errors{};
     // server_facts of every data node; without "limits" where its server did not answer.
@@ -55,6 +57,8 @@ struct switchover_view {
 // so does a standby whose server is being started. `leading_for`: by the present daemon of the
 // primary.
 [[nodiscard]] bool may_come_back(const switchover_view& view, duration leading_for);
+// By its server_facts the target has a backlog that waiting would reduce.
+[[nodiscard]] bool should_catch_up(const nlohmann::json& facts);
 [[nodiscard]] std::vector<finding> check_switchover(const switchover_view& view);
 [[nodiscard]] const char* to_string(finding::verdict verdict) noexcept;
 [[nodiscard]] nlohmann::json encode(const std::vector<finding>& findings);

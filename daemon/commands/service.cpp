@@ -15,7 +15,10 @@ namespace repld {
 
 namespace {
 
+// Both count from the last progress of the shutdown.
 constexpr duration stop_limit = std::chrono::seconds(60);
+constexpr duration stuck_stop_limit = std::chrono::seconds(10);
+constexpr duration service_report_interval = std::chrono::seconds(5);
 constexpr duration history_limit = std::chrono::seconds(5);
 constexpr duration checkpoint_limit = std::chrono::minutes(10);
 constexpr duration reload_limit = std::chrono::seconds(5);
@@ -38,6 +41,7 @@ json service_actions(const node_parts& here) {
 service_view service_view_of(const node_parts& here, const json& args) {
     service_view v;
     v.running = here.server->last().postmaster != 0;
+    v.shutting_down = here.server->last().shutting_down;
     v.doing = here.joining.under_way()   ? "joining with"
               : here.upgrading.under_way ? "upgrading"
                                          : here.server->doing();
@@ -79,9 +83,10 @@ task<result<void>> start_by_hand(node_parts& here, service_plan plan, net::progr
         const rejoin_now order;
         static_cast<void>(co_await here.core.request(order, commit_limit));
     }
-    const boot_time deadline = platform::boot_now() + start_limit;
+    boot_time deadline = platform::boot_now() + start_limit;
     while (here.server->last().core.state != server_state::standby ||
            !here.server->doing().empty()) {
+        if (here.server->last().core.advances) deadline = platform::boot_now() + start_limit;
         if (platform::boot_now() >= deadline)
             co_return error{errc::timed_out, "PostgreSQL of this node is not up yet",
                             own_status(here).reason, "See \"replctl daemon status\"."};
@@ -90,13 +95,40 @@ task<result<void>> start_by_hand(node_parts& here, service_plan plan, net::progr
     co_return result<void>();
 }
 
+task<result<void>> stop_by_hand(node_parts& here, bool may_abort) {
+    postgres::local_server& server = here.server->server();
+    const duration limit = may_abort ? stuck_stop_limit : stop_limit;
+    auto stopped = co_await server.stop(postgres::stop_mode::fast, limit);
+    if (stopped) co_return stopped;
+    if (may_abort) co_return co_await server.stop(postgres::stop_mode::immediate, stop_limit);
+    error why = stopped.error();
+    if (why.code == errc::timed_out)
+        why.hint =
+            "Repeat the command with --force for an immediate shutdown; the next start "
+            "then runs crash recovery.";
+    co_return why;
+}
+
+// Never returns. A stop and a start have no fixed limit, so the caller needs signs of life.
+task<void> report_while_waiting(node_parts& here, net::progress_sink progress) {
+    asio::steady_timer pause(here.loop);
+    for (;;) {
+        pause.expires_after(service_report_interval);
+        co_await pause.async_wait(as_result);
+        const postgres::observation& seen = here.server->last();
+        if (seen.shutting_down)
+            report(progress, "stop", "PostgreSQL is still shutting down");
+        else if (seen.core.state == server_state::starting)
+            report(progress, "start", "PostgreSQL is still starting");
+    }
+}
+
 task<result<void>> stop_and_start(node_parts& here, service_plan plan, service_action wanted,
                                   net::progress_sink progress) {
     if (plan.stop) {
         report(progress, "stop", "stops PostgreSQL");
         if (wanted == service_action::restart) here.server->server().start_by_restart();
-        const auto stopped =
-            co_await here.server->server().stop(postgres::stop_mode::fast, stop_limit);
+        const auto stopped = co_await stop_by_hand(here, plan.may_abort_shutdown);
         if (!stopped) co_return stopped.error();
         here.server->expect_no_restart();
         co_await here.server->look();
@@ -115,7 +147,13 @@ task<result<void>> while_clients_wait(node_parts& here, service_plan plan, servi
                      std::string("cannot ") + to_string(wanted) + " PostgreSQL of this node",
                      "The pause of the cluster has ended meanwhile.",
                      "Pause it again: \"replctl cluster pause\"."};
-    if (done) done = co_await stop_and_start(here, std::move(plan), wanted, std::move(progress));
+    if (done) {
+        using asio::experimental::awaitable_operators::operator||;
+        auto either = stop_and_start(here, std::move(plan), wanted, progress) ||
+                      report_while_waiting(here, progress);
+        auto first = co_await std::move(either);
+        done = std::get<0>(std::move(first));
+    }
     if (comes_back) co_await release_clients_of_all(here);
     co_return done;
 }
@@ -154,7 +192,7 @@ task<json> api_service(node_parts& here, command_call call) {
          "",
          call.args.value("by", std::string()) + " asks to " + word + " PostgreSQL of this node",
          {}});
-    if (plan.stop && call.args.value("checkpoint", false)) {
+    if (plan.stop && !view.shutting_down && call.args.value("checkpoint", false)) {
         report(call.progress, "checkpoint", "writes a checkpoint");
         const auto written = co_await here.server->server().checkpoint(checkpoint_limit);
         if (!written) co_return refuse(written.error());

@@ -60,7 +60,11 @@ service_plan plan_stop(service_action action, const service_view& v) {
     service_plan plan;
     plan.stop = true;
     plan.in_pause = v.leads && v.paused;
-    plan.steps.push_back("it is stopped (fast): its sessions end");
+    plan.may_abort_shutdown = v.shutting_down && v.forced;
+    plan.steps.push_back(v.shutting_down ? "the shutdown under way is completed"
+                                         : "it is stopped (fast): its sessions end");
+    if (plan.may_abort_shutdown)
+        plan.steps.push_back("if that makes no progress, an immediate shutdown follows");
     if (v.leads && !v.paused) {
         plan.steps.push_back(
             "this node gives its lease up and another is elected, or, with on_crash = restart, it "
@@ -99,6 +103,7 @@ service_plan plan_service(service_action action, const service_view& v) {
         return refused(action, "repld is " + v.doing + " it at this moment.",
                        "Try again when that is done; see \"replctl daemon status\".");
     if (action == service_action::start) {
+        if (v.running && v.shutting_down) return plan_stop(service_action::restart, v);
         if (v.running) return refused(action, "It runs already.");
         service_plan plan;
         add_start(plan, v);

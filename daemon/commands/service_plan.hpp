@@ -26,6 +26,7 @@ struct service_view {
     std::string holds_commits;  // why commits would wait without this server; empty: they would not
     std::vector<server_remark> file_errors{};  // with which it would not start again
     bool forced = false;                       // --force
+    bool shutting_down = false;
 };
 
 struct service_plan {
@@ -33,7 +34,8 @@ struct service_plan {
     enum class start_as { nothing, primary, standby, by_daemon };
     std::optional<error> refusal;
     bool stop = false;
-    bool in_pause = false;  // it stops the primary, which is right in a pause only
+    bool may_abort_shutdown = false;  // by an immediate one, if it stalls
+    bool in_pause = false;            // it stops the primary, which is right in a pause only
     start_as start = start_as::nothing;
     std::vector<std::string> steps;  // for people
 };

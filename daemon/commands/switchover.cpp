@@ -5,6 +5,7 @@
 #include "checks/server_facts.hpp"
 #include "checks/switchover_checks.hpp"
 #include "commands/planned.hpp"
+#include "commands/switchover_target.hpp"
 #include "commands/table.hpp"
 #include "core/units.hpp"
 #include "limits.hpp"
@@ -19,8 +20,6 @@ namespace repld {
 
 namespace {
 
-constexpr duration facts_limit = std::chrono::seconds(3);
-constexpr duration report_interval = std::chrono::seconds(5);
 constexpr duration look_interval = std::chrono::milliseconds(100);
 constexpr std::int64_t stop_seconds_max = 600;
 
@@ -46,15 +45,7 @@ task<std::map<node_id, json>> all_facts(node_parts& here) {
     const std::vector<member> members = here.state()->members;
     for (const member& m : members) {
         if (m.role != node_role::data) continue;
-        json facts;
-        if (m.id == here.config.node.id) {
-            facts = co_await own_facts(here);
-        } else {
-            json request = {{"command", "server facts"}, {"args", json::object()}};
-            auto told = co_await here.mesh.call(m.id, std::move(request), facts_limit, {});
-            if (!told) facts = {{"failure", told.error().message}};
-            if (told && told->contains("result")) facts = (*told)["result"];
-        }
+        json facts = co_await facts_of_node(here, m.id);
         if (facts.is_object()) all[m.id] = std::move(facts);
     }
     co_return all;
@@ -98,19 +89,11 @@ bool is_aborted(const asked_switchover& asked) {
     return asked.at == asked_switchover::stage::aborted;
 }
 
-json refuse_aborted(const node_parts& here, const asked_switchover& asked) {
-    return refuse({errc::failed_undone,
-                   "the switchover to " + here.quoted_name(asked.to) + " was aborted" +
-                       (asked.aborted_by.empty() ? "" : " by " + asked.aborted_by),
-                   "It had not begun."});
-}
-
-// Tells its caller, and everybody who looks at the cluster.
-void tell_wait(node_parts& here, asked_switchover& asked, const net::progress_sink& progress,
-               const std::string& step, std::string until) {
-    report(progress, step, "waits until " + until);
-    asked.until = std::move(until);
-    publish_status(here);
+error aborted_error(const node_parts& here, const asked_switchover& asked) {
+    return error{errc::failed_undone,
+                 "the switchover to " + here.quoted_name(asked.to) + " was aborted" +
+                     (asked.aborted_by.empty() ? "" : " by " + asked.aborted_by),
+                 "It had not begun."};
 }
 
 // Changes with each start of its daemon; 0: there is no link.
@@ -151,8 +134,8 @@ task<void> wait_for_target(node_parts& here, shared_asked asked, boot_time deadl
         const bool answers_soon = linked_at && !view.to_reachable &&
                                   now - *linked_at < 2 * view.state->settings.heartbeat_interval;
         if (!answers_soon && !may_come_back(view, leading_for)) co_return;
-        if (now - told_at >= report_interval) {
-            tell_wait(here, *asked, progress, "standby", here.quoted_name(to) + " can take over");
+        if (now - told_at >= switchover_report_interval) {
+            report_wait(here, *asked, progress, "standby", here.quoted_name(to) + " can take over");
             told_at = now;
         }
         pause.expires_after(look_interval);
@@ -160,12 +143,25 @@ task<void> wait_for_target(node_parts& here, shared_asked asked, boot_time deadl
     }
 }
 
-// Returns the standbys that do not stream from `upstream` by the deadline.
+// This node, and the standbys that stream now. Others were in trouble before the switchover.
+node_set expected_standbys(const node_parts& here) {
+    node_set ids{here.config.node.id};
+    for (const standby_seen& s : here.server->last().core.standbys) ids.insert(s.id);
+    for (const member& m : here.state()->members)
+        if (const node_status* s = here.board.find(m.id); s != nullptr && s->streaming)
+            ids.insert(m.id);
+    return ids;
+}
+
+// Returns the standbys that do not stream from `upstream`. Waits only for the `expected` ones, and
+// only while their daemons are reachable.
 task<std::vector<std::string>> wait_for_standbys(node_parts& here, node_id upstream,
-                                                 boot_time deadline, net::progress_sink progress) {
+                                                 node_set expected, boot_time deadline,
+                                                 net::progress_sink progress) {
     boot_time told_at{};
     for (;;) {
         std::vector<std::string> missing;
+        std::string awaited;
         for (const member& m : here.state()->members) {
             if (m.role != node_role::data || m.id == upstream || m.leaving) continue;
             const node_status own = own_status(here);
@@ -175,14 +171,15 @@ task<std::vector<std::string>> wait_for_standbys(node_parts& here, node_id upstr
                 s != nullptr && s->streaming &&
                 (s->upstream == upstream ||
                  (s->upstream != 0 && s->upstream == wished_upstream(*here.state(), m.id)));
-            if (!there) missing.push_back("\"" + m.name + "\"");
+            if (there) continue;
+            missing.push_back(here.quoted_name(m.id));
+            if (expected.contains(m.id) && (s == &own || start_of(here, m.id) != 0))
+                awaited += (awaited.empty() ? "" : ", ") + missing.back();
         }
         const boot_time now = platform::boot_now();
-        if (missing.empty() || now >= deadline) co_return missing;
-        if (now - told_at >= report_interval) {
-            std::string names;
-            for (const auto& name : missing) names += (names.empty() ? "" : ", ") + name;
-            report(progress, "standbys", "waits until " + names + " streams");
+        if (awaited.empty() || now >= deadline) co_return missing;
+        if (now - told_at >= switchover_report_interval) {
+            report(progress, "standbys", "waits until " + awaited + " streams");
             told_at = now;
         }
         co_await here.changes.next(deadline);
@@ -195,8 +192,9 @@ std::string why_undone(const node_parts& here, node_id to, bool handed_over) {
     return told.empty() && handed_over ? here.quoted_name(to) + " was not elected in time." : told;
 }
 
-task<json> watch_switchover(node_parts& here, node_id to, json result, boot_time deadline,
+task<json> watch_switchover(node_parts& here, node_id to, json result, wait_limit limit,
                             net::progress_sink progress) {
+    node_set expected = expected_standbys(here);
     using phase = switchover_plan::phase;
     const boot_time begun = platform::boot_now();
     const nonce id = here.state()->switchover ? here.state()->switchover->id : 0;
@@ -207,7 +205,7 @@ task<json> watch_switchover(node_parts& here, node_id to, json result, boot_time
     boot_time told_at = begun;
     const auto step = [&](const std::string& word, const std::string& text) {
         const boot_time now = platform::boot_now();
-        if (told == word && now - told_at < report_interval) return;
+        if (told == word && now - told_at < switchover_report_interval) return;
         report(progress, word, text);
         if (told != word)
             steps.push_back(std::to_string(milliseconds(now - begun)) + " ms: " + text);
@@ -244,10 +242,12 @@ task<json> watch_switchover(node_parts& here, node_id to, json result, boot_time
         } else if (planned) {
             step("handover", "hands the lease over to " + here.quoted_name(to));
         }
-        if (now >= deadline)
+        // The stop and the promotion end by themselves when they stall.
+        if (here.leads() || v.leader == to) limit.note_progress();
+        if (now >= limit.at())
             co_return refuse({errc::timed_out, "the switchover takes longer; it goes on", told,
                               "See \"replctl cluster show\"."});
-        co_await here.changes.next(deadline);
+        co_await here.changes.next(limit.at());
     }
     const node_id now_leads = here.core.core().view().leader;
     if (now_leads != to) {
@@ -256,7 +256,8 @@ task<json> watch_switchover(node_parts& here, node_id to, json result, boot_time
                   here.quoted_name(to) + " was not elected.", "See \"replctl cluster explain\"."};
         co_return refuse(why);
     }
-    std::vector<std::string> missing = co_await wait_for_standbys(here, to, deadline, progress);
+    std::vector<std::string> missing =
+        co_await wait_for_standbys(here, to, std::move(expected), limit.at(), progress);
     result["steps"] = std::move(steps);
     result["text"] = here.quoted_name(to) + " is the primary; writes were interrupted for about " +
                      std::to_string(result["interrupted_ms"].get<std::int64_t>()) + " ms";
@@ -264,6 +265,48 @@ task<json> watch_switchover(node_parts& here, node_id to, json result, boot_time
     for (const std::string& name : missing)
         reply["notices"].push_back(name + " does not stream from " + here.quoted_name(to) + " yet");
     co_return reply;
+}
+
+// Waits for the target if it may be back in a moment, and gathers what the checks need. The view
+// is valid until the next suspension.
+task<result<switchover_view>> examine_switchover(node_parts& here, shared_asked asked,
+                                                 boot_time able_by, net::progress_sink progress) {
+    const node_id id = asked->to;
+    const std::string name = here.quoted_name(id);
+    std::map<node_id, json> facts;
+    nonce looked_at = 0;
+    do {
+        co_await wait_for_target(here, asked, able_by, progress);
+        if (is_aborted(*asked)) co_return aborted_error(here, *asked);
+        asked->until.clear();
+        report(progress, "checks", "looks at every node");
+        looked_at = start_of(here, id);
+        facts = co_await all_facts(here);
+        // Once more if its daemon was restarted meanwhile.
+    } while (start_of(here, id) != looked_at && platform::boot_now() < able_by);
+    const tried to_streams = co_await try_to_stream(here, id);
+    const json configuration = co_await own_configuration(here);
+    // The standbys of this server are judged by now, not by the last look: a standby that came back
+    // since then would be refused.
+    co_await here.server->look();
+    co_await here.foreign_slots.remember();
+    if (is_aborted(*asked)) co_return aborted_error(here, *asked);
+    if (!here.leads() || here.state()->find(id) == nullptr) {
+        // Usually another switchover began at the same time and was quicker.
+        const json other = here.state()->switchover ? describe_operation(*here.state()) : json();
+        const std::string changed =
+            !other.is_null() ? "operation " + text_in(other, "id") +
+                                   " was begun: a switchover to \"" + text_in(other, "to") + "\""
+            : here.leader() != 0 && !here.leads()
+                ? here.quoted_name(here.leader()) + " has become the primary"
+                : "the cluster has changed";
+        co_return error{errc::refused, "cannot switch over to " + name,
+                        "While its nodes were looked at " + changed + ".", "Try again."};
+    }
+    switchover_view view = switchover_view_of(here, id, facts);
+    if (!to_streams.ok) view.to_refuses = to_streams.failure;
+    view.file_errors = judge_files(configuration);
+    co_return view;
 }
 
 error no_such_node(const node_parts& here, const std::string& name) {
@@ -286,6 +329,7 @@ std::optional<error> settle_switchover(const node_parts& here, json& args) {
     }
     const auto wait = args.value("wait_seconds", wait_seconds_default);
     const auto stop = args.value("stop_seconds", std::int64_t{0});
+    if (!args.contains("wait_seconds")) args["wait_follows_progress"] = true;
     args["wait_seconds"] = wait;
     if (wait < 1 || wait > wait_seconds_max)
         return error{errc::usage, "--wait lies between 1s and 1d"};
@@ -296,49 +340,26 @@ std::optional<error> settle_switchover(const node_parts& here, json& args) {
 
 task<json> api_switchover(node_parts& here, command_call call) {
     const auto to = call.args.at("to").get<std::string>();
-    const auto wait = call.args.at("wait_seconds").get<std::int64_t>();
     const auto stop = call.args.value("stop_seconds", std::int64_t{0});
     const member* target = here.state()->find(to);
     if (target == nullptr) co_return refuse(no_such_node(here, to));
     const bool force = call.args.value("force", false);
     const node_id id = target->id;
-    const boot_time able_by = platform::boot_now() + std::chrono::seconds(wait);
+    const wait_limit limit(call.args);
     shared_asked asked = note_asked(here, id, call.args);
-    std::map<node_id, json> facts;
-    nonce looked_at = 0;
-    do {
-        co_await wait_for_target(here, asked, able_by, call.progress);
-        if (is_aborted(*asked)) co_return refuse_aborted(here, *asked);
-        asked->until.clear();
-        report(call.progress, "checks", "looks at every node");
-        looked_at = start_of(here, id);
-        facts = co_await all_facts(here);
-        // Once more if its daemon was restarted meanwhile.
-    } while (start_of(here, id) != looked_at && platform::boot_now() < able_by);
-    const tried to_streams = co_await try_to_stream(here, id);
-    const json configuration = co_await own_configuration(here);
-    // The standbys of this server are judged by now, not by the last look: a standby that came back
-    // since then would be refused.
-    co_await here.server->look();
-    co_await here.foreign_slots.remember();
-    // From here on to the order nothing is awaited.
-    if (is_aborted(*asked)) co_return refuse_aborted(here, *asked);
-    if (!here.leads() || here.state()->find(id) == nullptr) {
-        // Usually another switchover began at the same time and was quicker.
-        const json other = here.state()->switchover ? describe_operation(*here.state()) : json();
-        const std::string changed =
-            !other.is_null() ? "operation " + text_in(other, "id") +
-                                   " was begun: a switchover to \"" + text_in(other, "to") + "\""
-            : here.leader() != 0 && !here.leads()
-                ? here.quoted_name(here.leader()) + " has become the primary"
-                : "the cluster has changed";
-        co_return refuse({errc::refused, "cannot switch over to \"" + to + "\"",
-                          "While its nodes were looked at " + changed + ".", "Try again."});
+    const bool begins_now = !call.args.value("dry_run", false) &&
+                            !call.args.contains("at_seconds") && !call.args.contains("in_seconds");
+    auto view = co_await examine_switchover(here, asked, limit.at(), call.progress);
+    if (view && begins_now && view->facts.contains(id) && should_catch_up(view->facts.at(id)) &&
+        refused_by(check_switchover(*view), to, force).detail.empty()) {
+        std::string obstacle = co_await wait_for_replay(here, asked, limit, call.progress);
+        view = co_await examine_switchover(here, asked, limit.at(), call.progress);
+        if (view) view->replay_obstacle = std::move(obstacle);
     }
-    switchover_view view = switchover_view_of(here, id, facts);
-    if (!to_streams.ok) view.to_refuses = to_streams.failure;
-    view.file_errors = judge_files(configuration);
-    const auto findings = check_switchover(view);
+    // From here on to the order nothing is awaited.
+    if (!view) co_return refuse(view.error());
+    const auto& facts = view->facts;
+    const auto findings = check_switchover(*view);
     const error why = refused_by(findings, to, force);
     json result = {{"from", here.config.node.name},
                    {"to", to},
@@ -371,8 +392,8 @@ task<json> api_switchover(node_parts& here, command_call call) {
     asked.reset();
     here.changes.notify();
     if (!begun) co_return refuse(begun.error());
-    const boot_time deadline = platform::boot_now() + std::chrono::seconds(wait);
-    co_return co_await watch_switchover(here, id, std::move(result), deadline,
+    const wait_limit end_limit(call.args);
+    co_return co_await watch_switchover(here, id, std::move(result), end_limit,
                                         std::move(call.progress));
 }
 

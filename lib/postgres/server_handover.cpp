@@ -18,58 +18,16 @@ using namespace std::chrono_literals;
 // After the end of the postmaster: for its last children, and for a program to read the control
 // file.
 constexpr duration afterwards = 1s;
-constexpr duration stop_look_limit = 500ms;
 constexpr duration stop_look_again = 2ms;
 constexpr duration statistics_limit = 100ms;
-constexpr std::size_t named_max = 3;
 
-struct holders {
-    std::vector<std::string> sessions{};
-    std::vector<std::string> walsenders{};
-    bool checkpointer = false;
-    bool archiver = false;
-};
-
-holders find_holders(pid_t postmaster) {
-    holders found;
+bool has_child(pid_t postmaster, server_role role) {
     const auto children = process::children_of(postmaster);
-    if (!children) return found;
-    for (const auto& child : *children) {
-        const auto words = process::command_line(child.pid);
-        if (child.state != process::process_state::alive || words.empty()) continue;
-        const std::string name = "process " + std::to_string(child.pid) + " (" +
-                                 std::string(short_title(words.front())) + ")";
-        switch (role_of_title(words.front())) {
-            case server_role::session: found.sessions.push_back(name); break;
-            case server_role::walsender: found.walsenders.push_back(name); break;
-            case server_role::checkpointer: found.checkpointer = true; break;
-            case server_role::archiver: found.archiver = true; break;
-            case server_role::other: break;
-        }
-    }
-    return found;
-}
-
-std::string join(const std::vector<std::string>& names) {
-    std::string out;
-    for (std::size_t i = 0; i < std::min(names.size(), named_max); ++i)
-        out += (i == 0 ? "" : ", ") + names[i];
-    if (names.size() > named_max)
-        out += " and " + std::to_string(names.size() - named_max) + " more";
-    return out;
-}
-
-// In the order in which a fast stop waits for them.
-std::string in_words(const holders& found) {
-    if (!found.sessions.empty()) return "sessions that do not end: " + join(found.sessions);
-    std::string out;
-    if (found.checkpointer) out = "the shutdown checkpoint is not written yet";
-    if (!found.walsenders.empty()) {
-        if (!out.empty()) out += "; ";
-        out += "standbys that have not confirmed all WAL: " + join(found.walsenders);
-    }
-    if (out.empty() && found.archiver) out = "the archiver has not archived all WAL";
-    return out.empty() ? "the postmaster has not ended" : out;
+    return children && std::any_of(children->begin(), children->end(), [&](const auto& child) {
+               const auto words = process::command_line(child.pid);
+               return child.state == process::process_state::alive && !words.empty() &&
+                      role_of_title(words.front()) == role;
+           });
 }
 
 // The position of the shutdown checkpoint, once the control file has it. It is written after the
@@ -90,19 +48,20 @@ result<stored_control> final_checkpoint(const std::filesystem::path& data_direct
 
 // The archiver gets time to finish: no other node archives the rest of its WAL.
 task<result<stored_control>> watched_stop::await_checkpoint(
-    const process::process_watch& postmaster, pid_t pid, boot_time deadline) {
+    const process::process_watch& postmaster, pid_t pid, shutdown_deadline& deadline) {
     // All of this off the event loop: finding the children takes a scan of /proc.
     std::function<result<stored_control>()> look = [directory = server_.settings.data_directory,
                                                     pid] {
         auto found = final_checkpoint(directory);
-        if (found && find_holders(pid).archiver)
+        if (found && has_child(pid, server_role::archiver))
             found = error{errc::refused, "the archiver has not archived all WAL"};
         return found;
     };
-    while (!postmaster.dead() && !passed(deadline)) {
-        co_await until_dead(postmaster, std::min(until(deadline), stop_look_again));
-        auto found = co_await server_.looking.run(look, until(deadline));
+    while (!postmaster.dead() && !passed(deadline.at())) {
+        co_await until_dead(postmaster, std::min(until(deadline.at()), stop_look_again));
+        auto found = co_await server_.looking.run(look, until(deadline.at()));
         if (found) co_return found;
+        co_await deadline.poll();
     }
     co_return error{errc::timed_out, "there is no shutdown checkpoint yet"};
 }
@@ -113,7 +72,7 @@ task<void> watched_stop::end_the_rest(boot_time deadline) {
     const auto held = server_.shared_from_this();
     const boot_time patience = std::min(deadline, platform::boot_now() + statistics_limit);
     std::function<result<bool>()> writes = [pid = postmaster_.pid] {
-        return result<bool>(find_holders(pid).checkpointer);
+        return result<bool>(has_child(pid, server_role::checkpointer));
     };
     while (!passed(patience)) {
         const auto busy = co_await server_.looking.run(writes, until(patience));
@@ -143,11 +102,10 @@ task<result<stop_report>> watched_stop::report_stopped(boot_time deadline) {
     co_return report;
 }
 
-task<result<stop_report>> watched_stop::run(boot_time deadline) {
+task<result<stop_report>> watched_stop::run(shutdown_deadline& deadline) {
     const auto& directory = server_.settings.data_directory;
-    const boot_time last = deadline + afterwards;
     postmaster_ = {};
-    auto alive = co_await server_.find(until(deadline));
+    auto alive = co_await server_.find(until(deadline.at()));
     if (!alive) co_return std::move(alive).error();
     if (alive->has_value()) {
         const process_life life = server_.last_postmaster;
@@ -165,18 +123,15 @@ task<result<stop_report>> watched_stop::run(boot_time deadline) {
                 co_return report;
             }
             if (!watch->dead()) {
-                std::function<result<std::string>()> look = [pid = life.pid] {
-                    return result<std::string>(in_words(find_holders(pid)));
-                };
-                auto kept = co_await server_.looking.run(std::move(look), stop_look_limit);
                 stop_report report;
-                report.kept_by = kept ? *kept : "it cannot be seen what keeps it";
+                report.kept_by = co_await deadline.blockers();
                 co_return report;
             }
         } else if (watch.error().code != errc::unreachable) {
             co_return std::move(watch).error();
         }
     }
+    const boot_time last = deadline.at() + afterwards;
     if (!co_await wait_for_end(server_.looking, directory, last)) {
         stop_report report;
         report.kept_by = "the postmaster has ended and others of its processes have not";
@@ -219,8 +174,11 @@ task<result<void>> watched_stop::seal(boot_time deadline) {
     co_return sealed;
 }
 
-task<result<stop_report>> local_server::stop_watched(boot_time deadline) {
+task<result<stop_report>> local_server::stop_watched(stop_server order) {
     const auto held = state_;
+    shutdown_deadline deadline(*held, until(order.deadline), held->senders_of_members(),
+                               order.successor);
+    if (!order.follows_progress) deadline.fix();
     auto report = co_await held->stopping.run(deadline);
     if (report && report->stopped)
         held->note(note_level::debug, "the shutdown checkpoint is written");

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "postgres/controldata.hpp"
+#include "postgres/server_shutdown.hpp"
 #include "postgres/server_watch.hpp"
 #include "process/pidfd.hpp"
 
@@ -12,14 +13,14 @@ public:
     watched_stop(server_base& server, death_watch& death) : server_(server), death_(death) {}
 
     // local_server::stop_watched() and seal().
-    task<result<stop_report>> run(boot_time deadline);
+    task<result<stop_report>> run(shutdown_deadline& deadline);
     task<result<void>> seal(boot_time deadline);
     // The remaining processes of a sealed server are being ended.
     [[nodiscard]] bool ending() const { return ending_; }
 
 private:
     task<result<stored_control>> await_checkpoint(const process::process_watch& postmaster,
-                                                  pid_t pid, boot_time deadline);
+                                                  pid_t pid, shutdown_deadline& deadline);
     task<result<stop_report>> report_stopped(boot_time deadline);
     task<void> end_the_rest(boot_time deadline);
 

@@ -20,6 +20,10 @@ constexpr duration promote_look_again = 2ms;
 // A promotion that nothing blocks is often finished by then. The search costs more CPU than all
 // other statements here, and recovery needs it.
 constexpr duration between_conflicts = 30ms;
+// Frequent polls would slow a long replay down.
+constexpr duration long_promotion = 1s;
+constexpr duration long_promotion_poll = 20ms;
+constexpr int summarizer_version = 170000;
 
 // PostgreSQL forces its own removal of these files to disk.
 result<void> remove_if_there(const std::filesystem::path& path) {
@@ -78,42 +82,68 @@ task<result<void>> local_server::state::signal_promotion(boot_time deadline) {
     co_return co_await signal(SIGUSR1, until(deadline));
 }
 
+task<process_life> local_server::state::find_summarizer() {
+    if (!may_summarize) co_return process_life();
+    const auto sample = co_await sample_activity(*this);
+    process_life found;
+    if (sample)
+        for (const process_activity& p : *sample)
+            if (p.role == server_role::summarizer) found = {p.pid, p.start_ticks};
+    co_return found;
+}
+
 task<result<void>> local_server::state::wait_until_writable(
-    boot_time deadline, std::function<task<result<void>>()> look) {
+    progress_deadline& deadline, std::function<task<result<void>>()> look) {
     std::optional<error> last;
     archive_watch archive;
-    boot_time in_the_way = platform::boot_now() + between_conflicts;
+    const boot_time begun = platform::boot_now();
+    boot_time in_the_way = begun + between_conflicts;
+    std::string replayed;
+    const process_life summarizer = co_await find_summarizer();
     for (;;) {
         if (archive.due())
             if (auto hangs = co_await archive.look(looking, last_postmaster.pid))
                 co_return error{errc::timed_out,
                                 "could not promote PostgreSQL: its restore_command hangs",
                                 std::move(*hangs)};
-        if (passed(deadline)) {
-            co_return time_is_up("promote PostgreSQL", last ? last->message : std::string());
+        co_await deadline.poll();
+        if (passed(deadline.at())) {
+            const std::string stalled = "Replay makes no progress at " + replayed + ".";
+            co_return time_is_up("promote PostgreSQL", last ? last->message : stalled);
         }
-        auto rows = co_await statement_until("SELECT pg_is_in_recovery()", deadline);
+        auto rows = co_await statement_until(
+            "SELECT pg_is_in_recovery(), pg_last_wal_replay_lsn() AS replayed", deadline.at());
         if (rows && !rows->flag(0, "pg_is_in_recovery")) co_return result<void>{};
-        if (rows && passed(in_the_way)) {
-            const bool found = co_await end_conflict(deadline);
-            if (!found) in_the_way = platform::boot_now() + between_conflicts;
-        }
-        if (!rows) {
+        if (rows) {
+            const std::string before = std::exchange(replayed, rows->text(0, "replayed"));
+            if (!before.empty() && before != replayed) {
+                deadline.extend();
+            } else if (passed(in_the_way)) {
+                const bool found = co_await end_conflict(deadline.at());
+                if (!found) in_the_way = platform::boot_now() + between_conflicts;
+            }
+        } else {
             last = rows.error();
-            auto alive = co_await find(until(deadline));
+            auto alive = co_await find(until(deadline.at()));
             if (alive && !alive->has_value()) {
                 starter.promotion_ended();
                 co_return error{errc::io, "PostgreSQL ended while it was promoted"};
             }
             if (alive && is_shut_out()) {
-                const observation seen = co_await outside.look(**alive, *last, deadline);
+                const observation seen = co_await outside.look(**alive, *last, deadline.at());
                 if (seen.core.state == server_state::primary && !seen.promotion_under_way)
                     co_return result<void>{};
             }
         }
+        // With archiving, the end of recovery waits for the summarizer (CleanupAfterArchiveRecovery
+        // in xlog.c) and does not wake it from a sleep of up to 30 s. SIGUSR1 sets its latch.
+        if (summarizer.pid != 0)
+            static_cast<void>(signal_process(executor, summarizer, SIGUSR1).has_value());
         if (look)
             if (auto goes_on = co_await look(); !goes_on) co_return goes_on;
-        co_await pause_for(promote_look_again);
+        const duration pause =
+            passed(begun + long_promotion) ? long_promotion_poll : promote_look_again;
+        co_await pause_for(pause);
     }
 }
 
@@ -153,12 +183,16 @@ task<result<promotion>> local_server::promote(timeline_id timeline, boot_time de
     held->mark.begin_epoch();
     auto told = co_await held->trigger_promotion(seen, timeline, deadline);
     if (!told) co_return std::move(told).error();
+    held->may_summarize = seen.server_version >= summarizer_version;
+    progress_deadline moving(*held, server_work::promotion, until(deadline));
     result<void> writable{};
     if (held->settings.service.promote.empty())
-        writable = co_await held->wait_until_writable(deadline, nullptr);
+        writable = co_await held->wait_until_writable(moving, nullptr);
     else
-        writable = co_await held->promote_by_service(deadline);
+        writable = co_await held->promote_by_service(moving);
     if (!writable) co_return std::move(writable).error();
+    moving.extend();
+    deadline = moving.at();
 
     observation now;
     if (auto answered = co_await held->inside.answer(deadline))

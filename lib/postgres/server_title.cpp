@@ -39,10 +39,11 @@ server_role role_of_title(std::string_view title) noexcept {
     if (words.starts_with("walsender ")) return server_role::walsender;
     if (words.starts_with("checkpointer")) return server_role::checkpointer;
     if (words.starts_with("archiver")) return server_role::archiver;
+    if (is_startup_title(title)) return server_role::startup;
+    if (words == "walsummarizer") return server_role::summarizer;
     for (const std::string_view own :
          {"background writer", "walwriter", "autovacuum launcher", "logical replication launcher",
-          "stats collector", "logger", "startup", "walreceiver", "io worker", "slotsync worker",
-          "walsummarizer"}) {
+          "stats collector", "logger", "walreceiver", "io worker", "slotsync worker"}) {
         if (words.starts_with(own)) return server_role::other;
     }
     return server_role::session;

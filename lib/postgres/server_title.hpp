@@ -12,8 +12,8 @@ namespace repld::postgres {
 [[nodiscard]] bool is_startup_title(std::string_view title) noexcept;
 [[nodiscard]] bool is_walwriter_title(std::string_view title) noexcept;
 
-// The role of a server process, as far as it can delay a stop.
-enum class server_role { session, walsender, checkpointer, archiver, other };
+// The role of a server process, as far as it can delay a start, a promotion or a stop.
+enum class server_role { session, walsender, checkpointer, archiver, startup, summarizer, other };
 [[nodiscard]] server_role role_of_title(std::string_view title) noexcept;
 // The title without the common beginning.
 [[nodiscard]] std::string_view short_title(std::string_view title) noexcept;

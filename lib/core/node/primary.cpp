@@ -2,12 +2,16 @@
 
 #include <algorithm>
 
+#include "core/quorum.hpp"
+#include "core/ranking.hpp"
+#include "core/sync_set.hpp"
 #include "core/units.hpp"
 
 namespace repld {
 
 namespace {
 
+// R42: both count from the last progress.
 constexpr duration promote_limit = std::chrono::seconds(60);
 constexpr duration restart_limit = std::chrono::seconds(30);
 constexpr duration crash_loop_window = std::chrono::minutes(5);
@@ -32,7 +36,8 @@ primary::primary(const node_config& config, outbox& out, standing& role, own_ser
       switchover_(switchover) {}
 
 void primary::begin() {
-    promote_deadline_ = unknown_since_ = recovering_since_ = {};
+    unknown_since_ = recovering_since_ = advanced_at_ = {};
+    requested_ = standing_.is_asked();
     promoted_at_ = reign_.is(reign::phase::leading) ? now_ : boot_time{};
     fork_ = {};
 }
@@ -49,13 +54,13 @@ void primary::promote_when_safe() {
     if (!rules_.fits_promotion()) return;
     if (postgres_.is_busy()) return;
     reign_.enter(reign::phase::promoting);
-    promote_deadline_ = now_ + promote_limit;
+    promoting_since_ = now_;
     const timeline_id timeline = rounds_.committed()->last_timeline();
     out_.say(severity::notice, "promote",
              "promotes its PostgreSQL to timeline " + std::to_string(timeline) + " under ballot " +
                  to_string(rounds_.under()));
-    postgres_.run(
-        promote_server{in_force(rule::timelines_from_register) ? timeline : 0, promote_deadline_});
+    postgres_.run(promote_server{in_force(rule::timelines_from_register) ? timeline : 0,
+                                 now_ + promote_limit});
 }
 
 bool primary::promoted(const server_task_done& e) {
@@ -67,7 +72,7 @@ bool primary::promoted(const server_task_done& e) {
     }
     standing_.be_promoted();
     reign_.enter(reign::phase::leading);
-    promote_deadline_ = {};
+    yielded_ = false;
     rounds_.see_writable(false);
     promoted_at_ = now_;
     rounds_.list_fork(false);
@@ -93,6 +98,7 @@ bool primary::look() {
         return false;
     }
     if (server_.state != server_state::unknown) unknown_since_ = {};
+    if (server_.advances) advanced_at_ = now_;
     switch (server_.state) {
         case server_state::none: break;
         case server_state::starting: await_recovery(); break;
@@ -100,7 +106,10 @@ bool primary::look() {
         case server_state::stopped:
         case server_state::orphaned: judge_death(); break;
         case server_state::primary:
-            if (!leading) break;
+            if (!leading) {
+                yield_to_faster();
+                break;
+            }
             recovering_since_ = {};
             if (!rounds_.is_writable()) {
                 rounds_.see_writable(true);
@@ -120,10 +129,13 @@ void primary::await_answer() {
     const auto& settings = rounds_.sent_value().settings;
     const duration patience =
         std::max<duration>(settings.lease_duration / 2, 3 * settings.heartbeat_interval);
-    if (now_ - unknown_since_ >= patience)
-        reign_.stop("its PostgreSQL does not answer" +
-                        (server_.reason.empty() ? std::string() : ": " + server_.reason),
-                    now_);
+    const duration waited = now_ - unknown_since_;
+    if (waited < patience) return;
+    // R42: killing a shutdown that advances would only add a crash recovery to the outage.
+    if (now_ - advanced_at_ < patience && !has_alternative_within(waited)) return;
+    reign_.stop("its PostgreSQL does not answer" +
+                    (server_.reason.empty() ? std::string() : ": " + server_.reason),
+                now_);
 }
 
 void primary::judge_death() {
@@ -159,24 +171,82 @@ void primary::started_again(const server_task_done& e) {
     out_.put(observe_now{});
 }
 
-// A crash of a backend causes no failover, because PostgreSQL recovers by itself. But if recovery
-// takes too long, another node takes over.
+// A crash of a backend causes no failover, because PostgreSQL recovers by itself. After
+// recovery_limit another node takes over, if recovery has stalled or that node is faster (R42).
 void primary::await_recovery() {
     if (!reign_.is(reign::phase::leading) || !rounds_.is_writable()) return;
     if (recovering_since_ == boot_time{}) recovering_since_ = now_;
     const cluster_state& value = rounds_.sent_value();
     const duration limit = value.settings.recovery_limit;
-    if (limit == duration::zero() || now_ - recovering_since_ < limit) return;
-    const bool another =
-        std::any_of(value.members.begin(), value.members.end(), [&](const member& m) {
-            return m.id != config_.id && m.role == node_role::data && m.priority > 0 &&
-                   !m.leaving && (!value.sync || value.sync->members.contains(m.id)) &&
-                   rounds_.answered_lately(m.id);
-        });
-    if (another)
+    const duration waited = now_ - recovering_since_;
+    if (limit == duration::zero() || waited < limit) return;
+    const bool stalled = now_ - advanced_at_ >= limit;
+    // PostgreSQL does not report how much is left, so it is assumed to need as long again.
+    const bool replaced = stalled ? std::any_of(value.members.begin(), value.members.end(),
+                                                [&](const member& m) { return is_available(m); })
+                                  : has_alternative_within(waited);
+    if (replaced)
         reign_.stop("its PostgreSQL recovers from a crash for longer than recovery_limit (" +
                         format_duration(limit) + ")",
                     now_);
+}
+
+// --- alternatives to work that advances (R42) ---------------------------------------------------
+
+// A standby that was away during the election may have the same WAL and nothing to replay. The
+// estimates get a lease to settle, and another lease pays for the second election.
+void primary::yield_to_faster() {
+    const auto& settings = rounds_.sent_value().settings;
+    if (requested_ || yielded_ || !server_.position ||
+        now_ - promoting_since_ < settings.lease_duration)
+        return;
+    const auto other = fastest_alternative(server_.position);
+    if (!other ||
+        !is_much_sooner(settings, rounds_.report_of(*other).replay_time + settings.lease_duration,
+                        server_.replay_time))
+        return;
+    yielded_ = true;
+    standing_.step_back();
+    reign_.stop("the promotion needs about " +
+                    format_duration(std::chrono::ceil<std::chrono::seconds>(server_.replay_time)) +
+                    " more of replay, and " + out_.durable().name_of(*other) +
+                    " can be writable sooner with the same WAL",
+                now_);
+}
+
+bool primary::is_available(const member& m) const {
+    const auto& sync = rounds_.sent_value().sync;
+    return m.id != config_.id && m.role == node_role::data && m.priority > 0 && !m.leaving &&
+           (!sync || sync->members.contains(m.id)) && rounds_.answered_lately(m.id);
+}
+
+std::optional<node_id> primary::fastest_alternative(
+    const std::optional<wal_position>& least) const {
+    const cluster_state& value = rounds_.sent_value();
+    if (value.settings.failover == failover_mode::manual ||
+        standing_.failovers_rest() > duration::zero())
+        return std::nullopt;
+    // Without this node: it gives no vote until its server has recovered.
+    const auto answers = [this](node_id id) {
+        return id != config_.id && rounds_.answered_lately(id) ? ballot_answer::yes
+                                                               : ballot_answer::none;
+    };
+    if (count_votes(value, answers) != tally::won ||
+        (value.sync && count_sync(*value.sync, answers) != tally::won))
+        return std::nullopt;
+    std::optional<node_id> best;
+    for (const member& m : value.members) {
+        const auto report = rounds_.report_of(m.id);
+        if (!is_available(m) || (least && !(report.position && *report.position >= *least)))
+            continue;
+        if (!best || report.replay_time < rounds_.report_of(*best).replay_time) best = m.id;
+    }
+    return best;
+}
+
+bool primary::has_alternative_within(duration time) const {
+    const auto other = fastest_alternative(std::nullopt);
+    return other && rounds_.report_of(*other).replay_time < time;
 }
 
 }  // namespace repld

@@ -2,6 +2,8 @@
 // again or given up when it dies.
 #pragma once
 
+#include <optional>
+
 #include "core/node/switchover.hpp"
 
 namespace repld {
@@ -24,13 +26,20 @@ public:
     // After each look at it. True when it is the writable primary that it should be.
     bool look();
     void started_again(const server_task_done& e);
-    void wake(alarm& next) const { next.at(promote_deadline_); }
 
 private:
     void restart_in_place();
     void await_recovery();
     void await_answer();
     void judge_death();
+    void yield_to_faster();
+    [[nodiscard]] bool is_available(const member& m) const;
+    // R42: a standby that the others would elect by themselves, and that has at least the WAL up
+    // to `least`, if given. Of several the one with the least to replay.
+    [[nodiscard]] std::optional<node_id> fastest_alternative(
+        const std::optional<wal_position>& least) const;
+    // There is one, and it would be writable before so much time has passed.
+    [[nodiscard]] bool has_alternative_within(duration time) const;
 
     const node_config& config_;
     outbox& out_;
@@ -44,13 +53,16 @@ private:
     commit_rules& rules_;
     const switchover& switchover_;
 
-    boot_time promote_deadline_{};
+    boot_time promoting_since_{};
+    bool requested_ = false;  // an operator chose this node
+    bool yielded_ = false;    // since its last promotion: the faster node may not get elected
     boot_time promoted_at_{};
     wal_position fork_{};
     boot_time unknown_since_{};  // since when it does not answer; 0: it does
     boot_time
-        recovering_since_{};  // since when it recovers from a crash of its own; 0: it does not
-    boot_time crashed_at_{};  // when its postmaster died last under a lease that goes on
+        recovering_since_{};   // since when it recovers from a crash of its own; 0: it does not
+    boot_time advanced_at_{};  // when its recovery or shutdown was last seen to advance
+    boot_time crashed_at_{};   // when its postmaster died last under a lease that goes on
 };
 
 }  // namespace repld

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/ranking.hpp"
 #include "core/units.hpp"
 
 namespace repld {
@@ -9,7 +10,7 @@ namespace repld {
 namespace {
 
 constexpr duration checkpoint_limit = std::chrono::minutes(5);
-constexpr duration stop_limit_default = std::chrono::seconds(10);
+constexpr duration stop_stall_limit = std::chrono::seconds(10);
 constexpr duration receive_limit = std::chrono::seconds(2);
 constexpr duration successor_limit = std::chrono::milliseconds(400);
 constexpr duration undo_limit = std::chrono::seconds(30);
@@ -58,6 +59,19 @@ std::optional<std::string> switchover::why_not_successor(node_id to) const {
     return std::nullopt;
 }
 
+// Each would receive all WAL before it takes over, so positions do not differ.
+node_id switchover::best_successor() const {
+    std::vector<contender> able;
+    for (const member& m : rounds_.committed()->members)
+        if (!why_not_successor(m.id))
+            able.push_back({m.id,
+                            {},
+                            rounds_.report_of(m.id).replay_time,
+                            server_.cannot_follow.contains(m.id) ? 1U : 0U});
+    able = ranked(*rounds_.committed(), std::move(able));
+    return able.empty() ? 0 : able.front().id;
+}
+
 std::string switchover::one_is_planned(const planned_switchover& plan) const {
     return "a switchover to " + durable_.name_of(plan.to) + " is planned" +
            (plan.by.empty() ? "" : " by " + plan.by) + " (operation " + std::to_string(plan.id) +
@@ -66,9 +80,13 @@ std::string switchover::one_is_planned(const planned_switchover& plan) const {
 
 void switchover::request(std::uint64_t id, const switch_over& r) {
     if (!reign_.may_change(id, r)) return;
+    const node_id to = r.to != 0 ? r.to : best_successor();
+    if (to == 0)
+        return out_.put(
+            reply{id, error{errc::refused, "cannot switch over", "no standby can take over"}});
     const auto refuse = [&](const std::string& why) {
-        out_.put(reply{
-            id, error{errc::refused, "cannot switch over to " + durable_.name_of(r.to), why}});
+        out_.put(
+            reply{id, error{errc::refused, "cannot switch over to " + durable_.name_of(to), why}});
     };
     if (rounds_.committed()->switchover)
         return refuse("a switchover to " + durable_.name_of(rounds_.committed()->switchover->to) +
@@ -82,14 +100,14 @@ void switchover::request(std::uint64_t id, const switch_over& r) {
     if (rounds_.committed()->paused) return refuse("the cluster is paused");
     if (!rounds_.is_writable() || server_.state != server_state::primary)
         return refuse("the PostgreSQL of the leader is not writable");
-    if (const auto why = why_not_successor(r.to)) return refuse(*why);
+    if (const auto why = why_not_successor(to)) return refuse(*why);
     cluster_state next = *rounds_.committed();
     next.switchover =
-        switchover_plan{out_.random(), config_.id, r.to, switchover_plan::phase::preparing};
+        switchover_plan{out_.random(), config_.id, to, switchover_plan::phase::preparing};
     next.planned.reset();
     work_ = {};
-    work_.stop_limit = r.stop_limit > duration::zero() ? r.stop_limit : stop_limit_default;
-    out_.say(severity::notice, "switchover", "prepares a switchover to " + durable_.name_of(r.to));
+    work_.stop_limit = r.stop_limit;
+    out_.say(severity::notice, "switchover", "prepares a switchover to " + durable_.name_of(to));
     rounds_.propose(std::move(next), {id});
 }
 
@@ -139,8 +157,13 @@ void switchover::drive() {
             if (work_.stopped) return await_successor();
             // A plan in this phase with a running server was left by a daemon that ended.
             if (!work_.checkpointed) return undo("the daemon was restarted in the middle of it");
-            work_.latest = now_ + work_.stop_limit;
-            postgres_.run(stop_server{work_.latest});
+            if (work_.stop_limit > duration::zero()) {
+                work_.latest = now_ + work_.stop_limit;
+                postgres_.run(stop_server{work_.latest, false, plan.to});
+            } else {
+                work_.latest = boot_time::max();
+                postgres_.run(stop_server{now_ + stop_stall_limit, true, plan.to});
+            }
             return;
         case switchover_plan::phase::handing_over:
             if (!work_.stopped) return undo("the daemon was restarted in the middle of it");
@@ -195,7 +218,7 @@ void switchover::hear(const envelope& from, const handover_answer& m) {
         return;
     if (!m.ready) {
         work_.answered = m.reason;
-        // The wait goes on while the target receives more, within the time limit of the stop.
+        // The wait goes on while the target receives more, within an explicit limit of the stop.
         if (m.position && m.position->end > work_.reached) {
             work_.reached = m.position->end;
             const duration more =

@@ -47,15 +47,16 @@ private:
         wal_position checkpoint{};  // where the shutdown checkpoint's record starts
         boot_time ask_again{};
         boot_time deadline{};
-        boot_time latest{};  // of the deadline, which moves while the target receives
-        lsn reached{};       // by the target
-        duration stop_limit{};
+        boot_time latest{};     // of the deadline, which moves while the target receives
+        lsn reached{};          // by the target
+        duration stop_limit{};  // explicit; 0: the stop may take as long as it advances
         std::string answered;   // by the target, last: why it is not ready
         std::string undone;     // why the old primary is started again
         boot_time undone_at{};  // since when its start waits for a majority; 0: it does not
     };
 
     [[nodiscard]] std::optional<std::string> why_not_successor(node_id to) const;
+    [[nodiscard]] node_id best_successor() const;  // 0: none
     [[nodiscard]] std::string one_is_planned(const planned_switchover& plan) const;
     void next_phase(switchover_plan::phase at);
     void await_successor();

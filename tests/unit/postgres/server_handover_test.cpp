@@ -23,7 +23,7 @@ lsn received(test_server& s) {
 }
 
 postgres::stop_report stop(test_group& group, test_server& s, std::chrono::milliseconds limit) {
-    return must(group.loop().run(s.server().stop_watched(platform::boot_now() + limit)));
+    return must(group.loop().run(s.server().stop_watched({platform::boot_now() + limit})));
 }
 
 // Empty: it has none.
@@ -142,7 +142,7 @@ TEST_CASE("a server that was killed has no shutdown checkpoint") {
     auto a = group.primary("a");
     a->observe();
     a->kill_postmaster();
-    const auto failed = group.loop().run(a->server().stop_watched(platform::boot_now() + 2s));
+    const auto failed = group.loop().run(a->server().stop_watched({platform::boot_now() + 2s}));
     REQUIRE_FALSE(failed);
     CHECK(failed.error().code == errc::io);
 }

@@ -1,0 +1,108 @@
+#include "commands/switchover_target.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <limits>
+
+#include "checks/own_facts.hpp"
+#include "checks/server_facts.hpp"
+#include "checks/switchover_checks.hpp"
+#include "node_parts.hpp"
+#include "platform/boottime.hpp"
+#include "postgres/server_rule.hpp"
+#include "status/status_exchange.hpp"
+#include "status/told_values.hpp"
+
+namespace repld {
+
+namespace {
+
+constexpr duration node_facts_limit = std::chrono::seconds(3);
+constexpr duration replay_poll_interval = std::chrono::milliseconds(200);
+constexpr duration replay_stall_limit = std::chrono::seconds(15);
+constexpr duration replay_lag_wanted = std::chrono::milliseconds(400);
+constexpr duration replay_lag_tolerated = std::chrono::seconds(1);
+
+// As its walsender has last heard. That is current while the primary writes.
+lsn replayed_by(const node_parts& here, node_id id) {
+    const member* m = here.state()->find(id);
+    if (m == nullptr) return {};
+    for (const auto& sender : here.server->last().senders)
+        if (!postgres::members_seen({sender}, {{id, m->name}}).empty()) return sender.replay;
+    return {};
+}
+
+}  // namespace
+
+wait_limit::wait_limit(const json& args)
+    : length_(std::chrono::seconds(args.at("wait_seconds").get<std::int64_t>())),
+      follows_progress_(args.value("wait_follows_progress", false)),
+      at_(platform::boot_now() + length_) {}
+
+void wait_limit::note_progress() {
+    if (follows_progress_) at_ = platform::boot_now() + length_;
+}
+
+task<json> facts_of_node(node_parts& here, node_id id) {
+    if (id == here.config.node.id) co_return co_await own_facts(here);
+    json request = {{"command", "server facts"}, {"args", json::object()}};
+    const auto told = co_await here.mesh.call(id, std::move(request), node_facts_limit, {});
+    json facts;
+    if (!told) facts = {{"failure", told.error().message}};
+    if (told && told->contains("result")) facts = (*told)["result"];
+    co_return facts;
+}
+
+void report_wait(node_parts& here, asked_switchover& asked, const net::progress_sink& progress,
+                 const std::string& step, std::string until) {
+    report(progress, step, "waits until " + until);
+    asked.until = std::move(until);
+    publish_status(here);
+}
+
+// Under load there is always a backlog, so replay is timed in laps: each ends when the target has
+// replayed what the primary had written at its beginning.
+task<std::string> wait_for_replay(node_parts& here, std::shared_ptr<asked_switchover> asked,
+                                  wait_limit limit, net::progress_sink progress) {
+    asio::steady_timer pause(here.loop);
+    const std::string name = here.quoted_name(asked->to);
+    double least = std::numeric_limits<double>::max();
+    boot_time shrunk_at = platform::boot_now();
+    boot_time reported_at{};
+    boot_time lap_begun = shrunk_at;
+    lsn lap_end = here.server->last().wal_end;
+    duration last_lap = duration::max();
+    for (;;) {
+        pause.expires_after(replay_poll_interval);
+        co_await pause.async_wait(as_result);
+        co_await here.server->look();
+        if (!here.leads() || asked->at == asked_switchover::stage::aborted) co_return "";
+        const boot_time now = platform::boot_now();
+        if (replayed_by(here, asked->to) >= lap_end) {
+            last_lap = now - std::exchange(lap_begun, now);
+            lap_end = here.server->last().wal_end;
+            if (last_lap <= replay_lag_wanted) co_return "";
+        }
+        const json facts = co_await facts_of_node(here, asked->to);
+        if (!should_catch_up(facts)) co_return "";
+        const double behind = number_in(facts, "replay_bytes_behind").value_or(0);
+        if (behind < least) {
+            least = behind;
+            shrunk_at = now;
+            limit.note_progress();
+        }
+        const bool stalled = now - shrunk_at >= replay_stall_limit;
+        if (stalled || now >= limit.at()) {
+            if (std::max(last_lap, now - lap_begun) <= replay_lag_tolerated) co_return "";
+            co_return stalled ? "it is not catching up" : "it has not caught up within --wait";
+        }
+        if (now - reported_at >= switchover_report_interval) {
+            reported_at = now;
+            report_wait(here, *asked, progress, "replay",
+                        fmt::format("{} has replayed its backlog ({:.1f}MB); writes continue", name,
+                                    behind / (1024 * 1024)));
+        }
+    }
+}
+
+}  // namespace repld

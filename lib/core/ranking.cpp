@@ -1,0 +1,35 @@
+#include "core/ranking.hpp"
+
+#include <algorithm>
+#include <map>
+#include <tuple>
+
+namespace repld {
+
+bool is_much_sooner(const cluster_settings& settings, duration replay_time, duration other) {
+    return replay_time + settings.lease_duration < other;
+}
+
+std::vector<contender> ranked(const cluster_state& state, std::vector<contender> all) {
+    std::erase_if(all, [&](const contender& c) { return state.find(c.id) == nullptr; });
+    // Each is compared with the fastest of equal WAL: "much sooner" in pairs would be no order.
+    std::map<wal_position, duration> fastest;
+    for (const contender& c : all) {
+        duration& least = fastest.try_emplace(c.position, c.replay_time).first->second;
+        least = std::min(least, c.replay_time);
+    }
+    const member* old = state.find(state.leader);
+    const node_id target = state.switchover ? state.switchover->to : 0;
+    const auto rank = [&](const contender& c) {
+        const member& m = *state.find(c.id);
+        const bool slow = is_much_sooner(state.settings, fastest.at(c.position), c.replay_time);
+        return std::make_tuple(c.id != target, slow, c.refuses, -m.priority,
+                               old != nullptr && m.location != old->location, c.id);
+    };
+    std::sort(all.begin(), all.end(), [&](const contender& a, const contender& b) {
+        return a.position != b.position ? a.position > b.position : rank(a) < rank(b);
+    });
+    return all;
+}
+
+}  // namespace repld

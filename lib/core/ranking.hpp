@@ -1,0 +1,27 @@
+// The order of the nodes that could become the primary (R37), for elections and for every other
+// choice of a successor.
+#pragma once
+
+#include <vector>
+
+#include "core/cluster_state.hpp"
+#include "core/time.hpp"
+
+namespace repld {
+
+struct contender {
+    node_id id = 0;
+    wal_position position{};  // the WAL that it would have as the primary
+    duration replay_time{};   // until it has replayed that WAL; an estimate
+    unsigned refuses = 0;     // the number of nodes that could not stream from it
+};
+
+// Whether a server that needs `replay_time` would be writable more than a lease before one that
+// needs `other`. Smaller differences are within the error of the estimates.
+[[nodiscard]] bool is_much_sooner(const cluster_settings& settings, duration replay_time,
+                                  duration other);
+
+// The best first. Nodes that are not members of `state` are left out.
+[[nodiscard]] std::vector<contender> ranked(const cluster_state& state, std::vector<contender> all);
+
+}  // namespace repld

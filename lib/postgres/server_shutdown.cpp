@@ -1,0 +1,149 @@
+#include "postgres/server_shutdown.hpp"
+
+#include <algorithm>
+#include <csignal>
+
+#include "postgres/controldata.hpp"
+#include "postgres/server_rule.hpp"
+#include "postgres/server_state.hpp"
+#include "process/proc_table.hpp"
+
+namespace repld::postgres {
+namespace {
+
+constexpr duration walsender_stall_limit = std::chrono::seconds(2);
+// For a client that is far behind. It can fetch the rest later, while writes wait now.
+constexpr duration walsender_limit = std::chrono::seconds(10);
+constexpr duration shutdown_file_limit = std::chrono::milliseconds(500);
+constexpr std::size_t blockers_named_max = 3;
+
+std::string describe_process(pid_t pid) {
+    const auto words = process::command_line(pid);
+    return "process " + std::to_string(pid) +
+           (words.empty() ? "" : " (" + std::string(short_title(words.front())) + ")");
+}
+
+std::string list_processes(const server_activity& sample, server_role role) {
+    std::string out;
+    std::size_t count = 0;
+    for (const process_activity& p : sample)
+        if (p.role == role && ++count <= blockers_named_max)
+            out += (out.empty() ? "" : ", ") + describe_process(p.pid);
+    if (count > blockers_named_max)
+        out += " and " + std::to_string(count - blockers_named_max) + " more";
+    return out;
+}
+
+// In the order in which a fast shutdown waits for them.
+std::string describe_blockers(const server_activity& sample) {
+    if (has_role(sample, server_role::session))
+        return "sessions that do not end: " + list_processes(sample, server_role::session);
+    std::string out;
+    if (has_role(sample, server_role::checkpointer))
+        out = "the shutdown checkpoint is not written yet";
+    if (has_role(sample, server_role::walsender))
+        out += std::string(out.empty() ? "" : "; ") + "standbys that have not confirmed all WAL: " +
+               list_processes(sample, server_role::walsender);
+    if (out.empty() && has_role(sample, server_role::archiver))
+        out = "the archiver has not archived all WAL";
+    return out.empty() ? "the postmaster has not ended" : out;
+}
+
+}  // namespace
+
+task<std::string> shutdown_deadline::blockers() {
+    const auto sample = co_await sample_activity(server());
+    if (!sample) co_return "its processes cannot be examined";
+    co_return describe_blockers(*sample);
+}
+
+// PostgreSQL waits for them before the shutdown checkpoint (WalSndWaitStopping) and after it. The
+// control file says "shutting down" only in between.
+task<bool> shutdown_deadline::awaits_walsenders(const server_activity& sample) {
+    if (has_role(sample, server_role::session) || !has_role(sample, server_role::walsender))
+        co_return false;
+    std::function<result<bool>()> check = [directory = server().settings.data_directory] {
+        const auto alive = find_postmaster(directory);
+        const auto control = stored_control_of(directory);
+        return result<bool>(alive && alive->has_value() &&
+                            (*alive)->file.status == postmaster_status::stopping && control &&
+                            control->state != cluster_state_on_disk::shutting_down);
+    };
+    const auto awaits = co_await server().looking.run(std::move(check), shutdown_file_limit);
+    co_return awaits.value_or(false);
+}
+
+task<void> shutdown_deadline::examine(const server_activity& sample, bool advanced) {
+    const bool sends = senders_.advanced(server_work::sending, sample);
+    bool awaited = false;
+    if (!advanced) awaited = co_await awaits_walsenders(sample);
+    const boot_time now = platform::boot_now();
+    if (!awaited) awaited_since_ = now;
+    if (!awaited || sends) sent_at_ = now;
+    if (awaited && sends) extend();
+    if (now - sent_at_ < walsender_stall_limit && now - awaited_since_ < walsender_limit) co_return;
+    end_walsenders(sample);
+    awaited_since_ = sent_at_ = now;
+}
+
+// Members come last: they may only be waiting for the shutdown checkpoint that the others delay.
+void shutdown_deadline::end_walsenders(const server_activity& sample) {
+    const auto member_of = [this](const process_activity& p) {
+        const auto found = members_.find(p.pid);
+        return found == members_.end() ? node_id{0} : found->second;
+    };
+    const bool others_only =
+        !std::exchange(others_ended_, true) &&
+        std::any_of(sample.begin(), sample.end(), [&](const process_activity& p) {
+            return p.role == server_role::walsender && member_of(p) == 0;
+        });
+    for (const process_activity& p : sample) {
+        const node_id id = member_of(p);
+        if (p.role != server_role::walsender || (id != 0 && (others_only || id == successor_)))
+            continue;
+        server().note(note_level::warning,
+                      "terminating " + describe_process(p.pid) +
+                          ": the shutdown is waiting for replication clients to confirm all WAL");
+        static_cast<void>(
+            signal_process(server().executor, {p.pid, p.start_ticks}, SIGTERM).has_value());
+    }
+}
+
+member_senders local_server::state::senders_of_members() const {
+    member_senders found;
+    for (const sender_facts& sender : last_senders)
+        for (const standby_seen& member : members_seen({sender}, members))
+            found[sender.pid] = member.id;
+    return found;
+}
+
+task<result<void>> local_server::stop(stop_mode mode, duration limit) {
+    const auto held = state_;
+    shutdown_deadline deadline(*held, limit, held->senders_of_members());
+    const std::string& service = held->settings.service.stop;
+    if (mode == stop_mode::fast && !service.empty()) {
+        service_command what{"stop", service, "stop PostgreSQL"};
+        auto done = co_await deadline.run(std::move(what));
+        if (!done) {
+            // Such commands also fail for a server that is already stopped, and pg_ctl gives up
+            // after a minute while the shutdown continues.
+            const auto alive = co_await held->find(shutdown_file_limit);
+            if (!alive ||
+                (alive->has_value() && (*alive)->file.status != postmaster_status::stopping))
+                co_return done;
+        }
+    } else {
+        auto sent = co_await held->signal(mode == stop_mode::fast ? SIGINT : SIGQUIT, limit);
+        if (!sent) co_return sent;
+    }
+    do {
+        const boot_time next = std::min(deadline.at(), platform::boot_now() + progress_interval);
+        if (co_await wait_for_end(held->looking, held->settings.data_directory, next))
+            co_return result<void>{};
+        co_await deadline.poll();
+    } while (!passed(deadline.at()));
+    const std::string blockers = co_await deadline.blockers();
+    co_return time_is_up("stop PostgreSQL", "The shutdown makes no progress: " + blockers + ".");
+}
+
+}  // namespace repld::postgres
