@@ -29,7 +29,6 @@ bool takes_part(server_role role, server_work work) {
             return role == server_role::startup || role == server_role::checkpointer;
         case server_work::shutdown:
             return role == server_role::checkpointer || role == server_role::archiver;
-        case server_work::sending: return role == server_role::walsender;
     }
     return false;
 }
@@ -38,8 +37,8 @@ bool has_advanced(const process_activity& before, const process_activity& now) {
     if (!before.segment.empty() && now.segment > before.segment) return true;
     // Less than a page is a line in the log, or a wake-up.
     if (now.bytes_written >= before.bytes_written + io_page_bytes) return true;
-    const bool read_page = now.bytes_read >= before.bytes_read + io_page_bytes;
-    if (now.role == server_role::walsender || now.role == server_role::summarizer) return read_page;
+    if (now.role == server_role::summarizer)
+        return now.bytes_read >= before.bytes_read + io_page_bytes;
     // Recovery that waits for WAL reads the last page again at every retry.
     if (before.idle || now.idle) return false;
     // fsync() moves no bytes, but sleeps again for each request that the disk completes.

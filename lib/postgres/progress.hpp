@@ -39,8 +39,7 @@ void parse_io_counters(std::string_view text, process_activity& into);
 enum class server_work {
     promotion,  // the startup process and the WAL summarizer; a restartpoint does not count
     recovery,   // the startup process, and the checkpoint at its end
-    shutdown,   // the checkpointer and the archiver
-    sending     // the walsenders
+    shutdown    // the checkpointer and the archiver
 };
 
 // Compares each sample with the one before. Retries, polling and a busy loop are not progress.

@@ -176,7 +176,7 @@ task<result<void>> watched_stop::seal(boot_time deadline) {
 
 task<result<stop_report>> local_server::stop_watched(stop_server order) {
     const auto held = state_;
-    shutdown_deadline deadline(*held, until(order.deadline), held->senders_of_members(),
+    shutdown_deadline deadline(*held, until(order.deadline), held->describe_senders(),
                                order.successor);
     if (!order.follows_progress) deadline.fix();
     auto report = co_await held->stopping.run(deadline);

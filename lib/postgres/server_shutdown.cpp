@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <csignal>
+#include <utility>
 
 #include "postgres/controldata.hpp"
 #include "postgres/server_rule.hpp"
@@ -11,9 +12,11 @@
 namespace repld::postgres {
 namespace {
 
-constexpr duration walsender_stall_limit = std::chrono::seconds(2);
-// For a client that is far behind. It can fetch the rest later, while writes wait now.
-constexpr duration walsender_limit = std::chrono::seconds(10);
+// Their progress cannot be seen from outside: a logical walsender that only waits for a
+// confirmation reads WAL as busily as one that decodes.
+constexpr duration confirmation_limit = std::chrono::seconds(2);
+constexpr duration backlog_limit = std::chrono::seconds(8);
+constexpr std::uint64_t sender_backlog_bytes = std::uint64_t{1024} * 1024;
 constexpr duration shutdown_file_limit = std::chrono::milliseconds(500);
 constexpr std::size_t blockers_named_max = 3;
 
@@ -73,53 +76,59 @@ task<bool> shutdown_deadline::awaits_walsenders(const server_activity& sample) {
     co_return awaits.value_or(false);
 }
 
-task<void> shutdown_deadline::examine(const server_activity& sample, bool advanced) {
-    const bool sends = senders_.advanced(server_work::sending, sample);
-    bool awaited = false;
-    if (!advanced) awaited = co_await awaits_walsenders(sample);
-    const boot_time now = platform::boot_now();
-    if (!awaited) awaited_since_ = now;
-    if (!awaited || sends) sent_at_ = now;
-    if (awaited && sends) extend();
-    if (now - sent_at_ < walsender_stall_limit && now - awaited_since_ < walsender_limit) co_return;
-    end_walsenders(sample);
-    awaited_since_ = sent_at_ = now;
+known_sender shutdown_deadline::sender_of(pid_t pid) const {
+    const auto found = senders_.find(pid);
+    return found == senders_.end() ? known_sender{} : found->second;
 }
 
 // Members come last: they may only be waiting for the shutdown checkpoint that the others delay.
-void shutdown_deadline::end_walsenders(const server_activity& sample) {
-    const auto member_of = [this](const process_activity& p) {
-        const auto found = members_.find(p.pid);
-        return found == members_.end() ? node_id{0} : found->second;
-    };
-    const bool others_only =
-        !std::exchange(others_ended_, true) &&
-        std::any_of(sample.begin(), sample.end(), [&](const process_activity& p) {
-            return p.role == server_role::walsender && member_of(p) == 0;
-        });
-    for (const process_activity& p : sample) {
-        const node_id id = member_of(p);
-        if (p.role != server_role::walsender || (id != 0 && (others_only || id == successor_)))
-            continue;
+server_activity shutdown_deadline::next_to_end(server_activity sample) const {
+    std::erase_if(sample, [this](const process_activity& p) {
+        return p.role != server_role::walsender ||
+               (successor_ != 0 && sender_of(p.pid).member == successor_);
+    });
+    const auto of_member = [this](const auto& p) { return sender_of(p.pid).member != 0; };
+    if (!others_ended_ && !std::all_of(sample.begin(), sample.end(), of_member))
+        std::erase_if(sample, of_member);
+    return sample;
+}
+
+task<void> shutdown_deadline::examine(const server_activity& sample, bool advanced) {
+    bool awaited = false;
+    if (!advanced) awaited = co_await awaits_walsenders(sample);
+    if (!awaited) awaited_since_ = platform::boot_now();
+    const server_activity chosen = next_to_end(sample);
+    // After a switchover a member fetches its backlog from the new primary.
+    const bool behind = std::any_of(chosen.begin(), chosen.end(), [this](const auto& p) {
+        const known_sender sender = sender_of(p.pid);
+        return sender.behind && (sender.member == 0 || successor_ == 0);
+    });
+    if (chosen.empty() || !passed(awaited_since_ + (behind ? backlog_limit : confirmation_limit)))
+        co_return;
+    for (const process_activity& p : chosen) {
         server().note(note_level::warning,
                       "terminating " + describe_process(p.pid) +
                           ": the shutdown is waiting for replication clients to confirm all WAL");
         static_cast<void>(
             signal_process(server().executor, {p.pid, p.start_ticks}, SIGTERM).has_value());
     }
+    if (!std::exchange(others_ended_, true)) extend();
+    awaited_since_ = platform::boot_now();
 }
 
-member_senders local_server::state::senders_of_members() const {
-    member_senders found;
-    for (const sender_facts& sender : last_senders)
-        for (const standby_seen& member : members_seen({sender}, members))
-            found[sender.pid] = member.id;
+known_senders local_server::state::describe_senders() const {
+    known_senders found;
+    for (const sender_facts& sender : last_senders) {
+        const auto served = members_seen({sender}, members);
+        found[sender.pid] = {served.empty() ? 0 : served.front().id,
+                             sender.sent.value + sender_backlog_bytes < last_wal_end.value};
+    }
     return found;
 }
 
 task<result<void>> local_server::stop(stop_mode mode, duration limit) {
     const auto held = state_;
-    shutdown_deadline deadline(*held, limit, held->senders_of_members());
+    shutdown_deadline deadline(*held, limit, held->describe_senders());
     const std::string& service = held->settings.service.stop;
     if (mode == stop_mode::fast && !service.empty()) {
         service_command what{"stop", service, "stop PostgreSQL"};

@@ -8,18 +8,22 @@
 
 namespace repld::postgres {
 
-// The member that each walsender serves.
-using member_senders = std::map<pid_t, node_id>;
+// A walsender at the last look before the shutdown.
+struct known_sender {
+    node_id member = 0;   // 0: its client is no member
+    bool behind = false;  // it had a backlog to send
+};
+using known_senders = std::map<pid_t, known_sender>;
 
 // Also ends walsenders that hold the shutdown up. PostgreSQL waits until their clients have
 // confirmed all WAL, which some never do. Nothing is lost: a client resumes from its slot.
 class shutdown_deadline final : public progress_deadline {
 public:
     // The walsender of `successor` is never ended; 0: there is none.
-    shutdown_deadline(server_base& server, duration stall_limit, member_senders members,
+    shutdown_deadline(server_base& server, duration stall_limit, known_senders senders,
                       node_id successor = 0)
         : progress_deadline(server, server_work::shutdown, stall_limit),
-          members_(std::move(members)),
+          senders_(std::move(senders)),
           successor_(successor) {}
 
     // The processes that the shutdown is waiting for, as a phrase.
@@ -28,14 +32,13 @@ public:
 private:
     task<void> examine(const server_activity& sample, bool advanced) override;
     task<bool> awaits_walsenders(const server_activity& sample);
-    void end_walsenders(const server_activity& sample);
+    [[nodiscard]] known_sender sender_of(pid_t pid) const;
+    [[nodiscard]] server_activity next_to_end(server_activity sample) const;
 
-    member_senders members_;
+    known_senders senders_;
     node_id successor_;
-    work_meter senders_{};
     bool others_ended_ = false;  // the walsenders that serve no member
     boot_time awaited_since_ = platform::boot_now();
-    boot_time sent_at_ = awaited_since_;
 };
 
 }  // namespace repld::postgres

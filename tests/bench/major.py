@@ -1,28 +1,17 @@
 """How long nobody can write while PostgreSQL is upgraded: by `cluster upgrade`, and by pg_upgrade alone on a copy of the same
 data."""
 import os
-import subprocess
 import time
 
+from lab import versions
 from lab.host import Host
-from lab.lab import REPOSITORY, wait_for
+from lab.lab import wait_for
 from lab.network import Skipped
 
 TABLES = 1000
 BATCH = 100   # tables of one transaction: each takes four locks
 CHUNK = 64    # MB of one statement
 ROW = 100     # bytes, about
-
-
-def _programs(wanted):
-    """(version, folder) of the wanted version, else of the latest one that is here."""
-    listed = subprocess.run([os.path.join(REPOSITORY, "tests/tools/postgres_versions.sh"), "--list"], check=False, timeout=60,
-                            capture_output=True, text=True).stdout
-    found = [(int(version), folder) for version, folder in (line.split() for line in listed.splitlines())
-             if wanted in (None, int(version))]
-    if not found:
-        raise Skipped("no such version of PostgreSQL; tests/tools/postgres_versions.sh fetches them")
-    return max(found)
 
 
 def _fill(host, megabytes):
@@ -52,7 +41,7 @@ def _alone(host, folder, version):
 
 
 def upgrade(lab, report, arguments):
-    version, folder = _programs(arguments.to)
+    version, folder = versions.programs(arguments.to)
     for number in (1, 2, 3):
         sockets = os.path.join(lab.dir, f"n{number}", "run")
         lab.add(f"n{number}", number, postgres={"unix_socket_directories": f"'{sockets}'"})

@@ -46,13 +46,13 @@ class Report:
     def columns(self, heads):
         print(f"   {'':<14}" + "".join(f"{head:>15}" for head in heads), flush=True)
 
-    def row(self, name, label, cells):
+    def row(self, name, label, cells, digits=1, remark=""):
         """One line below columns(): (key, value, unit) of each cell; None is a value that could not be had."""
         line = f"   {label:<14}"
         for key, value, unit in cells:
             self.values[f"{name}_{key}"] = {"unit": unit, "value": value}
-            line += f"{'-':>15}" if value is None else f"{value:>15.1f}"
-        print(line, flush=True)
+            line += f"{'-':>15}" if value is None else f"{value:>15.{digits}f}"
+        print(f"{line}   {remark}".rstrip(), flush=True)
 
     def value(self, name, label, value, unit):
         self.values[name] = {"unit": unit, "value": value}

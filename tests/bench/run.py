@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Measures delays that users feel, and prints distributions: tests/bench/run.py [names] [--runs N] [--json FILE]
 
+    bad_night   slow disks, replay backlogs and absent nodes, each beside its floor and its target; five minutes
     floor   plain PostgreSQL, two servers, no repld: SIGKILL, then pg_ctl promote to the first write
     kill    failover after SIGKILL of the postmaster, and where its time goes
     kill_large   the same with gigabytes of shared buffers in use; needs 10 GB of memory and of disk
@@ -28,7 +29,8 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 from bench import (  # noqa: E402
-    cost, failover, fencing, floor, growth, latency, major, phases, poolers, strings, switchover, synchronous, witness)
+    bad_night, cost, failover, fencing, floor, growth, latency, major, phases, poolers, strings, switchover, synchronous,
+    witness)
 from bench.report import Report  # noqa: E402
 from lab import sandbox  # noqa: E402
 from lab.lab import Lab, find_program  # noqa: E402
@@ -39,7 +41,7 @@ MEASURES = {"floor": floor.crash, "by_hand": floor.by_hand, "kill": failover.kil
             "switchover": switchover.idle, "pgbench": switchover.loaded, "pooler": poolers.switchover,
             "proxy": poolers.behind_haproxy, "silent_host": strings.silent_host,
             "show": latency.show, "idle": cost.idle, "witness": witness.many, "growth": growth.growth,
-            "major_upgrade": major.upgrade}
+            "major_upgrade": major.upgrade, "bad_night": None}
 # They make their own servers.
 WITHOUT_CLUSTER = {"floor", "by_hand", "kill_large", "witness", "growth", "major_upgrade"}
 # These measure their floor themselves, in turn with each run: a machine's speed changes from minute to minute.
@@ -68,6 +70,8 @@ def run(arguments):
     names = arguments.names or list(MEASURES)
     names = [name for name in names if name not in map(FLOORS.get, names)]
     report = Report()
+    if "bad_night" in names:
+        bad_night.run(report, arguments)
     for name in [each for each in names if each in WITHOUT_CLUSTER]:
         with Lab(name) as lab:
             try:
@@ -106,6 +110,7 @@ def main():
     parser.add_argument("--clusters", type=int, default=1000, help="of the measure witness (1000)")
     parser.add_argument("--nodes", type=_sizes, default="3,10,30", help="numbers of data nodes of growth (3,10,30)")
     parser.add_argument("--tables", type=int, default=1000, help="of growth, and then ten times as many (1000)")
+    parser.add_argument("--situation", action="append", choices=bad_night.SITUATIONS, help="only this one of bad_night")
     parser.add_argument("--json", metavar="FILE", help="also write every value; - is standard output")
     arguments = parser.parse_args()
     for name in arguments.names:

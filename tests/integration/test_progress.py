@@ -1,0 +1,166 @@
+"""Work that advances is not killed, and nobody waits for what is known not to come (R42)."""
+import os
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg2
+import psycopg2.extras
+import pytest
+from conftest import SETTINGS, Shelf, needs_product, with_all
+
+from lab import processes, slow_disk, versions
+from lab.lab import wait_for
+
+# Longer than the fixed limits of earlier releases: 10 s for the stop of a switchover, 60 s for a promotion.
+SLOW_STOP = 12
+LONG_REPLAY = 70
+
+
+def build(lab):
+    slow_disk.install(lab)
+    lab.build(data=3, witness=True, settings_=SETTINGS, options={"postgres": dict(slow_disk.SERVER, wal_level="logical")})
+
+
+@pytest.fixture(scope="module", name="trio_shelf")
+def slow_shelf():
+    needs_product()
+    shelf = Shelf(build)
+    yield shelf
+    shelf.drop()
+
+
+@pytest.fixture(name="hosts")
+def primary_and_standbys(trio):
+    """The standby that a failover prefers comes first."""
+    primary = trio.primary()
+    yield primary, *(host for host in trio.data_hosts() if host is not primary)
+    slow_disk.restore(trio)
+
+
+def is_stopping(host):
+    with open(os.path.join(host.data, "postmaster.pid"), encoding="utf-8") as file:
+        return "stopping" in file.read()
+
+
+def child(host, title):
+    return next(pid for pid in host.backends() if title in " ".join(processes.arguments(pid)))
+
+
+def replay_for_a_while(standby):
+    """Its daemon needs a second to measure the rate."""
+    left = slow_disk.backlog_bytes(standby) - 3 / slow_disk.DELAY * slow_disk.PAGE
+    wait_for(lambda: slow_disk.backlog_bytes(standby) < left, 30, "three seconds of replay")
+
+
+def test_of_equal_standbys_the_one_without_a_backlog_is_elected(trio, hosts):
+    primary, slow, ready = hosts
+    slow_disk.make_backlog(primary, [slow], 40)
+    replay_for_a_while(slow)
+    primary.kill_postmaster()
+    assert wait_for(lambda: trio.primaries([slow, ready]), 60, "a new primary") == [ready]
+
+
+@with_all
+def test_a_long_promotion_is_not_interrupted(trio, hosts):
+    primary, *standbys = hosts
+    logged = [len(host.log_text()) for host in standbys]
+    slow_disk.make_backlog(primary, standbys, LONG_REPLAY)
+    primary.power_off()
+    wait_for(lambda: trio.primaries(standbys), 2 * LONG_REPLAY, "a new primary")
+    for host, begin in zip(standbys, logged):
+        assert "stops accepting writes" not in host.log_text()[begin:]
+    trio.start_daemon(primary)
+
+
+def test_a_switchover_lets_its_target_catch_up_first(trio, hosts):
+    primary, target, _ = hosts
+    with trio.writers(pace=0.05) as record:
+        slow_disk.make_backlog(primary, [target], 12)
+        refused = target.replctl("standby", "switchover", "--wait", "1s", check=False)
+        assert refused.code == 2 and "has not caught up within --wait" in refused.out + refused.err, refused
+        moment = time.monotonic_ns()
+        target.replctl("standby", "switchover", limit=120)
+        wait_for(lambda: record.first(target.name), 20, "writes on the new primary")
+    assert record.longest_gap(since=moment).seconds < 5
+    assert not record.lost(target)
+
+
+def test_a_switchover_outlasts_a_slow_shutdown_checkpoint(trio, hosts):
+    primary, target, _ = hosts
+    slow_disk.make_shutdown_slow(primary, SLOW_STOP)
+    target.replctl("standby", "switchover", limit=120)
+    assert trio.primary() is target
+
+
+def test_an_explicit_timeout_holds_although_the_shutdown_advances(trio, hosts):
+    primary, target, _ = hosts
+    slow_disk.make_shutdown_slow(primary, SLOW_STOP)
+    undone = target.replctl("standby", "switchover", "--timeout", "1s", check=False, limit=120)
+    assert undone.code == 5 and "--timeout has expired" in undone.err, undone
+    assert trio.primary() is primary
+
+
+def test_a_shutdown_that_hangs_undoes_the_switchover(trio, hosts):
+    primary, target, _ = hosts
+    slow_disk.make_shutdown_slow(primary, SLOW_STOP)
+    checkpointer = child(primary, "checkpointer")
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(target.replctl, "standby", "switchover", check=False, limit=120)
+        wait_for(lambda: is_stopping(primary), 60, "the shutdown begins")
+        processes.send(checkpointer, signal.SIGSTOP)
+        undone = running.result()
+    assert undone.code == 5 and "makes no progress" in undone.err, undone
+    assert trio.primary() is primary
+
+
+def test_a_switchover_does_not_wait_for_a_host_that_is_down(trio, hosts):
+    primary, target, away = hosts
+    away.power_off()
+    wait_for(lambda: not next(n for n in trio.show(primary)["nodes"] if n["name"] == away.name)["reachable"], 30,
+             "it is known to be down")
+    done = target.replctl("standby", "switchover", limit=120)
+    assert done.seconds < 30 and f'"{away.name}" does not stream' in done.err, done
+    trio.start_daemon(away)
+
+
+@pytest.mark.parametrize("action", ["restart", "start"])
+def test_a_consumer_that_confirms_nothing_does_not_block_a_restart(trio, hosts, action):
+    """With "start" the shutdown was begun outside repld, and is stuck."""
+    primary = hosts[0]
+    primary.sql("select pg_create_logical_replication_slot('cdc', 'test_decoding')", deadline=30)
+    consumer = psycopg2.connect(primary.local_dsn, connection_factory=psycopg2.extras.LogicalReplicationConnection)
+    try:
+        cursor = consumer.cursor()
+        cursor.start_replication("cdc", decode=True, status_interval=1)
+        slow_disk.write_wal(primary, 0.1)
+        message = wait_for(cursor.read_message, 20, "a change arrives")
+        cursor.send_feedback(flush_lsn=message.data_start - 1, force=True)
+        primary.replctl("cluster", "pause")
+        if action == "start":
+            primary.kill_postmaster(signal.SIGINT)
+            wait_for(lambda: is_stopping(primary), 20, "the shutdown begins")
+        done = primary.replctl("node", "service", "--action", action, limit=120)
+        assert done.seconds < 30, done
+    finally:
+        consumer.close()
+    primary.replctl("cluster", "resume")
+    assert trio.primary() is primary
+    primary.sql("select pg_drop_replication_slot('cdc')")
+
+
+def test_a_promotion_wakes_the_wal_summarizer(new_lab):
+    """It sleeps twice as long each time that it finds no WAL, and the end of recovery waits for it."""
+    needs_product()
+    lab = new_lab()
+    lab.bin_dir = versions.programs(least=17)[1]
+    lab.build(data=2, witness=True, settings_=SETTINGS,
+              options={"postgres": {"summarize_wal": "on", "archive_mode": "on", "archive_command": "'true'"}})
+    primary, standby = lab["n1"], lab["n2"]
+    summarizer = child(standby, "walsummarizer")
+    # Each wake-up without new WAL doubles the sleep, up to 30 s.
+    for _ in range(20):
+        processes.send(summarizer, signal.SIGUSR1)
+        standby.sql("select pg_sleep(0.01)")
+    primary.kill_postmaster()
+    wait_for(lambda: lab.primaries([standby]), 10, "the standby is promoted")

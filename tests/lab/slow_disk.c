@@ -1,0 +1,35 @@
+// Preloaded into the programs of a lab. It delays the reads of PostgreSQL's startup process and the
+// writes of its checkpointer by as many microseconds as the file slow.read or slow.write beside the
+// data directory has bytes. The size, so that asking adds nothing to the I/O counters of a process.
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+static void delay(const char *file, const char *title) {
+    const int saved = errno;
+    struct stat found;
+    if (strstr(program_invocation_name, title) != NULL && stat(file, &found) == 0) {
+        struct timespec left = {found.st_size / 1000000, found.st_size % 1000000 * 1000};
+        while (nanosleep(&left, &left) != 0 && errno == EINTR) {
+        }
+    }
+    errno = saved;
+}
+
+ssize_t pread(int fd, void *buffer, size_t count, off_t offset) {
+    static __typeof__(pread) *next;
+    if (next == NULL) next = dlsym(RTLD_NEXT, "pread");
+    delay("../slow.read", "postgres: startup");
+    return next(fd, buffer, count, offset);
+}
+
+ssize_t pwrite(int fd, const void *buffer, size_t count, off_t offset) {
+    static __typeof__(pwrite) *next;
+    if (next == NULL) next = dlsym(RTLD_NEXT, "pwrite");
+    delay("../slow.write", "postgres: checkpointer");
+    return next(fd, buffer, count, offset);
+}
