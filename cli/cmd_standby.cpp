@@ -101,10 +101,13 @@ void add_switchover(CLI::App* group, command& chosen) {
            "as +20min; the daemons keep it")
         ->type_name("TIME");
     app->add_option("--timeout", options->timeout,
-                    "how long the old primary may take to stop before all is undone (default 10s)")
+                    "how long the old primary may take to stop before all is undone (default: as "
+                    "long as its shutdown makes progress)")
         ->type_name("TIME");
-    app->add_option("--wait", options->wait,
-                    "how long to wait for the end; it goes on without us (default 1min)")
+    app->add_option(
+           "--wait", options->wait,
+           "how long to wait for the standby to catch up, and then for the end; once begun, "
+           "the switchover continues without us (default: 1min without progress)")
         ->type_name("TIME");
     app->add_flag("-F,--force", options->force,
                   "override checks that say \"blocked\"; \"refused\" cannot be overridden");

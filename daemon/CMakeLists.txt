@@ -91,6 +91,7 @@ add_library(repld_daemon STATIC
   commands/shown.cpp
   commands/start_check.cpp
   commands/switchover.cpp
+  commands/switchover_target.cpp
   commands/table.cpp
   commands/token.cpp
   commands/unsent_wal.cpp

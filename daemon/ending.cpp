@@ -1,7 +1,4 @@
 // How a daemon ends: alone, or with its host.
-#include <algorithm>
-#include <tuple>
-
 #include "daemon.hpp"
 #include "limits.hpp"
 #include "platform/boottime.hpp"
@@ -17,36 +14,11 @@ constexpr duration last_checkpoint_limit = std::chrono::seconds(10);
 constexpr duration last_stop_limit = std::chrono::seconds(20);
 constexpr duration last_step_limit = std::chrono::seconds(25);
 
-// Standbys that stream from here, the best first. The core decides whether one can take over.
-std::vector<node_id> successors(const node_parts& here) {
-    std::vector<const member*> found;
-    const member* own = here.state()->find(here.config.node.id);
-    for (const standby_seen& s : here.server->last().core.standbys)
-        if (const member* m = here.state()->find(s.id); m != nullptr && m->priority > 0)
-            found.push_back(m);
-    const auto rank = [&](const member* m) {
-        const bool far = own != nullptr && m->location != own->location;
-        return std::make_tuple(here.trials.not_followed().contains(m->id), -m->priority, far,
-                               m->id);
-    };
-    std::sort(found.begin(), found.end(),
-              [&](const member* a, const member* b) { return rank(a) < rank(b); });
-    std::vector<node_id> ids;
-    ids.reserve(found.size());
-    for (const member* m : found) ids.push_back(m->id);
-    return ids;
-}
-
 task<void> hand_over(node_parts& here) {
     const boot_time until = platform::boot_now() + hand_over_limit;
-    bool begun = false;
     here.poolers.expect_switchover(false);  // there is no time to wait for open transactions
-    const std::vector<node_id> ids = successors(here);
-    for (auto id = ids.begin(); id != ids.end() && !begun; ++id) {
-        switch_over order;
-        order.to = *id;
-        begun = (co_await here.core.request(order, commit_limit)).has_value();
-    }
+    const switch_over to_the_best{};
+    const auto begun = co_await here.core.request(to_the_best, commit_limit);
     if (!begun) co_return;
     const auto over = [&here] { return !here.leads() || !here.state()->switchover; };
     if (co_await here.changes.until(over, until)) co_return;

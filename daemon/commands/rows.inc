@@ -52,7 +52,7 @@ COMMAND("standby follow",       api_follow,           person,           led,    
 COMMAND("standby promote",      api_promote,          person,           led,        here)
 COMMAND("standby register",     api_register_standby, person,           none,       here)
 COMMAND("standby replay",       api_replay,           person,           in_cluster, here)
-COMMAND("standby switchover",   api_switchover,       people,           led,        leader, 30s, settle_switchover)
+COMMAND("standby switchover",   api_switchover,       people,           led,        leader, 24h, settle_switchover)
 COMMAND("unsent wal",           api_unsent_wal,       member,           in_cluster, here)
 COMMAND("upgrade facts",        api_upgrade_facts,    member,           in_cluster, here)
 COMMAND("upgrade old-data",     api_old_data,         member,           in_cluster, here)

@@ -61,10 +61,12 @@ task<server_task_done> server_host::one(checkpoint_server t) {
 
 task<server_task_done> server_host::one(stop_server t) {
     tasks_.progress().doing = "stopping for a switchover";
-    const auto report = co_await server_.stop_watched(t.deadline);
+    const auto report = co_await server_.stop_watched(t);
     if (!report) co_return failed(report.error());
     if (!report->stopped) {
-        error why{errc::timed_out, report->kept_by};
+        const char* cause =
+            t.follows_progress ? "the shutdown makes no progress: " : "--timeout has expired: ";
+        error why{errc::timed_out, cause + report->kept_by};
         co_return failed(why);
     }
     co_return server_task_done{0, true, "", report->checkpoint, false};

@@ -6,6 +6,7 @@ add_library(repld_core STATIC
   plain_text.cpp
   promises.cpp
   quorum.cpp
+  ranking.cpp
   restored.cpp
   server_copy.cpp
   settings.cpp

@@ -89,9 +89,9 @@ struct resume_cluster {
 };
 struct acknowledge_failovers {};  // failover_limit counts from now on
 struct switch_over {              // to be given to the leader
-    node_id to = 0;
-    duration stop_limit{};  // for the fast stop; 0: as long as the lease allows
-    nonce planned = 0;      // the plan that this carries out; while one waits no other may begin
+    node_id to = 0;               // 0: the best standby that can take over (R37)
+    duration stop_limit{};        // for the fast stop; 0: as long as it advances (R42)
+    nonce planned = 0;  // the plan that this carries out; while one waits no other may begin
 };
 // To be given to the leader, which fills in the plan's id and its own id.
 struct plan_switchover {

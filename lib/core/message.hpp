@@ -39,6 +39,7 @@ struct prevote_answer {
     bool holder_silent = false;
     std::optional<last_written> written{};  // by the last primary that the answering node heard of
     node_set cannot_follow{};               // as in server_observation
+    std::uint64_t replay_ms = 0;            // replay_time of server_observation
 };
 
 struct prepare {
@@ -102,6 +103,9 @@ struct grant_answer {
     node_id accepted_leader = 0;
     nonce voided = 0;               // R25: as in durable_state
     bool wants_few_rounds = false;  // as in node_config
+    std::uint64_t replay_ms = 0;    // replay_time of server_observation
+    // R42: while the leader is not writable, the position of a standby that could take its place.
+    std::optional<wal_position> position{};
 };
 
 // R10: the sender's PostgreSQL is certainly dead under this ballot, and never again writes under

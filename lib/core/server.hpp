@@ -76,7 +76,20 @@ struct server_observation {
     // R26: the timeline on which it was written to although it was no primary of the cluster; 0:
     // never. It counts where that timeline belongs to another node.
     timeline_id strayed = 0;
+    // R37: how long it would take to replay the WAL that it has received; an estimate.
+    duration replay_time{};
+    // R42: it is recovering from a crash or shutting down, and has advanced since the last look.
+    bool advances = false;
 };
+
+// As messages carry it.
+[[nodiscard]] inline std::uint64_t replay_ms_of(const server_observation& seen) {
+    return static_cast<std::uint64_t>(seen.replay_time / std::chrono::milliseconds(1));
+}
+[[nodiscard]] inline duration replay_time_of(std::uint64_t replay_ms) {
+    constexpr std::uint64_t year = std::uint64_t{365} * 24 * 3600 * 1000;
+    return std::chrono::milliseconds(replay_ms < year ? replay_ms : year);
+}
 
 // The standbys that must confirm a commit before PostgreSQL acknowledges it:
 // synchronous_standby_names (R20).
@@ -112,11 +125,11 @@ struct start_standby {
     node_id upstream = 0;
 };
 // The postmaster died under a lease that goes on: up again as the primary it was (on_crash =
-// restart).
+// restart). The deadline moves with the progress of recovery (R42).
 struct restart_server {
     boot_time deadline{};
 };
-// Writable on exactly this timeline (R26).
+// Writable on exactly this timeline (R26). The deadline moves with the progress of replay (R42).
 struct promote_server {
     timeline_id timeline = 0;
     boot_time deadline{};
@@ -168,6 +181,8 @@ struct checkpoint_server {
 // the primary that it was, so the switchover can be undone.
 struct stop_server {
     boot_time deadline{};
+    bool follows_progress = false;  // R42: the deadline moves while the shutdown advances
+    node_id successor = 0;          // its walsender is never ended
 };
 // R38: standby.signal is on disk and the start check says no, so the stopped server can only come
 // up as a standby.

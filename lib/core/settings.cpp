@@ -192,7 +192,8 @@ std::vector<key_entry> failover_keys() {
              return std::nullopt;
          }},
         {"recovery_limit",
-         "how long a primary may recover from a crash before another takes over; off: for ever",
+         "how long a primary may recover from a crash before a faster standby takes over; off: "
+         "for ever",
          [](S s) {
              return s.recovery_limit == duration::zero() ? std::string("off")
                                                          : format_duration(s.recovery_limit);

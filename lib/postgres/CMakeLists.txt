@@ -85,6 +85,9 @@ add_library(repld_postgres STATIC
   server_position.cpp
   server_probe.cpp
   server_promote.cpp
+  progress.cpp
+  server_progress.cpp
+  server_shutdown.cpp
   server_reload.cpp
   server_reload_errors.cpp
   server_rule.cpp

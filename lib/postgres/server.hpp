@@ -3,6 +3,7 @@
 // connection open.
 //
 // Every operation takes a limit or a deadline and returns by it (plus the time of one system call).
+// Those of a start, a stop and a promotion move while the server makes progress (R42).
 // Operations may run side by side: statements take turns on the connection. fence() needs no
 // connection and waits for no other operation. Cancel the others before you call it, since it would
 // only undo their effects. The object must outlive its operations.
@@ -83,7 +84,8 @@ public:
     // Returns at once unless such a fence came before.
     [[nodiscard]] task<void> await_exits(duration limit);
 
-    // A planned stop, by the service command if there is one, else by signal. Errors: timed_out
+    // A planned stop, by the service command if there is one, else by signal. `limit` counts from
+    // the last progress of the shutdown; walsenders that hold it up are ended. Errors: timed_out
     // (the server was told to stop and may still do it), io.
     [[nodiscard]] task<result<void>> stop(stop_mode mode, duration limit);
     // Makes the next start the second half of a restart: it uses the service command for that, if
@@ -105,9 +107,9 @@ public:
     // that is still valid. Precondition and errors as for start_as_standby().
     [[nodiscard]] task<result<void>> start_as_primary(duration limit);
 
-    // R26: the server is writable on exactly this timeline. Errors: refused (not a standby, or its
-    // timeline is not below), timed_out (it may still be promoted: fence it), postgres, io,
-    // needs_person (it took another timeline).
+    // R26: the server is writable on exactly this timeline. The deadline moves with the progress of
+    // replay. Errors: refused (not a standby, or its timeline is not below), timed_out (it may
+    // still be promoted: fence it), postgres, io, needs_person (it took another timeline).
     [[nodiscard]] task<result<promotion>> promote(timeline_id timeline, boot_time deadline);
 
     // Uses a connection of its own, and closes it.
@@ -187,7 +189,7 @@ public:
     // deadline is reported, not an error, and goes on stopping. Returns up to a second after the
     // deadline. Also correct for a stopped server. Errors: io (it ended without a shutdown
     // checkpoint), timed_out (the data directory does not answer).
-    [[nodiscard]] task<result<stop_report>> stop_watched(boot_time deadline);
+    [[nodiscard]] task<result<stop_report>> stop_watched(stop_server order);
 
     // R38, after stop_watched(): puts standby.signal on disk, so that the server can only start as
     // a standby. Its remaining processes can write nothing. They are ended in the background; only

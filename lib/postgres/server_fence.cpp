@@ -1,4 +1,4 @@
-// fence() and stop().
+// fence().
 #include "postgres/server_fence.hpp"
 
 #include <algorithm>
@@ -9,7 +9,6 @@
 #include "postgres/server_kill.hpp"
 #include "postgres/server_state.hpp"
 #include "process/proc_table.hpp"
-#include "process/runner.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -168,24 +167,6 @@ task<void> local_server::await_exits(duration limit) {
         co_await pause_for(exits_look_again);
     }
     held->orphans_exit = false;
-}
-
-task<result<void>> local_server::stop(stop_mode mode, duration limit) {
-    const auto held = state_;
-    const auto& directory = held->settings.data_directory;
-    const boot_time deadline = platform::boot_now() + limit;
-    const std::string& service = held->settings.service.stop;
-    const bool by_service = mode == stop_mode::fast && !service.empty();
-    if (by_service) {
-        service_command what{"stop", service, "stop PostgreSQL"};
-        auto done = co_await held->run_service(std::move(what), limit);
-        if (!done) co_return done;
-    } else {
-        auto sent = co_await held->signal(mode == stop_mode::fast ? SIGINT : SIGQUIT, limit);
-        if (!sent) co_return sent;
-    }
-    if (co_await wait_for_end(held->looking, directory, deadline)) co_return result<void>{};
-    co_return time_is_up("stop PostgreSQL", "It was told to stop and still runs.");
 }
 
 }  // namespace repld::postgres

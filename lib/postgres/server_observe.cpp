@@ -133,6 +133,7 @@ bool local_server::state::tells_itself(const error& failure, const postmaster_pr
     seen.core.reason = words_of(failure);
     seen.core.position_unknown = "PostgreSQL does not answer";
     if (status == postmaster_status::stopping) {
+        seen.shutting_down = true;
         seen.core.reason = "PostgreSQL is shutting down";
     } else if (status == postmaster_status::standby) {
         seen.core.state = server_state::starting;
@@ -187,7 +188,19 @@ task<observation> local_server::state::without_answer(postmaster_process alive, 
     } else if (is_not_up(failure)) {
         seen.core.wants_upstream = co_await halts.waits_for_upstream(life, last_look);
     }
+    if (seen.shutting_down)
+        seen.core.advances = co_await has_advanced(server_work::shutdown);
+    else if (seen.core.state == server_state::starting)
+        seen.core.advances = co_await has_advanced(server_work::recovery);
     co_return seen;
+}
+
+task<bool> local_server::state::has_advanced(server_work work) {
+    if (!passed(unanswered_sample_due)) co_return false;
+    unanswered_sample_due = platform::boot_now() + progress_interval;
+    auto sample = co_await sample_activity(*this);
+    if (!sample) co_return false;
+    co_return unanswered_work.advanced(work, std::move(*sample));
 }
 
 task<observation> local_server::state::look_at_server(boot_time deadline, bool& mark_is_read) {
@@ -219,6 +232,9 @@ task<observation> local_server::state::look_at_server(boot_time deadline, bool& 
     }
     shut_out = {};
     observation seen = std::move(**answered);
+    last_senders = seen.senders;
+    last_wal_end = seen.wal_end;
+    unanswered_work = {};
     // However late the answer was, the server lives.
     auto folder = co_await look_into_folder(whole);
     if (!folder) co_return silent_folder(folder.error());
@@ -278,6 +294,8 @@ task<void> local_server::state::judge_standby(observation& seen, signal_files fi
     seen.core.state = *signalled ? server_state::primary : server_state::standby;
     if (*signalled) seen.core.reason = "a promotion is under way";
     co_await inside.locate(seen, deadline);
+    seen.core.replay_time = replay_pace.estimate(
+        {platform::boot_now(), seen.replay, seen.wal_end, inside.startup_wait()});
     co_await halts.explain_pause(seen, inside.startup(), deadline);
     co_await end_rest(seen, deadline);
     if (seen.core.streaming || seen.primary_conninfo.empty() || !seen.core.position) co_return;

@@ -46,8 +46,8 @@ task<result<void>> server_base::run_service(service_command what, duration limit
 
 // The command runs beside the wait. It may wait for the server, and the server may wait for
 // sessions that wait_until_writable() ends. The command is ended if the promotion fails or is given
-// up, and at the deadline, so that it cannot promote the server later.
-task<result<void>> local_server::state::promote_by_service(boot_time deadline) {
+// up, and at the first deadline, so that it cannot promote the server later.
+task<result<void>> local_server::state::promote_by_service(progress_deadline& deadline) {
     const auto under_way = std::make_shared<promote_run>();
     service_command what{"promote", settings.service.promote, "promote PostgreSQL", 0s};
     auto work = [](std::shared_ptr<state> held, std::shared_ptr<promote_run> of,
@@ -57,7 +57,7 @@ task<result<void>> local_server::state::promote_by_service(boot_time deadline) {
         of->outcome = std::move(outcome);
         of->ended = platform::boot_now();
     };
-    asio::co_spawn(executor, work(self(), under_way, std::move(what), until(deadline)),
+    asio::co_spawn(executor, work(self(), under_way, std::move(what), until(deadline.at())),
                    asio::bind_cancellation_slot(under_way->stop.slot(),
                                                 [under_way](const std::exception_ptr&) {}));
     stop_promote_run guard(under_way);
@@ -65,17 +65,17 @@ task<result<void>> local_server::state::promote_by_service(boot_time deadline) {
     // it has not, repld promotes the server itself: a command that fails today must not leave the
     // cluster without a primary.
     const boot_time begun = platform::boot_now();
-    std::function<task<result<void>>()> look = [this, under_way, deadline,
+    std::function<task<result<void>>()> look = [this, under_way, &deadline,
                                                 begun]() -> task<result<void>> {
         const auto& outcome = under_way->outcome;
         const boot_time due = outcome ? under_way->ended + taken_up_within : begun + hangs_after;
         if (under_way->helped || !passed(due)) co_return result<void>{};
-        const auto told = co_await inside.promotion_taken_up(deadline);
+        const auto told = co_await inside.promotion_taken_up(deadline.at());
         if (!told || *told) co_return result<void>{};
         under_way->helped = true;
         note(note_level::warning,
              "postgres.service.promote has not promoted PostgreSQL; repld does it itself");
-        co_return co_await signal_promotion(deadline);
+        co_return co_await signal_promotion(deadline.at());
     };
     auto writable = co_await wait_until_writable(deadline, std::move(look));
     if (writable) guard.run.reset();

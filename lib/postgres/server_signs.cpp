@@ -1,11 +1,9 @@
 // Signs of life of a server that has not answered a statement (proof_of_life.hpp).
-#include <fcntl.h>
 #include <unistd.h>
 
 #include <array>
 #include <string>
 
-#include "platform/unique_fd.hpp"
 #include "postgres/server_outside.hpp"
 #include "postgres/server_reload.hpp"
 #include "postgres/server_title.hpp"
@@ -70,21 +68,12 @@ task<postmaster_answer> ask_postmaster(postmaster_file file) {
     co_return co_await in_time(std::move(asked));
 }
 
-// The kernel function in which a process sleeps; empty: not readable.
-std::string sleeps_in(pid_t pid) {
-    const std::string path = "/proc/" + std::to_string(pid) + "/wchan";
-    const platform::unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-    std::array<char, 128> text{};
-    const ssize_t n = fd.valid() ? ::read(fd.get(), text.data(), text.size()) : -1;
-    return n > 0 ? std::string(text.data(), static_cast<std::size_t>(n)) : std::string();
-}
-
 login_process judge_login(pid_t pid, const process_rest& now, std::string_view title) {
     if (now.state == 'R') return login_process::works;
     if (now.state == 'S') {
         // "waiting": for a lock. In poll() and the like a process also waits for a lock, or for the
         // other end of a connection, but not for a disk or for the short work of another process.
-        const std::string where = sleeps_in(pid);
+        const std::string where = process::read_proc(pid, "wchan");
         const bool known = !where.empty() && where != "0";
         if (title.ends_with("waiting") || where.find("poll") != std::string::npos ||
             (!known && title.ends_with("authentication")))

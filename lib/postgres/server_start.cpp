@@ -33,7 +33,6 @@ using namespace std::chrono_literals;
 // Between the return of pg_ctl, or of the service command, and the first sign of a postmaster.
 constexpr duration appears_within = 5s;
 constexpr duration start_look_again = 5ms;
-constexpr duration look_at_progress = 200ms;
 constexpr duration log_limit = 1s;
 constexpr duration start_file_limit = 500ms;
 constexpr duration limits_limit = 10s;
@@ -119,8 +118,7 @@ task<error> did_not_start(async::disk_worker& looking, server_settings settings,
     co_return e;
 }
 
-// The title of the startup process, which has the current segment and so changes while recovery
-// makes progress.
+// The title of the startup process, which names the current segment.
 std::string recovery_title(pid_t postmaster) {
     const auto children = process::children_of(postmaster);
     if (!children) return {};
@@ -162,15 +160,13 @@ bool are_last_ones(const std::vector<server_process>& living) {
 
 }  // namespace
 
-task<result<void>> server_starter::wait_until_up(duration limit) {
-    boot_time deadline = platform::boot_now() + limit;
-    const boot_time appears = platform::boot_now() + std::min(limit, appears_within);
-    boot_time next_title = platform::boot_now() + look_at_progress;
-    std::string title;
+task<result<void>> server_starter::wait_until_up(progress_deadline& deadline) {
+    const boot_time appears = std::min(deadline.at(), platform::boot_now() + appears_within);
     bool seen_alive = false;
     archive_watch archive;
     for (;;) {
-        auto alive = co_await server_.find(std::max<duration>(until(deadline), start_file_limit));
+        auto alive =
+            co_await server_.find(std::max<duration>(until(deadline.at()), start_file_limit));
         if (!alive) co_return std::move(alive).error();
         if (alive->has_value()) {
             seen_alive = true;
@@ -181,19 +177,13 @@ task<result<void>> server_starter::wait_until_up(duration limit) {
                                 "Set hot_standby to on."};
             }
             if (status == postmaster_status::ready) {
-                auto rows = co_await link_.statement_until("SELECT pg_is_in_recovery()", deadline);
+                auto rows =
+                    co_await link_.statement_until("SELECT pg_is_in_recovery()", deadline.at());
                 // Any other error is also the answer of a running server.
                 if (rows || (rows.error().code == errc::postgres && !is_not_up(rows.error())))
                     co_return result<void>{};
             }
-            if (passed(next_title)) {
-                next_title = platform::boot_now() + look_at_progress;
-                std::string now = recovery_title((*alive)->file.pid);
-                if (!now.empty() && now != title) {
-                    title = std::move(now);
-                    deadline = platform::boot_now() + limit;
-                }
-            }
+            co_await deadline.poll();
             if (archive.due())
                 if (auto hangs = co_await archive.look(server_.looking, (*alive)->file.pid)) {
                     archive_hangs_ = true;
@@ -206,7 +196,8 @@ task<result<void>> server_starter::wait_until_up(duration limit) {
                 server_.looking, server_.settings,
                 seen_alive ? "The postmaster ended." : "No postmaster appeared.");
         }
-        if (passed(deadline)) {
+        if (passed(deadline.at())) {
+            const std::string title = seen_alive ? recovery_title(server_.last_postmaster.pid) : "";
             co_return time_is_up(std::string(start_purpose),
                                  title.empty() ? "" : "Recovery stands at \"" + title + "\".");
         }
@@ -260,18 +251,27 @@ task<result<void>> server_starter::start(std::function<result<void>()> prepare_f
         what.name = "restart";
         what.line = server_.settings.service.restart;
     }
+    progress_deadline deadline(server_, server_work::recovery, limit);
     result<void> started{};
     if (what.line.empty())
         started = co_await run_pg_ctl(server_.settings, how->first, how->second, limit);
     else
-        started = co_await server_.run_service(std::move(what), limit);
+        started = co_await deadline.run(std::move(what));
+    if (started) {
+        deadline.extend();
+    } else if (!passed(deadline.at())) {
+        // pg_ctl and systemd give up after a fixed time, while recovery continues.
+        const auto there = co_await server_.find(start_file_limit);
+        if (there && there->has_value() && (*there)->file.status == postmaster_status::starting)
+            started = result<void>{};
+    }
     if (!started) {
         error e = started.error();
         if (e.code == errc::io)
             e = co_await did_not_start(server_.looking, server_.settings, e.detail);
         co_return e;
     }
-    co_return co_await wait_until_up(limit);
+    co_return co_await wait_until_up(deadline);
 }
 
 task<result<void>> server_starter::try_standby(std::function<result<void>()> prepare_files,

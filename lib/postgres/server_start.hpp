@@ -38,7 +38,7 @@ private:
         timeline_id timeline = 0;  // recovery would take it for the newest, and wait for it
     };
 
-    task<result<void>> wait_until_up(duration limit);
+    task<result<void>> wait_until_up(progress_deadline& deadline);
     // server_fits.cpp. Errors: configuration (another major version), refused (another cluster's
     // data).
     task<result<void>> check_fits(duration limit);

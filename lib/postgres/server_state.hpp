@@ -19,6 +19,7 @@
 #include "postgres/server_mark.hpp"
 #include "postgres/server_outside.hpp"
 #include "postgres/server_settings.hpp"
+#include "postgres/server_shutdown.hpp"
 #include "postgres/server_slots.hpp"
 #include "postgres/server_start.hpp"
 #include "postgres/server_starting.hpp"
@@ -73,10 +74,16 @@ struct local_server::state : server_base {
     static constexpr duration frozen_look_counts = std::chrono::seconds(1);
     // The server and the moment of the last look, if that showed a standby with an upstream.
     std::pair<process_life, boot_time> seen_following{};
-    process_life spare_ready{};              // spare file of standby.signal checked in this life
+    bool may_summarize = false;  // the server that is being promoted has a version that can
+    process_life spare_ready{};  // spare file of standby.signal checked in this life
     std::pair<pid_t, timeline_id> roused{};  // recovery whose rest at that timeline's end was ended
     member_names members{};
     conninfo_memory upstreams{};
+    std::vector<sender_facts> last_senders{};  // at the last answer
+    lsn last_wal_end{};                        // likewise
+    replay_estimator replay_pace{};
+    work_meter unanswered_work{};  // between two looks at a server that recovers or shuts down
+    boot_time unanswered_sample_due{};
 
     task<result<row_set>> statement_until(std::string sql, boot_time deadline) {
         return link.statement_until(std::move(sql), deadline);
@@ -89,6 +96,7 @@ struct local_server::state : server_base {
     // No answer to the statement, though the postmaster lives.
     task<observation> without_answer(postmaster_process alive, error failure, boot_time deadline);
     task<observation> without_postmaster(duration limit);
+    task<bool> has_advanced(server_work work);
     task<result<folder_view>> look_into_folder(duration limit);
     task<void> judge_standby(observation& seen, signal_files files, boot_time deadline);
     task<void> end_rest(const observation& seen, boot_time deadline);
@@ -123,11 +131,14 @@ struct local_server::state : server_base {
     task<result<void>> trigger_promotion(const observation& seen, timeline_id wanted,
                                          boot_time deadline);
     task<result<void>> signal_promotion(boot_time deadline);
+    task<process_life> find_summarizer();
     // `look`: called whenever the server is not writable yet. Its error ends the wait.
-    task<result<void>> wait_until_writable(boot_time deadline,
+    task<result<void>> wait_until_writable(progress_deadline& deadline,
                                            std::function<task<result<void>>()> look);
     // server_service.cpp
-    task<result<void>> promote_by_service(boot_time deadline);
+    task<result<void>> promote_by_service(progress_deadline& deadline);
+    // server_shutdown.cpp
+    [[nodiscard]] known_senders describe_senders() const;
     // Ends one of the sessions that hold up replay (server_conflicts.cpp). False: there is none.
     task<bool> end_conflict(boot_time deadline);
 };

@@ -131,8 +131,9 @@ struct server_parameters {
 struct observation : recovery_facts, server_parameters {
     // The facts for the core's decisions. `upstream` stays 0, since only the caller knows node ids.
     server_observation core{};
-    pid_t postmaster = 0;    // 0: none lives
-    bool shut_down = false;  // stopped in order: it removed its postmaster.pid
+    pid_t postmaster = 0;        // 0: none lives
+    bool shut_down = false;      // stopped in order: it removed its postmaster.pid
+    bool shutting_down = false;  // the postmaster lives, and was told to stop
     // No session was accepted, for the reason in `shut_out`. Everything comes from files and
     // processes, and core.standbys is not known.
     bool by_files = false;

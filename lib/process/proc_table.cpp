@@ -28,20 +28,6 @@ std::string proc_path(pid_t pid, const char* name) {
     return "/proc/" + std::to_string(pid) + "/" + name;
 }
 
-// A file of /proc has no size before it is read; 64 KiB bounds a huge command line.
-std::string read_proc(pid_t pid, const char* name) {
-    const platform::unique_fd fd(::open(proc_path(pid, name).c_str(), O_RDONLY | O_CLOEXEC));
-    std::string text;
-    if (!fd.valid()) return text;
-    std::array<char, 4096> chunk{};
-    while (text.size() < file_bytes_max) {
-        const ssize_t n = ::read(fd.get(), chunk.data(), chunk.size());
-        if (n <= 0) break;  // ESRCH: it ended between open and read
-        text.append(chunk.data(), static_cast<std::size_t>(n));
-    }
-    return text;
-}
-
 template <class T>
 std::optional<T> number(std::string_view text) {
     T value{};
@@ -94,6 +80,20 @@ std::optional<std::vector<pid_t>> listed_children(pid_t pid) {
 }
 
 }  // namespace
+
+// A file of /proc has no size before it is read; 64 KiB bounds a huge command line.
+std::string read_proc(pid_t pid, const char* name) {
+    const platform::unique_fd fd(::open(proc_path(pid, name).c_str(), O_RDONLY | O_CLOEXEC));
+    std::string text;
+    if (!fd.valid()) return text;
+    std::array<char, 4096> chunk{};
+    while (text.size() < file_bytes_max) {
+        const ssize_t n = ::read(fd.get(), chunk.data(), chunk.size());
+        if (n <= 0) break;  // ESRCH: it ended between open and read
+        text.append(chunk.data(), static_cast<std::size_t>(n));
+    }
+    return text;
+}
 
 std::optional<process_info> parse_stat(const std::string& text) {
     // "pid (comm) state ppid ...": comm may hold spaces and parentheses, so its end is the last

@@ -29,6 +29,9 @@ struct process_info {
     bool killed = false;  // the same, after a signal
 };
 
+// The file /proc/<pid>/<name>; empty when it cannot be read.
+[[nodiscard]] std::string read_proc(pid_t pid, const char* name);
+
 [[nodiscard]] std::optional<process_info> look_up(pid_t pid);
 [[nodiscard]] process_state state_of(pid_t pid);
 [[nodiscard]] bool is_alive(pid_t pid);  // a zombie is not

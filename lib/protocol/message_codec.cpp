@@ -46,6 +46,7 @@ void fields(Codec c, typename Codec::template of<prevote_answer>& m) {
     c("holder_silent", m.holder_silent);
     c("written", m.written);
     c.if_set("cannot_follow", m.cannot_follow);
+    c.if_set("replay_ms", m.replay_ms);
 }
 
 template <class Codec>
@@ -129,6 +130,8 @@ void fields(Codec c, typename Codec::template of<grant_answer>& m) {
     c("accepted_leader", m.accepted_leader);
     c("voided", m.voided);
     c.if_set("wants_few_rounds", m.wants_few_rounds);
+    c.if_set("replay_ms", m.replay_ms);
+    c("position", m.position);
 }
 
 template <class Codec>

@@ -178,6 +178,10 @@ public:
             drop();
     }
     template <class T>
+    void operator()(const char* key, std::optional<T>& value) const {
+        if (begins(key)) get(value.emplace());
+    }
+    template <class T>
     void if_set(const char* key, T& value) const {
         if (begins(key)) get(value);
     }

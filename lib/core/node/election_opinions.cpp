@@ -1,10 +1,10 @@
 // Pre-vote (R19): the opinions of the others before any node is bound, the choice of the better
 // candidate, and the WAL to fetch from a node that cannot lead (R16).
 #include <algorithm>
-#include <tuple>
 
 #include "core/node/election.hpp"
 #include "core/promises.hpp"
+#include "core/ranking.hpp"
 #include "core/sync_set.hpp"
 #include "core/units.hpp"
 
@@ -53,34 +53,30 @@ bool election::lacks_news(const prevote_answer& o) const {
     return !o.would && durable_.is_closed(o.lease_of);
 }
 
-// Which of two possible leaders is better: by position, then by the number of nodes that can follow
-// it, then by priority, location and id (R37).
+// R37: why another node that has answered goes first; nothing: none does.
 std::optional<std::string> election::better_candidate(const candidacy& c) const {
-    const member* me = durable_.self();
-    const member* old = durable_.state()->find(durable_.state()->leader);
-    const std::string& home = old != nullptr ? old->location : me->location;
     const cluster_state known = newest_known(c).value;
-    const wal_position mine = locate(known, c.position).counts;
-    const node_id successor = durable_.state()->switchover ? durable_.state()->switchover->to : 0;
-    const auto rank = [&](const member& m) {
-        return std::make_tuple(m.id == successor ? 0 : 1,
-                               turned_away_by(m.id, server_.cannot_follow, c), -m.priority,
-                               m.location == home ? 0 : 1, m.id);
-    };
-    for (const auto& [id, opinion] : c.opinions) {
-        const member* other = durable_.state()->find(id);
-        if (other == nullptr || !could_lead(known, id, opinion) || !opinion.position) continue;
-        const wal_position theirs =
-            measured(known, opinion.position, opinion.settled, opinion.ancestors);
-        if (theirs > mine)
-            return durable_.name_of(id) + " has more WAL (" + to_string(theirs) + ", own " +
-                   to_string(mine) + ")";
-        // Of two equal nodes the preferred one goes first. Safety does not depend on that, so the
-        // other one waits only for a while.
-        if (theirs == mine && rank(*other) < rank(*me) && standing_.is_polite())
-            return durable_.name_of(id) + " is preferred";
-    }
-    return std::nullopt;
+    const auto refuses = [&](node_id id) { return turned_away_by(id, server_.cannot_follow, c); };
+    const contender me{config_.id, locate(known, c.position).counts, server_.replay_time,
+                       refuses(config_.id)};
+    std::vector<contender> all{me};
+    for (const auto& [id, o] : c.opinions)
+        if (could_lead(known, id, o) && o.position)
+            all.push_back({id, measured(known, o.position, o.settled, o.ancestors),
+                           replay_time_of(o.replay_ms), refuses(id)});
+    all = ranked(*durable_.state(), std::move(all));
+    if (all.empty() || all.front().id == me.id) return std::nullopt;
+    const contender& best = all.front();
+    if (best.position > me.position)
+        return durable_.name_of(best.id) + " has more WAL (" + to_string(best.position) + ", own " +
+               to_string(me.position) + ")";
+    // Of two equal nodes the preferred one goes first. Safety does not depend on that, so the
+    // other one waits only for a while.
+    if (!standing_.is_polite()) return std::nullopt;
+    if (is_much_sooner(known.settings, best.replay_time, me.replay_time))
+        return durable_.name_of(best.id) + " would be writable sooner (replay here needs about " +
+               format_duration(std::chrono::ceil<std::chrono::seconds>(me.replay_time)) + ")";
+    return durable_.name_of(best.id) + " is preferred";
 }
 
 void election::judge_opinions() {

@@ -157,6 +157,7 @@ bool eligibility::answer(const envelope& from, const prevote_request& m) {
     answer.unsure = postgres_.is_unsure();
     answer.written = durable_.written;
     answer.cannot_follow = server_.cannot_follow;
+    answer.replay_ms = replay_ms_of(server_);
     if (knows_less) answer.newer = durable_.accepted;
     if (voter_.lease_granted()) {
         answer.lease_of = voter_.lease()->to;

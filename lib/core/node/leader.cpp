@@ -277,7 +277,6 @@ void leader::wake(alarm& next) const {
     rules_.wake(next);
     switchover_.wake(next);
     leaving_.wake(next);
-    primary_.wake(next);
 }
 
 void leader::show(node_view& v) const {

@@ -177,7 +177,9 @@ void leader::end_pause(std::uint64_t request) {
     const bool quiet =
         server_.state == server_state::stopped || server_.state == server_state::standby;
     if (server_.state != server_state::primary && !quiet)
-        return refuse("the PostgreSQL of the leader is neither writable nor stopped");
+        return refuse("the PostgreSQL of the leader is neither writable nor stopped",
+                      "If it is stuck in a shutdown, run \"replctl node service --action start\" "
+                      "on the primary.");
     if (guard_.exists() && in_force(rule::guard_armed_first))
         return pause_.end(request,
                           guard_.arm(*end - rounds_.guard_margin(), rounds_.guard_margin()));

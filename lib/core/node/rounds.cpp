@@ -33,6 +33,7 @@ void rounds::begin(const ballot& under, nonce attempt, cluster_state first_value
     under_ = under;
     attempt_ = attempt;
     lease_ = {};
+    reports_.clear();
     lease_.begin(now_);
     committed_.reset();
     proposal_ = std::move(first_value);
@@ -123,6 +124,7 @@ void rounds::check_committed() {
 
 bool rounds::hear(node_id from, const grant_answer& m) {
     lease_.hear(from, m, now_);
+    reports_[from] = {replay_time_of(m.replay_ms), m.position};
     if (!left_out_.empty() && majority_answered_at() >= lease_.sent_at()) left_out_.clear();
     // A node that refuses gets the value again with the next round, not at once: it would refuse
     // again.
@@ -270,6 +272,11 @@ leader_report rounds::report() const {
     if (server_.position) r.end = *server_.position;
     r.lacks_standbys = lacks_standbys();
     return r;
+}
+
+rounds::standby_report rounds::report_of(node_id id) const {
+    const auto found = reports_.find(id);
+    return found == reports_.end() ? standby_report{} : found->second;
 }
 
 bool rounds::data_counts(node_id id) const {

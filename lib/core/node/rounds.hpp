@@ -2,6 +2,7 @@
 // The answers say which nodes have accepted it and how long the lease lasts (R8).
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -84,6 +85,13 @@ public:
     [[nodiscard]] bool data_counts(node_id id) const;
     [[nodiscard]] nonce voided(node_id id) const { return lease_.voided(id); }
 
+    // --- R37, R42: a member's standby, by its last answer
+    struct standby_report {
+        duration replay_time{};
+        std::optional<wal_position> position{};  // as in grant_answer
+    };
+    [[nodiscard]] standby_report report_of(node_id id) const;
+
     void wake(alarm& next) const;
 
 private:
@@ -106,6 +114,7 @@ private:
     ballot under_{};
     nonce attempt_ = 0;
     lease lease_;
+    std::map<node_id, standby_report> reports_;
     std::optional<cluster_state> committed_;  // the newest that a majority accepted in this reign
     std::optional<cluster_state> proposal_;   // sent, not committed yet
     std::vector<std::uint64_t> requests_;     // answered by the commit of that one

@@ -198,6 +198,11 @@ void voter::fill_grant(grant_answer& answer, const ballot& under, round_number r
     answer.round = round;
     answer.promised_to = durable_.promise.to;
     answer.wants_few_rounds = config_.wants_few_rounds;
+    answer.replay_ms = replay_ms_of(server_);
+    if (others_.leader() && !others_.leader()->report.writable &&
+        server_.state == server_state::standby && server_.held_back.empty() &&
+        server_.start_again.empty() && !standing_.steps_back())
+        answer.position = server_.position;
     if (in_force(rule::void_in_s)) answer.voided = durable_.voided;
     if (!durable_.accepted) return;
     answer.accepted_under = durable_.accepted->under;

@@ -17,6 +17,7 @@ add_executable(unit_core
   partition_test.cpp
   restart_test.cpp
   policy_test.cpp
+  progress_test.cpp
   members_test.cpp
   requests_test.cpp
   rules_ballot_test.cpp

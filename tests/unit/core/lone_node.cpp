@@ -164,7 +164,7 @@ void lone_node::campaign(const voter_set& voters, std::optional<accepted_value> 
     }
 }
 
-void lone_node::grant_as(node_id voter) {
+void lone_node::grant_as(node_id voter, const std::function<void(grant_answer&)>& amend) {
     grant_answer answer;
     answer.granted = true;
     answer.figure = daemon.state()->settings.lease_duration;
@@ -186,6 +186,7 @@ void lone_node::grant_as(node_id voter) {
     answer.promised_to = answer.under;
     answer.accepted_under = answer.under;
     answer.accepted_leader = id;
+    if (amend) amend(answer);
     receive(voter, answer);
 }
 

@@ -5,6 +5,7 @@
 // leads under ballot 1.1 on timeline 1.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -42,7 +43,7 @@ public:
     // lead.
     void campaign(const voter_set& voters, std::optional<accepted_value> promised = {});
     // Answers the newest accept or heartbeat of this node in the name of `from`.
-    void grant_as(node_id from);
+    void grant_as(node_id from, const std::function<void(grant_answer&)>& amend = {});
     // The above, and the promotion done.
     void lead(const voter_set& voters);
 

@@ -122,3 +122,15 @@ TEST_CASE("names of actions") {
     CHECK_FALSE(parse_service_action("promote"));
     CHECK_FALSE(parse_service_action(""));
 }
+
+TEST_CASE("a start completes a shutdown that is stuck; only --force makes it an immediate one") {
+    service_view v = of_primary();
+    v.paused = true;
+    v.shutting_down = true;
+    const auto plan = plan_service(service_action::start, v);
+    CHECK(plan.stop);
+    CHECK(plan.start == start_as::primary);
+    CHECK_FALSE(plan.may_abort_shutdown);
+    v.forced = true;
+    CHECK(plan_service(service_action::start, v).may_abort_shutdown);
+}

@@ -239,3 +239,18 @@ TEST_CASE("sessions that hold the replay of the next primary up are named") {
     CHECK(f.of("sessions there") == check_verdict::warning);
     CHECK(f.of("replay") == check_verdict::good);
 }
+
+TEST_CASE("a backlog of the next primary is waited for, and blocks if waiting does not help") {
+    switchover_fixture f;
+    json& target = f.view.facts[2];
+    CHECK_FALSE(should_catch_up(target));
+    target["replay_bytes_behind"] = 1e9;
+    CHECK(should_catch_up(target));
+    CHECK(f.of("replay") == check_verdict::warning);
+    f.view.replay_obstacle = "it is not catching up";
+    CHECK(f.of("replay") == check_verdict::blocked);
+    f.view.replay_obstacle.clear();
+    target["apply_delay_ms"] = 3600000;
+    CHECK_FALSE(should_catch_up(target));
+    CHECK(f.of("replay") == check_verdict::blocked);
+}

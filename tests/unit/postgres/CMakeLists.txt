@@ -13,6 +13,7 @@ repld_unit(postgres
   foreign_folders_test.cpp
   member_mark_test.cpp
   postmaster_test.cpp
+  progress_test.cpp
   proof_of_life_test.cpp
   real_server.cpp
   rewind_undo_test.cpp

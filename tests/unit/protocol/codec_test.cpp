@@ -189,6 +189,7 @@ TEST_CASE("every message comes back as it was") {
     opinion.unsure = true;
     opinion.written = {{2, 1}, {5, lsn{7}}};
     opinion.cannot_follow = {2, 4};
+    opinion.replay_ms = 50000;
     round_trip(opinion);
     round_trip(prepare{{1, 2}, 3, {4, lsn{5}}, 6});
     promise_answer promise{{1, 2},
@@ -206,6 +207,10 @@ TEST_CASE("every message comes back as it was") {
     round_trip(grant_answer{{1, 2}, 3, true, "x", std::chrono::seconds(2), {1, 2}, {1, 2}, 8, 2});
     round_trip(
         grant_answer{{1, 2}, 3, true, "", std::chrono::seconds(2), {1, 2}, {1, 2}, 8, 2, 0, true});
+    grant_answer of_standby;
+    of_standby.replay_ms = 50000;
+    of_standby.position = wal_position{2, lsn{0x3000148}};
+    round_trip(of_standby);
     round_trip(release{{5, 1}, 3, {}});
     round_trip(release{{5, 1}, 0, wal_position{2, lsn{0x3000148}}, "the postmaster died"});
     round_trip(fenced{{5, 1}, true});
