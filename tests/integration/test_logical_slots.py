@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 from conftest import SETTINGS, needs_product
+from lab import processes
 from lab.lab import find_bin_dir, wait_for
 
 # Nobody may use ALTER SYSTEM there: repld has other ways to point a standby at its primary.
@@ -34,8 +35,7 @@ class Consumer:
 
     def end(self):
         if self._process is not None:
-            self._process.terminate()
-            self._process.wait(10)
+            processes.stop(self._process)
             self._process = None
 
     def rows(self):

@@ -10,7 +10,7 @@ import pytest
 
 from conftest import LEASE
 from hosts import others
-from lab import settings
+from lab import processes, settings
 from lab.lab import wait_for
 
 # ---- switchover -------------------------------------------------------------------------------------------
@@ -268,8 +268,7 @@ def receives(host, slot):
     try:
         yield
     finally:
-        reader.terminate()
-        reader.wait(10)
+        processes.stop(reader)
 
 
 def test_the_slot_of_another_tool_after_a_switchover(trio):

@@ -1,7 +1,6 @@
 """HAProxy, keepalived and vip-manager lead clients to the primary, by the health checks and the examples of config/."""
 import os
 import shutil
-import signal
 import subprocess
 import time
 
@@ -10,7 +9,7 @@ import pytest
 
 from conftest import LEASE
 from hosts import others
-from lab import settings
+from lab import processes, settings
 from lab.lab import REPOSITORY, wait_for
 from lab.proxy import READS, WRITES, Proxy
 
@@ -140,10 +139,13 @@ def virtual_address(trio, request):
             running.append(subprocess.Popen([*trio.network.enter(host.name), *words], stdout=log, stderr=log,
                                             stdin=subprocess.DEVNULL))
     yield address
+    # vip-manager can miss the wake-up of its own shutdown and never exit, so the address is removed here.
     for keeper in running:
-        keeper.send_signal(signal.SIGINT)   # vip-manager leaves the address behind at every other one
-    for keeper in running:
-        keeper.wait(10)
+        helpers = processes.children(keeper.pid)
+        processes.stop(keeper)
+        processes.end_all(helpers, grace=0)
+    for host in commands:
+        subprocess.run(["ip", "-n", host.name, "address", "flush", "to", f"{address}/32"], check=True)
 
 
 def test_virtual_address_follows_the_primary(trio, virtual_address):

@@ -4,6 +4,8 @@ import os
 import subprocess
 import sys
 
+from . import processes
+
 _names = itertools.count(1)
 
 
@@ -26,10 +28,4 @@ class Client:
         self.pid = self._process.pid
 
     def stop(self):
-        if self._process.poll() is None:
-            self._process.terminate()
-            try:
-                self._process.wait(5)
-            except subprocess.TimeoutExpired:
-                self._process.kill()
-                self._process.wait()
+        processes.stop(self._process)

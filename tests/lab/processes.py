@@ -4,6 +4,7 @@ A process that answers kill(pid, 0) may be a zombie; only its state in /proc tel
 """
 import os
 import signal
+import subprocess
 import time
 
 
@@ -122,3 +123,13 @@ def end_all(pids, grace):
         send(pid, signal.SIGKILL)
     wait_gone(pids, 5)
     return [pid for pid in pids if alive(pid)]
+
+
+def stop(child, grace=5):
+    """Ends a subprocess.Popen in a teardown, where the way it exits is not under test: SIGTERM, then SIGKILL."""
+    child.terminate()
+    try:
+        child.wait(grace)
+    except subprocess.TimeoutExpired:
+        child.kill()
+        child.wait()
