@@ -1,4 +1,5 @@
 """Answers of `replctl`, the local socket and HTTP as shapes, and the fields that a reader of the old ones would miss."""
+import glob
 import json
 import os
 import re
@@ -7,7 +8,8 @@ import struct
 
 from .shapes import merge, missing, shape_of
 
-RELEASED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "released")
+# A directory for each released commit.
+RELEASES = sorted(glob.glob(os.path.join(os.path.dirname(os.path.abspath(__file__)), "released", "*")))
 # Everything that reads, and dry runs: nothing here changes a cluster.
 READING = ["cluster show", "cluster status", "cluster event", "cluster matrix", "cluster crosscheck", "cluster explain",
            "cluster settings", "cluster cleanup --dry-run", "cluster pause --dry-run", "daemon status", "node status",
@@ -29,9 +31,14 @@ def text(value):
     return "[\n" + ",\n".join(map(line, value)) + "\n]\n"
 
 
-def load(name):
-    with open(os.path.join(RELEASED, name), encoding="utf-8") as file:
+def load(release, name):
+    with open(os.path.join(release, name), encoding="utf-8") as file:
         return json.load(file)
+
+
+def recorded(name):
+    """(commit, content) of that file, for each release that has it."""
+    return [(os.path.basename(each), load(each, name)) for each in RELEASES if os.path.exists(os.path.join(each, name))]
 
 
 def ask(host, command, args=None):
@@ -69,10 +76,15 @@ def record(hosts):
 
 
 def problems(hosts):
-    """Fields that are gone from the answers since the recorded commit."""
-    known = load("answers.json")
-    return sorted({f"{command}: {line}" for command, _, answer in _answers(hosts)
+    """Fields that are gone from the answers since a recorded commit."""
+    releases = recorded("answers.json")
+    return sorted({f"{commit}: {command}: {line}" for command, _, answer in _answers(hosts) for commit, known in releases
                    for line in missing(known.get(command, "null"), answer)})
+
+
+def operation_problems(command, answer):
+    """The same for the answer of a command that operations.py has recorded."""
+    return [f"{commit}: {line}" for commit, known in recorded("operations.json") for line in missing(known[command], answer)]
 
 
 def _metrics(answer):
@@ -91,7 +103,7 @@ def record_http(hosts, get):
 def http_problems(hosts, get):
     """`hosts`: as recorded, the primary, two standbys, a witness."""
     found = []
-    for path, known in load("http.json").items():
+    for path, known in (each for _, paths in recorded("http.json") for each in paths.items()):
         told = [get(host, path) for host in hosts]
         if [answer.code for answer in told] != known["codes"]:
             found.append(f"{path}: codes were {known['codes']}")

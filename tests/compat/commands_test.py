@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Every command and option of the released commit is still there, and takes a value where it did: commands_test.py REPLCTL
+"""Every command and option of the released commits is still there, and takes a value where it did: commands_test.py REPLCTL
 
 A released repld.yaml is accepted as well."""
 import glob
@@ -17,7 +17,7 @@ def run(*command):
 
 
 def gone(replctl):
-    for command, options in answers.load("commands.json").items():
+    for command, options in (each for _, all_ in answers.recorded("commands.json") for each in all_.items()):
         told = run(replctl, *command.split(), "--help")
         if told.returncode != 0:
             yield f"replctl {command}"
@@ -31,10 +31,10 @@ def gone(replctl):
 
 
 def refused(replctl):
-    for path in sorted(glob.glob(os.path.join(answers.RELEASED, "config", "*.yaml"))):
+    for path in sorted(each for release in answers.RELEASES for each in glob.glob(os.path.join(release, "config", "*.yaml"))):
         told = run(replctl, "--config", path, "config", "check")
         if told.returncode != 0:
-            yield f"{os.path.basename(path)} is refused: {told.stderr}"
+            yield f"{path} is refused: {told.stderr}"
 
 
 def main():

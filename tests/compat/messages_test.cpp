@@ -34,8 +34,10 @@ json said_again(const json& body) {
 }  // namespace
 
 TEST_CASE("compat: every message between daemons is understood, and said as before") {
+    const std::string name = GENERATE(from_range(testing::released_files("messages.json")));
+    INFO(name);
     std::set<std::string> kinds;
-    for (const json& frame : testing::released_json("messages.json")) {
+    for (const json& frame : testing::released_json(name)) {
         INFO(frame.dump());
         const auto read = net::decode_envelope(frame.dump());
         REQUIRE(read);
@@ -74,7 +76,8 @@ TEST_CASE("an event that a former leader passes on keeps the node that told it")
 
 // A released daemon refuses a message with a setting that it does not know.
 TEST_CASE("compat: only settings that the released commit knows are sent by default") {
-    const json known = testing::released_json("settings.json");
+    const json known =
+        testing::released_json(GENERATE(from_range(testing::released_files("settings.json"))));
     std::string text;
     protocol::append_json(text, cluster_settings{});
     const json sent = json::parse(text);

@@ -7,13 +7,14 @@ OUTPUT gets the files that README.md describes. Secrets and names of this machin
 """
 import argparse
 import os
+import shutil
 import signal
 import subprocess
 import sys
 
 sys.path[:0] = [os.path.dirname(os.path.dirname(os.path.abspath(__file__)))]
 
-from compat import answers, scrub, traffic  # noqa: E402
+from compat import answers, operations, scrub, traffic  # noqa: E402
 from lab import http, sandbox  # noqa: E402
 from lab.host import Host  # noqa: E402
 from lab.lab import Lab, wait_for  # noqa: E402
@@ -127,8 +128,8 @@ def faults(r):
     wait_for(lambda: os.path.exists(note), 30, "the guard has fenced")
     r.keep_guard_file(primary, "guard.note")
     r.lab.start_daemon(primary)
-    r.lab.wait_healthy(90)
-    os.kill(primary.guard_pid(), signal.SIGTERM)   # it says that it is leaving
+    # Only an armed guard says that it is leaving.
+    os.kill(r.lab.wait_healthy(90).guard_pid(), signal.SIGTERM)
 
 
 def tables(r):
@@ -147,7 +148,14 @@ def answers_of(r):
     r.write("settings.json", answers.text(answers.record_settings(r.lab["n1"])))
 
 
+def collect_traffic(r, taps):
+    for host in r.lab.hosts.values():
+        host.stop_daemon(limit=40)
+    shutil.copytree(r.tap, taps, dirs_exist_ok=True)
+
+
 def record(output):
+    taps = os.path.join(sandbox.directory(), "taps")
     with Lab("record") as lab:
         r = Recorder(lab, output)
         build(r)
@@ -157,12 +165,16 @@ def record(output):
         tables(r)
         lab["n3"].replctl("node", "leave", limit=90)
         r.keep_register(lab["n3"], "left")
-        for host in lab.hosts.values():
-            host.stop_daemon(limit=40)
-        messages, requests, packets = traffic.read(r.tap)
-        r.write("messages.json", answers.text(messages))
-        r.write("requests.json", answers.text(requests))
-        r.write("guard/packets", "".join(f"{packet}\n" for packet in packets))
+        collect_traffic(r, taps)
+    if "cluster upgrade" in answers.load(output, "commands.json"):
+        with Lab("operations") as lab:
+            r = Recorder(lab, output)
+            operations.record(r)
+            collect_traffic(r, taps)
+    messages, requests, packets = traffic.read(taps)
+    r.write("messages.json", answers.text(messages))
+    r.write("requests.json", answers.text(requests))
+    r.write("guard/packets", "".join(f"{packet}\n" for packet in packets))
 
 
 def main():

@@ -1,15 +1,32 @@
-// The files that record.py has made from a released commit.
+// The files that record.py has made from the released commits.
 #pragma once
 
+#include <algorithm>
+#include <filesystem>
 #include <fstream>
 #include <sstream>
 #include <string>
+#include <vector>
 
 #include <nlohmann/json.hpp>
 
 #include "catch.hpp"
 
 namespace repld::testing {
+
+// The names, for released(), of the files of all commits whose path begins with `prefix`.
+inline std::vector<std::string> released_files(const std::string& prefix) {
+    std::vector<std::string> names;
+    for (const auto& commit : std::filesystem::directory_iterator(REPLD_RELEASED))
+        for (const auto& file : std::filesystem::recursive_directory_iterator(commit))
+            if (file.is_regular_file() &&
+                file.path().lexically_relative(commit).string().starts_with(prefix))
+                names.push_back(file.path().lexically_relative(REPLD_RELEASED).string());
+    INFO(prefix);
+    REQUIRE(!names.empty());
+    std::sort(names.begin(), names.end());
+    return names;
+}
 
 inline std::string released(const std::string& name) {
     std::ifstream file(std::string(REPLD_RELEASED) + "/" + name, std::ios::binary);

@@ -20,11 +20,11 @@ task<std::string> released_value(postgres::connection& on, std::string sql) {
     co_return answer->at(0, std::size_t{0}).value_or("NULL");
 }
 
-task<void> written_on(const testing::test_server& server) {
+task<void> written_on(const testing::test_server& server, std::string file) {
     auto opened = co_await postgres::connection::open(server.conninfo(), released_limit);
     REQUIRE(opened);
     postgres::connection& on = **opened;
-    std::string dump = "CREATE ROLE repld;" + testing::released("schema.sql");
+    std::string dump = "CREATE ROLE repld;" + testing::released(file);
     const auto loaded = co_await on.query_simple(std::move(dump), released_limit);
     if (!loaded) FAIL(to_string(loaded.error()));
     co_await released_value(on, "SET search_path = pg_catalog");
@@ -46,6 +46,7 @@ task<void> written_on(const testing::test_server& server) {
 }  // namespace
 
 TEST_CASE("compat: the metadata schema is used as it is") {
+    const std::string file = GENERATE(from_range(testing::released_files("schema.sql")));
     SERVER_OR_SKIP(server);
-    testing::run_scenario(written_on(server));
+    testing::run_scenario(written_on(server, file));
 }

@@ -1,4 +1,4 @@
-"""A cluster of the released commit is upgraded node by node, and works in between. REPLD_RELEASED names the folder with
+"""A cluster of a released commit is upgraded node by node, and works in between. REPLD_RELEASED names the folder with
 that commit's programs (tests/compat/build_released.sh makes them)."""
 import os
 import shutil

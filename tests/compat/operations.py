@@ -1,0 +1,93 @@
+"""For record.py: a pooler, a restore and a major upgrade, with the state files that exist only meanwhile."""
+import contextlib
+import json
+import os
+import sys
+import threading
+
+sys.path.append(os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "integration"))
+
+import restorable  # noqa: E402
+import upgraded  # noqa: E402
+from lab import pooler  # noqa: E402
+from lab.lab import wait_for  # noqa: E402
+
+from . import answers, scrub  # noqa: E402
+from .shapes import shape_of  # noqa: E402
+
+STATE_FILES = ("restored.json", "upgrade.json", "paused-poolers", "repld.yaml.upgraded", "other-slots")
+
+
+@contextlib.contextmanager
+def state_files(r):
+    """Keeps the last version of each state file, and of each step of a journal."""
+    seen, over = {}, threading.Event()
+
+    def watch():
+        while not over.wait(0.002):
+            for host in r.lab.data_hosts():
+                for name in STATE_FILES:
+                    with contextlib.suppress(FileNotFoundError), open(os.path.join(host.dir, "state", name),
+                                                                      encoding="utf-8") as file:
+                        text = file.read()
+                        if text:
+                            seen[f"{name}.{json.loads(text)['step']}" if name.endswith(".json") else name] = text
+    watcher = threading.Thread(target=watch)
+    watcher.start()
+    try:
+        yield
+    finally:
+        over.set()
+        watcher.join()
+    for name, text in seen.items():
+        r.write(f"state/{name}", scrub.text(text))
+
+
+def pooled_switchover(r):
+    old, new = r.lab["n1"], r.lab["n2"]
+    old.sql("select pg_create_physical_replication_slot('barman', true)")
+    pooler.fill(r.lab)
+    with pooler.known_to_repld(r.lab, new) as bouncer:
+        r.lab.wait_healthy(90)
+        with pooler.Load(r.lab, bouncer):
+            new.replctl("standby", "switchover", limit=90)
+        r.lab.wait_healthy(90)
+    r.lab.wait_healthy(90)
+    old.sql("select pg_drop_replication_slot('barman')")
+
+
+def restore(r):
+    primary = r.lab.primary()
+    restorable.back_up(r.lab, "first")
+    moment = restorable.mistake(primary)
+    shapes = {}
+    for words in ("--inspect --dry-run", "--inspect", "--dry-run", "--yes"):
+        answer = primary.replctl("cluster", "restore", "--to", moment, *words.split(), limit=240, form="json").json
+        shapes[f"cluster restore {words}"] = shape_of(answer)
+    r.write("operations.json", answers.text(shapes))
+    r.lab.wait_healthy(120)
+    wait_for(lambda: restorable.note_of(primary) is None, 60, "the restore is over")
+    r.keep_register(primary, "restored")
+
+
+def upgrade(r):
+    primary = r.lab.primary()
+    primary.replctl("cluster", "upgrade", "--to", "17", "--bin-directory", upgraded.programs()[17], limit=400)
+    r.lab.wait_healthy(240)
+    r.keep_register(primary, "upgraded")
+    r.keep_mark(primary, "upgraded")
+
+
+def record(r):
+    """`r`: a Recorder with an empty lab."""
+    options = restorable.options(r.lab)
+    for number in (1, 2):
+        # pg_upgrade takes no relative socket directory.
+        sockets = {"unix_socket_directories": f"'{os.path.join(r.lab.dir, f'n{number}', 'run')}'"}
+        r.add(f"n{number}", number, **{**options, "postgres": {**options["postgres"], **sockets}})
+    r.add("w", 9, role="witness")
+    r.lab.start({"failover_limit": "off"})
+    with state_files(r):
+        pooled_switchover(r)
+        restore(r)
+        upgrade(r)
