@@ -144,7 +144,8 @@ void add_cluster_restore(CLI::App* group, command& chosen) {
     app->add_option("--backup", options->backup,
                     "begin with this one (default: the last that ended before --to)")
         ->type_name("LABEL");
-    app->add_option("--timeline", options->timeline, "go along this one (default: the newest)")
+    app->add_option("--timeline", options->timeline,
+                    "timeline to follow (default: the one that was current at the target time)")
         ->type_name("NUMBER")
         ->check(CLI::Range(1, 0x7fffffff));
     app->add_option("--directory", options->directory,

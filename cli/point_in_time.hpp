@@ -19,9 +19,10 @@ struct point_in_time {
     std::string restore_point{};  // its name
 };
 
-// "2026-03-01 14:05:00.25 CET", "2026-03-01T14:05Z", "14:05+01" (the last one that has been),
-// "0/3000148"; anything else is a name. A time without a zone is this host's. `now`: wall clock,
-// since 1970. Errors: usage, if the text looks like a time and is none.
+// "2026-03-01 14:05:00.25 CET", "2026-03-01T14:05Z", "14:05 Europe/Berlin" (the last one that has
+// been), "yesterday 14:05", "2 hours ago", the output of `date`, "0/3000148". Anything else is a
+// name, and so is what follows "name:". A time without a zone is this host's. `now`: wall clock,
+// since 1970. Errors: usage, if the text looks like a time and is none, or is ambiguous.
 [[nodiscard]] result<point_in_time> parse_point_in_time(std::string_view text, duration now);
 
 }  // namespace repld::cli

@@ -94,3 +94,47 @@ TEST_CASE("what looks like a time and is none is no name either") {
     CHECK(why_not("2027-03-28 02:30") == "The clocks were put forward over it that day.");
     CHECK(why_not("2027-01-01 12:00 EST").find("\"EST\" is not this host's time zone") == 0);
 }
+
+TEST_CASE("relative times") {
+    const berlin here;
+    constexpr std::int64_t hour = 3600 * std::int64_t{1'000'000};
+    CHECK(us("8 hours 20 minutes ago") == noon);
+    CHECK(us("8h 20min ago") == noon);
+    CHECK(us("1 day 500 min ago") == noon - 24 * hour);
+    CHECK(us("today 12:00") == noon);
+    CHECK(us("Yesterday 14:00") == noon - 22 * hour);
+    CHECK(us("yesterday 2:00 pm UTC") == noon - 21 * hour);
+    // The day before had 23 hours: 2027-03-28 12:00 CEST, and 13:00 CET the day before.
+    const auto spring = parse_point_in_time("13:00", 1806228000s);
+    REQUIRE(spring);
+    CHECK(spring->time_us == 1806228000 * std::int64_t{1'000'000} - 22 * hour);
+}
+
+TEST_CASE("the output of date") {
+    const berlin here;
+    CHECK(us("Fri Jan  1 12:00:00 CET 2027\n") == noon);
+    CHECK(us("Fri Jan  1 11:00:00 AM UTC 2027") == noon);
+    CHECK(us("Fri 01 Jan 2027 12:00:00 PM CET") == noon);
+    CHECK(us("Fri, 01 Jan 2027 12:00:00 +0100") == noon);
+}
+
+TEST_CASE("a zone of the tz database") {
+    const berlin here;
+    CHECK(us("2027-01-01 12:00 Europe/Berlin") == noon);
+    CHECK(us("2027-01-01 06:00:00 America/New_York") == noon);
+    CHECK(us("2027-01-01 12:00") == noon);  // the host's zone is back
+    CHECK(why_not("2027-01-01 12:00 Europe/Berlim").find("not in this host's tz database") !=
+          std::string::npos);
+}
+
+TEST_CASE("an ambiguous time is refused, and a name can be forced") {
+    const berlin here;
+    CHECK(why_not("2026-10-25 02:30").find("It occurred twice") == 0);
+    for (const char* text : {"yesterday", "now", "last Monday", "March 1 14:05", "an hour ago",
+                             "2 hours", "1.5 hours ago"}) {
+        INFO(text);
+        CHECK(why_not(text) == "It is neither a time nor a WAL position.");
+    }
+    CHECK(parse_point_in_time("name:yesterday", new_year_evening)->restore_point == "yesterday");
+    CHECK(parse_point_in_time("before Monday", new_year_evening)->restore_point == "before Monday");
+}
