@@ -140,6 +140,7 @@ task<json> restore_cluster(node_parts& here, command_call call, bool dry_run) {
     if (!wish->folder.empty())
         co_return refuse({errc::usage, "--directory belongs to --inspect", "",
                           "A restore in place needs the disk of the data directory."});
+    wish->in_place = true;
     const auto may = co_await may_restore_in_place(here);
     if (!may) co_return refuse(may.error());
     if (dry_run) {
@@ -171,6 +172,7 @@ task<json> restore_cluster(node_parts& here, command_call call, bool dry_run) {
                                    "the data of before are in \"" + done->old_data.string() + "\"" +
                                        elsewhere + "; remove them when nobody needs them",
                                    "make a base backup now"});
+    add_reached(result, *done);
     co_return answer(std::move(result));
 }
 

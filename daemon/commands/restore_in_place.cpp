@@ -1,5 +1,7 @@
 #include "commands/restore_in_place.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/spawn.hpp"
 #include "commands/new_cluster.hpp"
 #include "commands/paused_server.hpp"
@@ -9,9 +11,13 @@
 #include "limits.hpp"
 #include "node_parts.hpp"
 #include "platform/host.hpp"
+#include "postgres/connection.hpp"
+#include "postgres/conninfo.hpp"
 #include "postgres/controldata.hpp"
+#include "postgres/wal_file.hpp"
 #include "restore/data_exchange.hpp"
 #include "restore/restore_host.hpp"
+#include "restore/restore_timeline.hpp"
 #include "restore/step_teller.hpp"
 
 namespace repld {
@@ -85,7 +91,11 @@ task<result<std::string>> end_overtaken(node_parts& here, restore_note note) {
 // `stopped`: the control data of the restored server.
 task<result<void>> exchange_data(node_parts& here, data_exchange x,
                                  postgres::control_data stopped) {
-    std::function<result<void>()> work = [x, stopped]() -> result<void> {
+    const takeover now{here.state()->last_timeline(),
+                       platform::realtime_since_epoch() / std::chrono::microseconds(1)};
+    std::function<result<void>()> work = [x, stopped, now]() -> result<void> {
+        if (auto recorded = record_takeover(x.restored, stopped.timeline, now); !recorded)
+            return recorded;
         if (auto made = make_own(x, stopped); !made) return made;
         return bring_in(x);
     };
@@ -105,10 +115,46 @@ task<result<void>> go_forward(node_parts& here, restore_note note) {
     co_return result<void>();
 }
 
+// The restored data has to start with the primary's settings, and to let the standbys in.
+task<result<void>> check_fit_to_serve(node_parts& here, restore_note note) {
+    const auto setting = co_await here.server->server().query_value(
+        "SELECT pg_catalog.current_setting('max_prepared_transactions')", look_limit);
+    if (!setting) co_return setting.error();
+    const auto own = postgres::conninfo::parse(here.config.postgres->conninfo);
+    const std::string role = own ? own->get("user").value_or("repld") : "repld";
+    const std::string address = here.restores->server_of(note).conninfo();
+    const auto link = co_await postgres::connection::open(address, look_limit);
+    if (!link) co_return link.error();
+    const std::string query =
+        "SELECT (SELECT count(*) FROM pg_catalog.pg_prepared_xacts) AS prepared, (SELECT count(*)"
+        " FROM pg_catalog.pg_roles WHERE rolname = " +
+        postgres::quote_literal(role) + ") AS roles";
+    const auto found = co_await (*link)->query_simple(query, look_limit);
+    if (!found) co_return found.error();
+    const std::string prepared = found->text(0, "prepared");
+    if (std::stol(prepared) > std::stol(*setting))
+        co_return error{
+            errc::refused, "PostgreSQL would not start with the restored data",
+            fmt::format("It has {} prepared transactions, and max_prepared_transactions is {}.",
+                        prepared, *setting),
+            "Commit or roll them back on the restored server (replctl cluster restore --inspect), "
+            "then repeat this command."};
+    if (found->text(0, "roles") == "0")
+        co_return error{errc::refused,
+                        fmt::format("role \"{}\" does not exist in the restored data", role),
+                        "No standby could connect to it.",
+                        "Create the role with LOGIN REPLICATION and its present password on the "
+                        "restored server "
+                        "(replctl cluster restore --inspect), then repeat this command."};
+    co_return result<void>();
+}
+
 // Everything that may be refused before the restored data are stopped.
 task<result<data_exchange>> plan_replacement(node_parts& here, restore_note note) {
     const auto may = co_await may_restore_in_place(here);
     if (!may) co_return may.error();
+    const auto fit = co_await check_fit_to_serve(here, note);
+    if (!fit) co_return fit.error();
     // Before anything is stopped: an archive that takes nothing would lose the old history.
     command_call nothing;
     const json closed = co_await api_close_wal(here, std::move(nothing));
@@ -135,6 +181,15 @@ task<result<postgres::control_data>> stop_restored(node_parts& here, restore_not
     const std::filesystem::path programs = here.server->server().settings().bin_directory;
     const auto stopped = co_await postgres::read_control_data(programs, x.restored, look_limit);
     if (!stopped) co_return stopped.error();
+    // PostgreSQL takes the first number without a history file, and the cluster would refuse it.
+    if (stopped->timeline < note.timeline)
+        co_return error{errc::refused,
+                        fmt::format("the restored data is on timeline {}, not on {}",
+                                    stopped->timeline, note.timeline),
+                        fmt::format("The archive lacks {}, so PostgreSQL reused that number.",
+                                    postgres::history_name(stopped->timeline)),
+                        "Archive that file from the primary's pg_wal, run \"replctl cluster "
+                        "restore --inspect --end\", and restore again."};
     std::function<result<void>()> check = [x, control = *stopped] { return check_wal(x, control); };
     done = co_await here.restores->on_disk(std::move(check));
     if (!done) co_return done.error();

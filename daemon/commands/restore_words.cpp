@@ -1,5 +1,7 @@
 #include "commands/restore_words.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "commands/restored_standbys.hpp"
@@ -65,7 +67,15 @@ std::string slots_of_others(const postgres::observation& seen) {
     return names;
 }
 
-json steps_of_restore(const std::string& node, const restore_plan& plan) {
+std::string bad_pages_warning(const std::string& label) {
+    return fmt::format(
+        "WARNING: backup \"{}\" has pages with checksum errors, which are restored as they are; "
+        "--backup selects another one",
+        label);
+}
+
+json steps_of_restore(const std::string& node, const restore_target& target,
+                      const restore_plan& plan) {
     json steps = json::array();
     if (plan.taken) {
         steps.push_back("the data that \"--inspect\" shows on \"" + node +
@@ -80,8 +90,14 @@ json steps_of_restore(const std::string& node, const restore_plan& plan) {
                     (first.bytes != 0 ? ", " + about(first.bytes) + "," : "") +
                     " is restored to \"" + plan.place.root.string() + "\", where " +
                     about(plan.free_bytes) + " are free");
+    if (first.bad_pages) steps.push_back(bad_pages_warning(first.label));
     if (plan.backups.size() > 1)
-        steps.push_back("if it was made after that moment, the one before it is taken");
+        steps.push_back("if it does not lead to the target, the backup before it is tried");
+    if (target.is == restore_target::kind::name)
+        steps.push_back(fmt::format(
+            "WARNING: only the replay can show whether restore point \"{}\" exists", target.name));
+    if (plan.timeline != 0)
+        steps.push_back(fmt::format("recovery follows timeline {}", plan.timeline));
     std::string wal = plan.replayed_bytes
                           ? "about " + about(*plan.replayed_bytes) + " of WAL are replayed"
                           : std::string("WAL is replayed; how much cannot be told");
@@ -101,13 +117,14 @@ json describe_both(const node_parts& here, const restore_wish& wish, const resto
             {"dry_run", true},
             {"target", describe(wish.target)},
             {"backup", first.label},
+            {"target_timeline", plan.timeline != 0 ? json(plan.timeline) : json()},
             {"backup_bytes", first.bytes},
             {"free_bytes", plan.free_bytes},
             {"wal_bytes", bytes_or_null(plan.replayed_bytes)},
             {"wal_room_bytes", bytes_or_null(plan.wal_room_bytes)},
             {"later_wal_bytes", bytes_or_null(plan.later_bytes)},
             {"directory", plan.place.root.string()},
-            {"steps", steps_of_restore(here.config.node.name, plan)}};
+            {"steps", steps_of_restore(here.config.node.name, wish.target, plan)}};
 }
 
 }  // namespace
@@ -171,6 +188,21 @@ std::string standbys_afterwards(rejoin_policy allowed) {
     return "standbys that have more are cloned, one after the other: see \"replctl cluster show\"";
 }
 
+void add_reached(json& result, const restore_note& note) {
+    if (note.bad_pages) result["steps"].push_back(bad_pages_warning(note.backup));
+    if (note.reached_timeline == 0) return;
+    result["reached_timeline"] = note.reached_timeline;
+    result["last_commit"] = note.last_commit;
+    result["steps"].push_back(
+        note.last_commit.empty()
+            ? fmt::format("recovery stopped on timeline {}; no transaction ended between the "
+                          "backup and the target",
+                          note.reached_timeline)
+            : fmt::format(
+                  "recovery stopped on timeline {}; the last replayed transaction ended at {}",
+                  note.reached_timeline, note.last_commit));
+}
+
 json describe_restored(const node_parts& here, const restore_note& note,
                        const result<side_view>& seen) {
     const side_server s = here.restores->server_of(note);
@@ -184,12 +216,12 @@ json describe_restored(const node_parts& here, const restore_note& note,
                    {"conninfo", s.conninfo()},
                    {"running", seen.has_value()},
                    {"ready", seen && seen->ready}};
-    json steps = json::array();
+    result["steps"] = json::array();
+    json& steps = result["steps"];
     if (seen) {
         result["reached_lsn"] = to_string(seen->reached);
         result["last_commit"] = seen->last_commit;
-        if (!seen->last_commit.empty())
-            steps.push_back("its last transaction is of " + seen->last_commit);
+        add_reached(result, note);
         steps.push_back("look at it: psql " + where + " DATABASE");
         steps.push_back("fetch a table: pg_dump " + where +
                         " -t TABLE DATABASE | psql -h PRIMARY DATABASE");
@@ -198,7 +230,6 @@ json describe_restored(const node_parts& here, const restore_note& note,
                         (seen.error().detail.empty() ? "" : ": " + seen.error().detail));
     }
     steps.push_back("end it and remove its files: replctl cluster restore --inspect --end");
-    result["steps"] = std::move(steps);
     result["text"] = seen ? "a read-only server beside the cluster shows " + describe(note.target)
                           : "restored data of " + describe(note.target) + " lie in \"" +
                                 note.place.string() + "\", and no server shows them";

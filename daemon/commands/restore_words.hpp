@@ -21,6 +21,8 @@ class node_parts;
                                       const restore_plan& plan, const std::string& cluster);
 // The state of the standbys after a restore in place. `allowed`: the setting `rejoin`.
 [[nodiscard]] std::string standbys_afterwards(rejoin_policy allowed);
+// Adds the timeline and the last commit that the restored data reached to an answer.
+void add_reached(json& result, const restore_note& note);
 // `seen`: the server beside the cluster, or why there is none.
 [[nodiscard]] json describe_restored(const node_parts& here, const restore_note& note,
                                      const result<side_view>& seen);

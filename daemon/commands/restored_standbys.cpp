@@ -51,7 +51,8 @@ result<void> outcome_of(const json& reply) {
 standby_fate fate_of(rejoin_policy allowed, const restore_target& target, const node_status* seen) {
     const bool known = seen != nullptr && seen->receive.valid();
     const bool by_position = target.is == restore_target::kind::position;
-    if (known && by_position && seen->receive <= target.position) return standby_fate::stays;
+    const bool same_history = known && (target.timeline == 0 || target.timeline == seen->timeline);
+    if (same_history && by_position && seen->receive <= target.position) return standby_fate::stays;
     if (allowed == rejoin_policy::follow) return standby_fate::by_person;
     // A standby that streams has all WAL of the primary.
     return known && (by_position || seen->streaming) ? standby_fate::cloned : standby_fate::perhaps;

@@ -1,5 +1,7 @@
 #include "restore/backup_list.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <charconv>
 #include <nlohmann/json.hpp>
@@ -49,32 +51,72 @@ timeline_id timeline_of(const std::string& segment) {
     return timeline;
 }
 
-void add_pgbackrest(const tool_json& stanza, std::uint64_t system, std::vector<backup>& found) {
-    const tool_json databases = part_of(stanza, "db");
-    if (system == 0 && databases.is_array() && !databases.empty())
-        system = databases.back().value("system-id", system);
-    std::vector<std::int64_t> others;  // numbers of the databases before an upgrade
-    for (const tool_json& db : databases)
-        if (db.value("system-id", system) != system) others.push_back(number_at(db, "id"));
+struct listing {
+    wanted_data wanted{};
+    std::vector<backup> found{};
+    std::string skipped{};     // describes the last backup of other data
+    std::string unreadable{};  // the tool's reason
+
+    // `system` and `major`: 0 if the tool does not say.
+    void add(backup b, std::uint64_t system, int major) {
+        const auto differ = [](auto one, auto other) {
+            return one != 0 && other != 0 && one != other;
+        };
+        if (differ(system, wanted.system_identifier) || differ(major, wanted.major))
+            skipped = fmt::format("Backup \"{}\" is of PostgreSQL {}, system identifier {}.",
+                                  b.label, major, system);
+        else
+            found.push_back(std::move(b));
+    }
+};
+
+// `info` exits with 0 even if it cannot read a repository.
+std::string repository_errors(const tool_json& stanza) {
+    constexpr std::int64_t no_valid_backups = 2;
+    const tool_json repositories = part_of(stanza, "repo");
+    std::string errors;
+    for (const tool_json& each : repositories.empty() ? tool_json::array({stanza}) : repositories) {
+        const tool_json status = part_of(each, "status");
+        const auto code = number_at(status, "code");
+        if (code == 0 || code == no_valid_backups) continue;
+        errors += fmt::format("{}pgBackRest reports for stanza \"{}\" in repo{}: {}.",
+                              errors.empty() ? "" : " ", text_at(stanza, "name"),
+                              std::max<std::int64_t>(number_at(each, "key"), 1),
+                              text_at(status, "message"));
+    }
+    return errors;
+}
+
+// Each repository numbers the databases of a stanza by itself.
+tool_json database_of(const tool_json& stanza, const tool_json& entry) {
+    const tool_json its = part_of(entry, "database");
+    for (const tool_json& db : part_of(stanza, "db"))
+        if (number_at(db, "id") == number_at(its, "id") &&
+            number_at(db, "repo-key") == number_at(its, "repo-key"))
+            return db;
+    return tool_json::object();
+}
+
+void add_pgbackrest(const tool_json& stanza, listing& list) {
+    list.unreadable += repository_errors(stanza);
     for (const tool_json& each : part_of(stanza, "backup")) {
-        const auto database = number_at(part_of(each, "database"), "id");
-        const tool_json failed = part_of(each, "error");
-        if ((failed.is_boolean() && failed.get<bool>()) ||
-            std::find(others.begin(), others.end(), database) != others.end())
-            continue;
         const tool_json times = part_of(each, "timestamp");
         backup b;
         b.label = each.at("label").get<std::string>();
         b.ended_us = end_of_second(number_at(times, "stop"));
         b.seconds = number_at(times, "stop") - number_at(times, "start");
         b.bytes = static_cast<std::uint64_t>(number_at(part_of(each, "info"), "size"));
+        b.bad_pages = part_of(each, "error") == true;  // failed backups are not listed at all
         const auto stop = parse_lsn(text_at(part_of(each, "lsn"), "stop"));
         if (stop) b.stop = {timeline_of(text_at(part_of(each, "archive"), "stop")), *stop};
-        found.push_back(std::move(b));
+        const tool_json db = database_of(stanza, each);
+        list.add(std::move(b), db.value("system-id", std::uint64_t{0}),
+                 static_cast<int>(number_at(db, "version")));
     }
 }
 
-void add_barman(const tool_json& each, std::vector<backup>& found) {
+void add_barman(const tool_json& each, listing& list) {
+    constexpr std::int64_t per_major = 10000;
     if (each.value("status", std::string("DONE")) != "DONE") return;
     const tool_json inner = part_of(each, "base_backup_information");
     const tool_json& times = inner.is_object() ? inner : each;
@@ -82,25 +124,28 @@ void add_barman(const tool_json& each, std::vector<backup>& found) {
     b.label = each.at("backup_id").get<std::string>();
     b.ended_us = end_of_second(number_at(times, "end_time_timestamp"));
     b.seconds = number_at(times, "copy_time_seconds");
+    // The name of the size depends on Barman's version.
     b.bytes = static_cast<std::uint64_t>(
-        std::max(number_at(times, "disk_usage_bytes"), number_at(times, "size_bytes")));
+        std::max({number_at(each, "cluster_size_bytes"), number_at(times, "backup_size_bytes"),
+                  number_at(times, "disk_usage_bytes"), number_at(times, "size_bytes")}));
     if (const auto stop = parse_lsn(text_at(times, "end_lsn")))
         b.stop = {static_cast<timeline_id>(number_at(times, "timeline")), *stop};
     for (const tool_json& space : part_of(each, "tablespaces"))
         if (space.is_object()) b.tablespaces.push_back(text_at(space, "name"));
-    found.push_back(std::move(b));
+    list.add(std::move(b), static_cast<std::uint64_t>(number_at(each, "system_id")),
+             static_cast<int>(number_at(each, "postgresql_version") / per_major));
 }
 
-void add_document(const tool_json& document, std::uint64_t system, std::vector<backup>& found) {
+void add_document(const tool_json& document, listing& list) {
     if (document.is_array()) {
-        for (const tool_json& stanza : document) add_pgbackrest(stanza, system, found);
+        for (const tool_json& stanza : document) add_pgbackrest(stanza, list);
         return;
     }
     for (const auto& [server, value] : document.items()) {
         if (value.is_array())
-            for (const tool_json& each : value) add_barman(each, found);
+            for (const tool_json& each : value) add_barman(each, list);
         else if (value.is_object() && value.contains("backup_id"))
-            add_barman(value, found);
+            add_barman(value, list);
     }
 }
 
@@ -134,10 +179,33 @@ error none_fits(const std::vector<backup>& known, const restore_target& target) 
                 (oldest.stop.end.valid() ? ", at " + to_string(oldest.stop.end) : "") + "."};
 }
 
+bool ends_after(const backup& b, const restore_target& target) {
+    if (target.is == restore_target::kind::time) return b.ended_us > target.time_us;
+    return target.is == restore_target::kind::position && b.stop.end > target.position;
+}
+
+result<std::vector<backup>> named_backup(const std::vector<backup>& known,
+                                         const restore_target& target, const std::string& label) {
+    std::string there;
+    for (const backup& b : known) {
+        there += (there.empty() ? "" : ", ") + b.label;
+        if (b.label != label) continue;
+        // The time of an entry without a position may be that of a later copy.
+        if (!b.stop.end.valid() || !ends_after(b, target)) return std::vector<backup>{b};
+        return error{errc::refused,
+                     fmt::format("cannot reach {} from backup \"{}\"", describe(target), label),
+                     fmt::format("The backup ended later: at {}, WAL position {}.",
+                                 utc_text(b.ended_us), to_string(b.stop.end)),
+                     "Name an earlier backup, or leave out --backup."};
+    }
+    return error{errc::usage, "there is no backup \"" + label + "\"", "There are: " + there + "."};
+}
+
 }  // namespace
 
-result<std::vector<backup>> parse_backups(std::string_view text, std::uint64_t system_identifier) {
-    std::vector<backup> found;
+result<std::vector<backup>> parse_backups(std::string_view text, const wanted_data& wanted) {
+    listing list{wanted};
+    std::vector<backup>& found = list.found;
     std::string_view rest = text;
     while (!rest.empty()) {
         const auto end = rest.find('\n');
@@ -150,7 +218,7 @@ result<std::vector<backup>> parse_backups(std::string_view text, std::uint64_t s
         while (documents >> std::ws && !documents.eof()) {
             tool_json document;
             documents >> document;
-            add_document(document, system_identifier, found);
+            add_document(document, list);
         }
     } catch (const tool_json::exception& e) {
         return error{errc::io, "could not understand the list of backups", e.what()};
@@ -161,6 +229,15 @@ result<std::vector<backup>> parse_backups(std::string_view text, std::uint64_t s
             if (line.find_first_not_of(" \t\r") != std::string::npos)
                 if (auto added = add_line(line, found); !added) return added.error();
     }
+    if (found.empty() && !list.unreadable.empty())
+        return error{errc::io, "could not read the backup repository", list.unreadable,
+                     "Check that it is mounted and readable on this host, and that postgres.backup "
+                     "in repld.yaml names the right stanza."};
+    if (found.empty() && !list.skipped.empty())
+        return error{errc::refused, "all backups are of another cluster or major version",
+                     list.skipped,
+                     "A backup from before a major upgrade needs a host that is in no cluster and "
+                     "has that version; see docs/restore.md."};
     std::stable_sort(found.begin(), found.end(),
                      [](const backup& a, const backup& b) { return a.ended_us < b.ended_us; });
     return found;
@@ -172,32 +249,26 @@ result<std::vector<backup>> choose_backups(const std::vector<backup>& known,
     if (known.empty())
         return error{errc::refused, "there is no backup to restore from", "",
                      "Make one; see docs/backup.md."};
+    if (!label.empty()) return named_backup(known, target, label);
     std::vector<backup> usable;
+    const backup* elsewhere = nullptr;  // early enough, but on another branch
     for (const backup& b : known) {
-        if (!label.empty()) {
-            if (b.label == label) return std::vector<backup>{b};
-            continue;
-        }
-        const bool placed = b.stop.end.valid();
-        if (target.is == restore_target::kind::time && b.ended_us > target.time_us) continue;
-        if (target.is == restore_target::kind::position && placed && b.stop.end > target.position)
-            continue;
-        // The cluster has left this backup's branch. Only a person who names a timeline wants it.
-        if (target.timeline == 0 && placed && history && !history(b.stop).empty()) continue;
-        usable.push_back(b);
+        if (ends_after(b, target)) continue;
+        if (b.stop.end.valid() && history && !history(b.stop).empty())
+            elsewhere = &b;
+        else
+            usable.push_back(b);
     }
-    if (!label.empty()) {
-        std::string there;
-        for (const backup& b : known) there += (there.empty() ? "" : ", ") + b.label;
-        return error{errc::usage, "there is no backup \"" + label + "\"",
-                     "There are: " + there + "."};
-    }
+    if (usable.empty() && elsewhere != nullptr)
+        return error{
+            errc::refused, "no backup leads to " + describe(target),
+            fmt::format("Backup \"{}\" is on timeline {}, on a branch that the cluster left.",
+                        elsewhere->label, elsewhere->stop.timeline),
+            fmt::format("To restore that branch, add --timeline {}.", elsewhere->stop.timeline)};
     if (usable.empty()) return none_fits(known, target);
     std::reverse(usable.begin(), usable.end());
-    const bool certain =
-        target.is == restore_target::kind::time ||
-        (target.is == restore_target::kind::position && usable.front().stop.end.valid());
-    if (certain) usable.resize(1);
+    if (target.is != restore_target::kind::name && usable.front().stop.end.valid() && history)
+        usable.resize(1);
     return usable;
 }
 

@@ -20,20 +20,27 @@ struct backup {
     std::uint64_t bytes = 0;    // of the data directory; 0: not known
     wal_position stop{};        // where it ended; invalid: not known
     std::vector<std::string> tablespaces{};  // names, where the tool wants each to be placed
+    bool bad_pages = false;  // the tool found page checksum errors in the data that it copied
     bool operator==(const backup&) const = default;
+};
+
+// The data that a host can restore. 0: any.
+struct wanted_data {
+    std::uint64_t system_identifier = 0;
+    int major = 0;  // version of PostgreSQL
 };
 
 // Reads the output of `pgbackrest info --output=json`, of `barman -f json list-backups` and
 // `show-backup`, or lines of the owner's command: the end of the backup in seconds since 1970, a
-// blank, its label. Leaves out failed backups and those of another system identifier; 0: those of
-// any but the tool's present one. The oldest comes first. Errors: io, with the text that could not
-// be read.
+// blank, its label. Leaves out failed backups and those of other data. The oldest comes first.
+// Errors: io (the text or the repository could not be read), refused (all are of other data).
 [[nodiscard]] result<std::vector<backup>> parse_backups(std::string_view text,
-                                                        std::uint64_t system_identifier);
+                                                        const wanted_data& wanted);
 
 // The backups from which the target may be reached, the best first. There are several if only an
-// attempt can show the right one. `label`: a person's choice; empty: none. `history`: see
-// clone_restore.hpp. Errors: refused, usage (no such label).
+// attempt can show the right one. `label`: a person's choice; empty: none. `history`: for the
+// timeline to follow, see clone_restore.hpp; empty: not known. Errors: refused, usage (no such
+// label).
 [[nodiscard]] result<std::vector<backup>> choose_backups(const std::vector<backup>& known,
                                                          const restore_target& target,
                                                          const std::string& label,

@@ -37,7 +37,7 @@ std::string shell_word(std::string_view text) {
     return out + "'";
 }
 
-std::string list_line(const config::backup_section& tool, bool with_positions) {
+std::string list_line(const config::backup_section& tool) {
     const std::string name = shell_word(tool.name);
     switch (tool.tool) {
         case backup_tool::none: break;
@@ -45,9 +45,10 @@ std::string list_line(const config::backup_section& tool, bool with_positions) {
             return tool_call(tool, "pgbackrest") + " --stanza=" + name + " info --output=json";
         case backup_tool::barman: {
             const std::string barman = tool_call(tool, "barman");
-            if (!with_positions) return barman + " -f json list-backups " + name;
-            return "for b in $(" + barman + " list-backups --minimal " + name + "); do " + barman +
-                   " -f json show-backup " + name + " \"$b\" || exit; done";
+            // Only show-backup has the position and the tablespaces of a backup.
+            return "all=$(" + barman + " list-backups --minimal " + name +
+                   ") || exit; for b in $all; do " + barman + " -f json show-backup " + name +
+                   " \"$b\" || exit; done";
         }
         case backup_tool::command: return tool.list;
     }
@@ -55,16 +56,25 @@ std::string list_line(const config::backup_section& tool, bool with_positions) {
 }
 
 std::string restore_line(const config::backup_section& tool, const backup& chosen,
-                         const std::filesystem::path& folder, const std::filesystem::path& spaces) {
+                         const std::filesystem::path& folder, const std::filesystem::path& spaces,
+                         timeline_id timeline) {
     const std::string label = shell_word(chosen.label);
     const std::string to = shell_word(folder.string());
     const std::string name = shell_word(tool.name);
     switch (tool.tool) {
         case backup_tool::none: break;
-        case backup_tool::pgbackrest:
-            return tool_call(tool, "pgbackrest") + " --stanza=" + name + " --pg1-path=" + to +
-                   " --set=" + label + " --tablespace-map-all=" + shell_word(spaces.string()) +
+        case backup_tool::pgbackrest: {
+            // 2.60 fails on a page that was already damaged in the cluster; repld warns instead.
+            // Earlier versions would reject the option, but ignore the variable.
+            const std::string lenient = chosen.bad_pages ? "PGBACKREST_CHECKSUM_PAGE_ERROR=n " : "";
+            // Since 2.55 it refuses a backup that does not lead to the target timeline, by default
+            // the latest. repld sets the recovery target afterwards.
+            return lenient + tool_call(tool, "pgbackrest") + " --stanza=" + name +
+                   " --pg1-path=" + to + " --set=" + label +
+                   " --tablespace-map-all=" + shell_word(spaces.string()) +
+                   " --target-timeline=" + (timeline != 0 ? std::to_string(timeline) : "current") +
                    " --log-level-console=detail restore";
+        }
         case backup_tool::barman: {
             std::string line = tool_call(tool, "barman") + " recover --get-wal";
             for (const std::string& space : chosen.tablespaces)
@@ -88,7 +98,9 @@ std::string wal_line(const config::backup_section& tool) {
         case backup_tool::none:
         case backup_tool::pgbackrest: break;
         case backup_tool::barman:
-            return tool_call(tool, "barman") + " get-wal " + shell_word(tool.name) + " %f > \"%p\"";
+            // -P: with streamed WAL the newest segment exists only as a partial file.
+            return tool_call(tool, "barman") + " get-wal -P " + shell_word(tool.name) +
+                   " %f > \"%p\"";
         case backup_tool::command: return tool.wal;
     }
     return {};

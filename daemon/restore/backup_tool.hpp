@@ -13,13 +13,13 @@ namespace repld {
 // Quotes any text as one word of a shell's command line.
 [[nodiscard]] std::string shell_word(std::string_view text);
 
-// `with_positions`: with the end position of each backup. Barman lists it for one at a time only.
-[[nodiscard]] std::string list_line(const config::backup_section& tool, bool with_positions);
+[[nodiscard]] std::string list_line(const config::backup_section& tool);
 
 // `folder` is there and empty; tablespaces go into `spaces`, each in a folder of its own.
+// `timeline`: the one that recovery will follow; 0: not known.
 [[nodiscard]] std::string restore_line(const config::backup_section& tool, const backup& chosen,
                                        const std::filesystem::path& folder,
-                                       const std::filesystem::path& spaces);
+                                       const std::filesystem::path& spaces, timeline_id timeline);
 // False: a restore would put tablespaces where the backup has them, over those of the server.
 [[nodiscard]] bool places_tablespaces(const config::backup_section& tool);
 

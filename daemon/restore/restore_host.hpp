@@ -19,6 +19,7 @@
 #include "net/rpc.hpp"
 #include "restore/backup_list.hpp"
 #include "restore/restore_note.hpp"
+#include "restore/restore_timeline.hpp"
 #include "restore/side_server.hpp"
 #include "restore/step_teller.hpp"
 
@@ -32,11 +33,14 @@ struct restore_wish {
     std::filesystem::path folder{};  // to restore below; empty: beside the data directory
     int port = 0;                    // of the socket; 0: the usual one
     std::string by{};
+    bool in_place = false;   // the data is to replace the cluster's
+    timeline_id follow = 0;  // found by an attempt that followed the wrong timeline
 };
 
 // The backups, the places and the sizes of a restore, as far as they are known.
 struct restore_plan {
     std::vector<backup> backups{};  // the best first; see choose_backups()
+    timeline_id timeline = 0;       // to follow; 0: the newest in the archive
     side_place place{};
     std::vector<linked_folder> linked{};  // tablespaces on disks of their own
     std::uint64_t free_bytes = 0;
@@ -58,9 +62,11 @@ public:
 
     // Errors: usage, configuration, refused, io.
     task<result<restore_plan>> plan(restore_wish wish);
-    // Restores, starts the server and waits until it is at the target. After an error nothing is
-    // left. Errors: those of plan(), timed_out.
-    task<result<side_view>> make(restore_wish wish, net::progress_sink progress);
+    // Restores, starts the server and verifies that it has reached the target. After an error only
+    // log_file() is left. Errors: those of plan(), timed_out.
+    task<result<void>> make(restore_wish wish, net::progress_sink progress);
+    // Has the output of the backup tool and of the restored server, once their files are removed.
+    [[nodiscard]] std::filesystem::path log_file() const;
     // Nothing: there are no restored data.
     task<result<std::optional<restore_note>>> note();
     // Durable when it returns.
@@ -82,8 +88,8 @@ public:
     // Starts it again for people, if it does not run. Precondition: the restored data lie beside
     // the cluster's, all of them.
     task<result<void>> show_again(restore_note note);
-    // Ends the server, or the restore that is under way, and removes the files. It writes nothing,
-    // so that it works on a full disk. Errors: refused (there are no restored data), io, timed_out.
+    // Ends the server, or the restore that is under way, and removes the files. It works on a
+    // full disk. Errors: refused (there are no restored data), io, timed_out.
     task<result<void>> drop();
 
     // Under way in this process: the data of the cluster are replaced; standbys are led back.
@@ -93,13 +99,21 @@ public:
 private:
     task<std::map<std::string, std::string>> tablespace_names();
     task<std::optional<std::uint64_t>> max_wal_size();
-    task<result<std::vector<backup>>> ask_backups(const restore_target& target);
-    task<void> close_wal(step_teller& tell);
+    task<result<std::vector<backup>>> ask_backups();
+    task<result<void>> check_target(restore_target target);
+    task<result<timeline_id>> timeline_to_follow(restore_wish wish);
+    [[nodiscard]] std::string other_histories_hint(const restore_target& target) const;
+    task<result<void>> close_wal(step_teller& tell);
+    struct attempt {
+        std::string last_commit{};
+        recovery_end end{};
+    };
     // Precondition: the folders exist.
-    task<result<side_view>> restore_from(side_server s, backup chosen, step_teller& tell);
-    task<result<side_view>> make_planned(restore_wish wish, step_teller& tell);
-    task<result<void>> run_tool(side_place place, backup chosen, step_teller& tell);
-    task<result<void>> judge(side_server s);
+    task<result<attempt>> restore_from(side_server s, backup chosen, step_teller& tell);
+    // Returns 0, or the timeline to follow in another attempt; nothing is left of this one then.
+    task<result<timeline_id>> make_planned(restore_wish wish, step_teller& tell);
+    task<result<void>> run_tool(side_server s, backup chosen, step_teller& tell);
+    task<result<postgres::control_data>> judge(side_server s);
     task<result<side_view>> wait_for_target(side_server s, step_teller& tell);
     task<result<void>> remove_files(restore_note note);
     task<result<void>> forget();

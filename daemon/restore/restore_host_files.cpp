@@ -44,6 +44,10 @@ result<std::uintmax_t> room_to_start(const fs::path& own) {
 
 }  // namespace
 
+fs::path restore_host::log_file() const {
+    return here_.config.paths.state / "restore.log";
+}
+
 task<result<std::optional<restore_note>>> restore_host::note() {
     std::function<result<std::optional<restore_note>>()> read = [file = note_file(here_)] {
         return read_restore_note(file);
@@ -126,6 +130,12 @@ task<result<void>> restore_host::remove_files(restore_note note) {
     std::function<result<void>()> judge_folder = [root = note.place] { return may_remove(root); };
     done = co_await disk_.run(std::move(judge_folder), note_limit);
     if (!done) co_return done;
+    std::function<result<void>()> save = [place = server_of(note).place, kept = log_file()] {
+        return keep_side_log(place, kept);
+    };
+    const auto saved = co_await disk_.run(std::move(save), note_limit);
+    if (!saved)
+        here_.log.warning("could not keep the log of the restore: " + saved.error().message);
     std::vector<std::string> words = folders_of(server_of(note).place, note.linked);
     words.insert(words.begin(), {"rm", "-rf", "--"});
     process::command what(std::move(words));

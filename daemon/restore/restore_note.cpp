@@ -36,9 +36,12 @@ std::string encode(const restore_note& note) {
                         {"place", note.place.string()},
                         {"port", note.port},
                         {"backup", note.backup},
+                        {"bad_pages", note.bad_pages},
                         {"by", note.by},
                         {"target", encode(note.target)},
                         {"ready", note.ready},
+                        {"reached_timeline", note.reached_timeline},
+                        {"last_commit", note.last_commit},
                         {"step", step_words.at(static_cast<std::size_t>(note.at))},
                         {"old_data", note.old_data.string()},
                         {"newest", note.newest},
@@ -66,9 +69,12 @@ result<restore_note> decode_restore_note(std::string_view text) {
         note.place = body.at("place").get<std::string>();
         note.port = body.at("port").get<int>();
         note.backup = body.at("backup").get<std::string>();
+        note.bad_pages = body.value("bad_pages", false);
         note.by = body.at("by").get<std::string>();
         note.ready = body.at("ready").get<bool>();
         note.old_data = body.at("old_data").get<std::string>();
+        note.reached_timeline = body.value("reached_timeline", timeline_id{0});
+        note.last_commit = body.value("last_commit", std::string());
         note.linked = linked_in(body);
         note.cluster = body.value("cluster", std::string());
         note.pause = body.value("pause", std::string());

@@ -30,11 +30,14 @@ struct restore_note {
     std::filesystem::path place{};
     int port = 0;
     std::string backup{};
+    bool bad_pages = false;  // as in `backup`
     std::string by{};
     restore_target target{};
-    timeline_id newest = 0;    // that the cluster had, before the restored one
-    timeline_id timeline = 0;  // of the restored data
-    bool ready = false;        // it has reached the target
+    timeline_id newest = 0;            // that the cluster had, before the restored one
+    timeline_id timeline = 0;          // of the restored data
+    bool ready = false;                // it has reached the target
+    timeline_id reached_timeline = 0;  // on which replay stopped; 0: not known
+    std::string last_commit{};         // time of the last replayed transaction; may be empty
     // The step of a restore in place. It is written before the step begins.
     enum class step {
         beside,     // the cluster has not been touched

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <cstring>
 #include <fstream>
 #include <functional>
 #include <system_error>
@@ -29,6 +30,7 @@ constexpr duration side_stop_limit = std::chrono::seconds(60);
 constexpr duration side_disk_limit = std::chrono::seconds(10);
 constexpr duration side_query_limit = std::chrono::seconds(5);
 constexpr std::streamoff log_tail_bytes = 64 * 1024;
+constexpr std::streamoff kept_log_bytes = 500 * 1000;
 // Only the owner of the socket's folder gets there, and that one could read the files as well.
 constexpr std::string_view side_access = "local all all trust\n";
 constexpr int first_without_stats_directory = 15;
@@ -58,11 +60,11 @@ result<int> major_of(const fs::path& data) {
     return std::atoi(version->c_str());
 }
 
-std::string tail_of(const fs::path& file) {
+std::string tail_of(const fs::path& file, std::streamoff bytes = log_tail_bytes) {
     std::ifstream in(file, std::ios::binary | std::ios::ate);
     if (!in) return {};
     const std::streamoff size = in.tellg();
-    in.seekg(std::max<std::streamoff>(0, size - log_tail_bytes));
+    in.seekg(std::max<std::streamoff>(0, size - bytes));
     return {std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
 }
 
@@ -183,6 +185,28 @@ result<void> prepare_side(const side_server& s) {
     return platform::write_file_durably(data / "recovery.signal", "", 0600);
 }
 
+result<void> check_backup_time(const side_server& s) {
+    // The time of the file's last update, in seconds, is at the same offset in 13 to 18.
+    constexpr std::size_t time_at = 24;
+    if (s.target.is != restore_target::kind::time) return {};
+    const auto control = platform::read_file(s.place.data() / "global" / "pg_control", 64 * 1024);
+    if (!control) return control.error();
+    std::int64_t seconds = 0;
+    if (control->size() >= time_at + sizeof seconds)
+        std::memcpy(&seconds, control->data() + time_at, sizeof seconds);
+    if (seconds < s.target.time_us / 1'000'000) return {};
+    return error{
+        errc::refused, "cannot reach " + describe(s.target) + " from this backup",
+        "The backup is too recent: it holds a checkpoint of " + utc_text(seconds * 1'000'000) + ".",
+        "Name an earlier backup with --backup.", error_kind::missed_target};
+}
+
+result<void> keep_side_log(const side_place& place, const fs::path& kept) {
+    const std::string log = tail_of(place.log(), kept_log_bytes);
+    if (log.empty()) return {};
+    return platform::write_file_durably(kept, tail_of(kept, kept_log_bytes) + log, 0600);
+}
+
 result<void> prepare_again(const side_server& s) {
     const fs::path data = s.place.data();
     const auto major = major_of(data);
@@ -245,11 +269,14 @@ task<result<side_view>> look_at_side(async::disk_worker& disk, side_server s) {
         const side_end end = why_side_ended(signs->log, s.target);
         if (end.is == side_end::reason::other)
             co_return error{errc::refused, "the restored server has ended", end.text};
+        // An older backup replays the same WAL, but may start before a restore point.
+        const bool futile = end.is == side_end::reason::target_not_reached &&
+                            s.target.is != restore_target::kind::name;
         co_return error{errc::refused,
                         "this backup does not lead to that moment with the WAL of the archive",
                         end.text,
                         {},
-                        error_kind::missed_target};
+                        futile ? error_kind::other : error_kind::missed_target};
     }
     side_view seen;
     seen.recovers = after(signs->log, "restored log file \"");
@@ -289,6 +316,7 @@ side_end why_side_ended(std::string_view log, const restore_target& target) {
         return end;
     }
     const std::string fatal = after(log, "FATAL:  ");
+    if (fatal.starts_with("requested timeline")) end.is = side_end::reason::other_branch;
     end.text = fatal.empty() ? "Its log does not say why." : "It says: " + fatal + ".";
     return end;
 }

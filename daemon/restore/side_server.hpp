@@ -60,6 +60,13 @@ struct side_server {
 [[nodiscard]] task<result<void>> end_side(async::disk_worker& disk, side_server s,
                                           std::string mode);
 
+// Errors: refused, of kind missed_target (the backup was still running at the target time, so it
+// may hold later commits, which PostgreSQL would not notice); io. Blocks on the disk.
+[[nodiscard]] result<void> check_backup_time(const side_server& s);
+// Appends the end of the place's log to `kept`, which stays below 1 MB. Blocks on the disk.
+[[nodiscard]] result<void> keep_side_log(const side_place& place,
+                                         const std::filesystem::path& kept);
+
 struct side_view {
     bool ready = false;      // it has left recovery, where the target is
     std::string recovers{};  // until then: the WAL file that it is at; may be empty
@@ -72,7 +79,7 @@ struct side_view {
 
 // Why recovery ended on the way to `target`, by the end of the server's log. Pure.
 struct side_end {
-    enum class reason { other, target_not_reached, target_before_backup };
+    enum class reason { other, target_not_reached, target_before_backup, other_branch };
     reason is = reason::other;
     std::string text{};
 };

@@ -16,6 +16,15 @@ restored_history unusable(std::string why) {
     return found;
 }
 
+// The part of the position that counted when `last` was the cluster's timeline.
+wal_position counted_on(const cluster_state& known, timeline_id last,
+                        const wal_position& position) {
+    cluster_state then;
+    for (const timeline_entry& e : known.timelines)
+        if (e.timeline <= last) then.timelines.push_back(e);
+    return locate(then, position).counts;
+}
+
 }  // namespace
 
 restored_history judge_restored(const cluster_state& known, const wal_position& now,
@@ -55,10 +64,14 @@ bool left_by_restore(const cluster_state& known, const wal_position& position) {
     const lineage where = locate(known, position);
     if (where.is == lineage::relation::on_branch) return false;
     return std::any_of(known.timelines.begin(), known.timelines.end(), [&](const auto& e) {
+        if (!e.restored || position.timeline >= e.timeline) return false;
         // Without a parent: it was restored to a time before the first timeline that is listed.
         const bool before_all = e.parent == 0 && !where.counts.end.valid();
         const bool here = e.parent == where.counts.timeline && e.fork == where.counts.end;
-        return e.restored && position.timeline < e.timeline && (before_all || here);
+        // A restore along an abandoned timeline also cuts off the branch that had replaced it.
+        return before_all || here ||
+               counted_on(known, e.timeline - 1, position) !=
+                   counted_on(known, e.timeline, position);
     });
 }
 

@@ -66,6 +66,11 @@ TEST_CASE("restored: who has left the history there, and who has not") {
     known.timelines.push_back({6, 4, lsn{2000}, {4, 2}});
     CHECK_FALSE(left_by_restore(known, at_lsn(2500, 4)));
     CHECK(left_by_restore(known, at_lsn(900)));
+    // A second restore returns to timeline 1, beyond the first one's fork.
+    known.timelines.push_back({8, 1, lsn{850}, {5, 1}, true});
+    CHECK(left_by_restore(known, at_lsn(800, 4)));
+    CHECK(left_by_restore(known, at_lsn(2500, 6)));
+    CHECK_FALSE(left_by_restore(known, at_lsn(800)));
 }
 
 TEST_CASE("restored in a pause: its history wins, and the old one is never elected again") {

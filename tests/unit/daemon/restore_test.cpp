@@ -9,7 +9,7 @@ using namespace repld;
 
 namespace {
 
-constexpr std::uint64_t own_system = 7721530900019644649;
+constexpr wanted_data own_system{7721530900019644649, 15};
 constexpr std::int64_t one_second = 1'000'000;
 
 // As pgBackRest 2.45 prints it, after a warning; the first backup is from before an upgrade.
@@ -57,16 +57,18 @@ using label_list = std::vector<std::string>;
 TEST_CASE("restore: the backups of pgBackRest") {
     const auto found = parse_backups(pgbackrest_info, own_system);
     REQUIRE(found.has_value());
-    REQUIRE(found->size() == 1);
-    const backup& b = found->front();
+    REQUIRE(found->size() == 2);
+    CHECK(found->front().bad_pages);
+    const backup& b = found->back();
+    CHECK_FALSE(b.bad_pages);
     CHECK(b.label == "20261220-232332F");
     // The tool cuts the second off in which it ended.
     CHECK(b.ended_us == 1797809020 * one_second);
     CHECK(b.seconds == 7);
     CHECK(b.bytes == 22992580);
     CHECK(b.stop == wal_position{2, lsn{0x2000100}});
-    // A host that is in no cluster gets those of the tool's present one.
-    CHECK(*parse_backups(pgbackrest_info, 0) == *found);
+    // A host that is in no cluster gets those of its version.
+    CHECK(*parse_backups(pgbackrest_info, {0, 15}) == *found);
 }
 
 TEST_CASE("restore: the backups of Barman, in both forms") {
@@ -106,8 +108,12 @@ TEST_CASE("restore: the backups of an own command, one a line") {
 
 TEST_CASE("restore: the last backup that ended before the moment") {
     const std::vector<backup> known{at("a", 100, 10), at("b", 200, 20), at("c", 300, 30)};
-    CHECK(labels(choose_backups(known, moment(250), "", {})) == label_list{"b"});
-    CHECK(labels(choose_backups(known, moment(200), "", {})) == label_list{"b"});
+    const postgres::history_check one_branch = [](const wal_position&) { return std::string(); };
+    CHECK(labels(choose_backups(known, moment(250), "", one_branch)) == label_list{"b"});
+    CHECK(labels(choose_backups(known, moment(200), "", one_branch)) == label_list{"b"});
+    // Without the cluster's history only an attempt shows whether "b" is on the right branch.
+    CHECK(labels(choose_backups(known, moment(250), "", {})) == label_list{"b", "a"});
+    CHECK(choose_backups(known, moment(250), "c", {}).error().code == errc::refused);
     const auto none = choose_backups(known, moment(99), "", {});
     REQUIRE(!none.has_value());
     CHECK(none.error().detail.find("\"a\", ended at 1970-01-01 00:01:40+00") != std::string::npos);
@@ -116,7 +122,7 @@ TEST_CASE("restore: the last backup that ended before the moment") {
     restore_target position;
     position.is = restore_target::kind::position;
     position.position = lsn{20};
-    CHECK(labels(choose_backups(known, position, "", {})) == label_list{"b"});
+    CHECK(labels(choose_backups(known, position, "", one_branch)) == label_list{"b"});
     // Nobody can tell where a name is: the newest first, then those before it.
     restore_target name;
     name.is = restore_target::kind::name;
@@ -133,9 +139,9 @@ TEST_CASE("restore: no backup of a branch that the cluster has left") {
         return end.timeline == 2 ? "left" : "";
     };
     CHECK(labels(choose_backups(known, moment(250), "", history)) == label_list{"a"});
-    restore_target along = moment(250);
-    along.timeline = 2;
-    CHECK(labels(choose_backups(known, along, "", history)) == label_list{"b"});
+    CHECK(choose_backups({known.back()}, moment(250), "", history)
+              .error()
+              .hint.find("--timeline 2") != std::string::npos);
 }
 
 TEST_CASE("restore: where the WAL was, between two known moments") {
@@ -151,20 +157,21 @@ TEST_CASE("restore: every word of a tool's command line is quoted") {
     config::backup_section tool;
     tool.tool = config::backup_tool::command;
     tool.restore = "cp -a %b/. %d && echo 100%%";
-    CHECK(restore_line(tool, at("it's; rm -rf /", 1), "/a b", "/t") ==
+    CHECK(restore_line(tool, at("it's; rm -rf /", 1), "/a b", "/t", 0) ==
           R"(cp -a 'it'\''s; rm -rf /'/. '/a b' && echo 100%)");
     CHECK(!places_tablespaces(tool));
 
     tool.tool = config::backup_tool::barman;
     backup b = at("x", 1);
     b.tablespaces = {"slow"};
-    CHECK(restore_line(tool, b, "/d", "/t") ==
+    CHECK(restore_line(tool, b, "/d", "/t", 3) ==
           "barman recover --get-wal --tablespace 'slow:/t/slow' 'main' 'x' '/d'");
+    CHECK(wal_line(tool) == "barman get-wal -P 'main' %f > \"%p\"");
     tool.tool = config::backup_tool::pgbackrest;
     tool.options = "--config=/x";
-    CHECK(restore_line(tool, b, "/d", "/t") ==
+    CHECK(restore_line(tool, b, "/d", "/t", 3) ==
           "pgbackrest --config=/x --stanza='main' --pg1-path='/d' --set='x' "
-          "--tablespace-map-all='/t' --log-level-console=detail restore");
+          "--tablespace-map-all='/t' --target-timeline=3 --log-level-console=detail restore");
     CHECK(places_tablespaces(tool));
 }
 
@@ -257,6 +264,8 @@ TEST_CASE("restore: a target and a note come back as they were written") {
     note.pause = "restore to then";
     note.work = 18446744073709551615ULL;
     note.inspected = true;
+    note.reached_timeline = 1;
+    note.last_commit = "then";
     CHECK(*decode_restore_note(encode(note)) == note);
     note.linked = {{"", "pg_wal", "../wal", "/wal", "", "/wal.old", "/wal.new"},
                    {"slow", "pg_tblspc/1", "/s", "/s", "PG_15", "/s/old", "/s/new"}};
