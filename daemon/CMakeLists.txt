@@ -187,8 +187,10 @@ add_library(repld_daemon STATIC
   restore/note_file.cpp
   restore/restore_host.cpp
   restore/restore_host_files.cpp
+  restore/restore_host_plan.cpp
   restore/restore_note.cpp
   restore/restore_target.cpp
+  restore/restore_timeline.cpp
   restore/side_place.cpp
   restore/side_server.cpp
   restore/subscriptions.cpp

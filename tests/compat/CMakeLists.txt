@@ -1,5 +1,5 @@
-# Files, messages and answers of the released commit still work (README.md).
-set(REPLD_RELEASED_COMMIT 313d6e5)
+# Files, messages and answers of the released commits still work (README.md).
+set(REPLD_RELEASED_COMMITS 313d6e5 d567240f)
 
 # files_test.cpp and messages_test.cpp are part of unit_daemon, schema_test.cpp of unit_schema.
 foreach(program unit_daemon unit_schema)
@@ -15,16 +15,18 @@ add_test(NAME compat.commands
          COMMAND ${REPLD_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/commands_test.py $<TARGET_FILE:replctl>)
 set_tests_properties(compat.commands PROPERTIES LABELS compat TIMEOUT 120)
 
-# Builds that commit, and runs its programs beside these: ./test.sh --all
+# Builds each of them, and runs its programs beside these: ./test.sh --all
 if(REPLD_TEST_VERSIONS)
-  set(released ${PROJECT_BINARY_DIR}/released)
-  add_test(NAME compat.build COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/build_released.sh ${REPLD_RELEASED_COMMIT} ${released})
-  set_tests_properties(compat.build PROPERTIES
-    LABELS versions TIMEOUT 3600 RUN_SERIAL TRUE SKIP_RETURN_CODE 77 FIXTURES_SETUP released)
-  add_test(NAME compat.upgrade
-           COMMAND ${REPLD_PYTHON} -B -m pytest -q -p no:cacheprovider --tb=short test_upgrade.py
-           WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/tests/integration)
-  set_tests_properties(compat.upgrade PROPERTIES
-    LABELS versions TIMEOUT 1200 RUN_SERIAL TRUE SKIP_RETURN_CODE 77 FIXTURES_REQUIRED released
-    ENVIRONMENT "REPLD_BUILD=${PROJECT_BINARY_DIR};REPLD_RELEASED=${released}/build")
+  foreach(commit ${REPLD_RELEASED_COMMITS})
+    set(released ${PROJECT_BINARY_DIR}/released/${commit})
+    add_test(NAME compat.build.${commit} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/build_released.sh ${commit} ${released})
+    set_tests_properties(compat.build.${commit} PROPERTIES
+      LABELS versions TIMEOUT 3600 RUN_SERIAL TRUE SKIP_RETURN_CODE 77 FIXTURES_SETUP released.${commit})
+    add_test(NAME compat.upgrade.${commit}
+             COMMAND ${REPLD_PYTHON} -B -m pytest -q -p no:cacheprovider --tb=short test_upgrade.py
+             WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/tests/integration)
+    set_tests_properties(compat.upgrade.${commit} PROPERTIES
+      LABELS versions TIMEOUT 1200 RUN_SERIAL TRUE SKIP_RETURN_CODE 77 FIXTURES_REQUIRED released.${commit}
+      ENVIRONMENT "REPLD_BUILD=${PROJECT_BINARY_DIR};REPLD_RELEASED=${released}/build")
+  endforeach()
 endif()

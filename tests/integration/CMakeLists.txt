@@ -63,6 +63,7 @@ foreach(topic
     certificates
     point_in_time
     restore_places
+    restore_timelines
     new_cluster
     pair
     rogue

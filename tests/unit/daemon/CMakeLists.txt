@@ -35,6 +35,7 @@ repld_unit(daemon
   request_rights_test.cpp
   restore_in_place_test.cpp
   restore_test.cpp
+  restore_timeline_test.cpp
   secrets_test.cpp
   server_disks_test.cpp
   task_lane_test.cpp
