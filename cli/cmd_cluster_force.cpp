@@ -17,29 +17,13 @@ struct force_options {
     bool dry_run = false;
 };
 
-// The daemon knows the cost. A dry run asks for it.
-exit_code confirm_loss(session& s, const force_options& options) {
-    request question{"cluster force-quorum", effect::reads};
-    question.args = {{"lost", options.lost}, {"dry_run", true}};
-    auto [code, answer] = ask(s, question, {reading_limit});
-    if (!answer) return code;
-    std::string text = "Forcing a quorum means:";
-    for (const auto& line : array_of(answer->result, "consequences"))
-        text += "\n - " + text_of(line);
-    if (const auto sure = confirm(s, text, text_of(answer->result, "node")); !sure) {
-        s.out.fail(sure.error());
-        return exit_code_of(sure.error().code);
-    }
-    return exit_code::done;
-}
-
 exit_code run_force(session& s, const force_options& options) {
-    if (!options.yes && !options.dry_run) {
-        const exit_code sure = confirm_loss(s, options);
-        if (sure != exit_code::done) return sure;
-    }
     request question{"cluster force-quorum", effect::changes};
     question.args = {{"lost", options.lost}, {"dry_run", options.dry_run}};
+    if (!options.yes && !options.dry_run) {
+        const exit_code sure = confirm_consequences(s, question, "Forcing a quorum means:");
+        if (sure != exit_code::done) return sure;
+    }
     auto [code, answer] = ask(s, question, {force_limit});
     if (!answer) return code;
     if (options.dry_run) show_consequences(s, answer->result);
@@ -55,8 +39,7 @@ void add_cluster_force(CLI::App* group, command& chosen) {
                             "replctl cluster force-quorum --lost n1 --lost w --dry-run");
     auto options = std::make_shared<force_options>();
     app->add_option("--lost", options->lost, "a node that will never come back; once for each")
-        ->type_name("NAME")
-        ->required();
+        ->type_name("NAME");
     app->add_flag("--yes", options->yes, "do not ask; for scripts");
     app->add_flag("--dry-run", options->dry_run, "check and show the cost, change nothing");
     app->callback(

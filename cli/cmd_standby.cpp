@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "commands.hpp"
+#include "confirm.hpp"
 #include "core/units.hpp"
 #include "moment.hpp"
 #include "outcome_view.hpp"
@@ -119,6 +120,8 @@ void add_switchover(CLI::App* group, command& chosen) {
 
 struct promote_options {
     std::string wait;
+    bool accept_data_loss = false;
+    bool yes = false;
     bool force = false;
     bool dry_run = false;
 };
@@ -127,6 +130,7 @@ exit_code run_promote(session& s, const promote_options& options) {
     request question{"standby promote", effect::changes};
     question.args = {{"dry_run", options.dry_run}};
     if (options.force) question.args["force"] = true;
+    if (options.accept_data_loss) question.args["accept_data_loss"] = true;
     duration limit = std::chrono::seconds(60);
     if (!options.wait.empty()) {
         const auto seconds = seconds_of(s, "--wait", options.wait);
@@ -134,7 +138,15 @@ exit_code run_promote(session& s, const promote_options& options) {
         question.args["wait_seconds"] = *seconds;
         limit = std::chrono::seconds(*seconds);
     }
-    return ask_and_show(s, question, {limit + std::chrono::seconds(15)});
+    if (options.accept_data_loss && !options.yes && !options.dry_run) {
+        const exit_code sure = confirm_consequences(s, question, "Accepting data loss means:");
+        if (sure != exit_code::done) return sure;
+    }
+    auto [code, answer] = ask(s, question, {limit + std::chrono::seconds(15)});
+    if (!answer) return code;
+    if (options.dry_run || options.accept_data_loss) show_consequences(s, answer->result);
+    show_outcome(s, answer->result);
+    return code;
 }
 
 void add_promote(CLI::App* group, command& chosen) {
@@ -148,6 +160,9 @@ void add_promote(CLI::App* group, command& chosen) {
     app->add_flag("-F,--force", options->force,
                   "also if its priority is 0 or it is being removed, or if it was restored and a "
                   "silent data node may hold more");
+    app->add_flag("--accept-data-loss", options->accept_data_loss,
+                  "also if acknowledged commits may be missing here; shows the risk and asks");
+    app->add_flag("--yes", options->yes, "do not ask; for scripts");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     app->callback([options, &chosen] {
         chosen = [options](session& s) { return run_promote(s, *options); };

@@ -5,6 +5,9 @@
 #include <cstdio>
 #include <iostream>
 
+#include "commands.hpp"
+#include "json_view.hpp"
+
 namespace repld::cli {
 
 result<void> confirm(const session& s, const std::string& question, const std::string& word) {
@@ -22,6 +25,21 @@ result<void> confirm(const session& s, const std::string& question, const std::s
         return error{errc::refused, "not confirmed; nothing was changed"};
     }
     return {};
+}
+
+exit_code confirm_consequences(session& s, const request& question, const std::string& heading) {
+    request rehearsal{question.command, effect::reads};
+    rehearsal.args = question.args;
+    rehearsal.args["dry_run"] = true;
+    auto [code, answer] = ask(s, rehearsal, {reading_limit});
+    if (!answer) return code;
+    std::string text = heading;
+    for (const auto& line : array_of(answer->result, "consequences"))
+        text += "\n - " + text_of(line);
+    const auto sure = confirm(s, text, text_of(answer->result, "node"));
+    if (sure) return exit_code::done;
+    s.out.fail(sure.error());
+    return exit_code_of(sure.error().code);
 }
 
 }  // namespace repld::cli

@@ -13,4 +13,9 @@ namespace repld::cli {
 [[nodiscard]] result<void> confirm(const session& s, const std::string& question,
                                    const std::string& word);
 
+// Asks the daemon for a dry run of `question`, shows its consequences below `heading`, and waits
+// until the node's name is typed. Any other result than `done` has been reported.
+[[nodiscard]] exit_code confirm_consequences(session& s, const request& question,
+                                             const std::string& heading);
+
 }  // namespace repld::cli

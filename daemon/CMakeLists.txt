@@ -77,6 +77,7 @@ add_library(repld_daemon STATIC
   commands/planned.cpp
   commands/register.cpp
   commands/rejoin.cpp
+  commands/remedies.cpp
   commands/replay.cpp
   commands/request_rights.cpp
   commands/restore.cpp

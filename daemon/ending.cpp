@@ -1,4 +1,5 @@
 // How a daemon ends: alone, or with its host.
+#include "core/quorum.hpp"
 #include "daemon.hpp"
 #include "limits.hpp"
 #include "platform/boottime.hpp"
@@ -21,7 +22,16 @@ task<void> hand_over(node_parts& here) {
     const auto begun = co_await here.core.request(to_the_best, commit_limit);
     if (!begun) co_return;
     const auto over = [&here] { return !here.leads() || !here.state()->switchover; };
-    if (co_await here.changes.until(over, until)) co_return;
+    if (co_await here.changes.until(over, until)) {
+        // R23: without this node's only vote the successor is neither elected nor kept.
+        const auto moved = [&here] {
+            const cluster_state& s = *here.state();
+            return here.leads() || s.voters.size() > 1 ||
+                   (!s.switchover && !single_vote_is_moving(s));
+        };
+        co_await here.changes.until(moved, until);
+        co_return;
+    }
     abort_switchover enough;
     enough.by = "the end of the host";
     const auto aborted = co_await here.core.request(enough, commit_limit);

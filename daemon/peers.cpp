@@ -135,6 +135,10 @@ void peer_list::update(const cluster_state& s) {
     for (const auto& [id, address] : departing_)
         if (const auto at = config::parse_endpoint(address); at && s.find(id) == nullptr)
             endpoints.push_back({id, at->host, at->port, true});
+    // R41: a host that was declared lost has to learn of the forced quorum if it returns.
+    for (const member& m : s.lost_members())
+        if (const auto at = config::parse_endpoint(m.address); at && !departing_.contains(m.id))
+            endpoints.push_back({m.id, at->host, at->port, true});
     here_.mesh.set_peers(endpoints);
     here_.mesh.set_idle_limit(
         std::max<duration>(3 * s.settings.heartbeat_interval, std::chrono::seconds(1)));

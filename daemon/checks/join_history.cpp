@@ -45,7 +45,23 @@ json history_of(const postgres::server_history& primary,
                          {"end", to_string(left.end)},
                          {"restored", adopted || ended_at_target(left.reason)}});
     }
+    for (json& line : lines)
+        for (const timeline_entry& e : agreed)
+            if (line["timeline"] == e.timeline) line["by"] = to_string(e.by);
     return lines;
+}
+
+parting where_reused(const json& history, const wal_position& last,
+                     const std::vector<timeline_entry>& own) {
+    for (const json& line : history)
+        for (const timeline_entry& e : own)
+            if (e.timeline <= last.timeline &&
+                line.value("timeline", timeline_id{0}) == e.timeline &&
+                line.value("by", to_string(e.by)) != to_string(e.by))
+                return {"Timeline " + std::to_string(e.timeline) +
+                            " was used on both sides of a forced quorum.",
+                        true};
+    return {};
 }
 
 parting where_left(const json& history, const wal_position& last,

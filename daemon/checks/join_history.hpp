@@ -32,4 +32,9 @@ struct parting {
 [[nodiscard]] parting where_left(const nlohmann::json& history, const wal_position& last,
                                  const std::vector<postgres::timeline_switch>& earlier);
 
+// R41: finds a timeline number that `own`, the list of this host's earlier era, and the primary's
+// history have each given to another election. The history files need not differ then.
+[[nodiscard]] parting where_reused(const nlohmann::json& history, const wal_position& last,
+                                   const std::vector<timeline_entry>& own);
+
 }  // namespace repld

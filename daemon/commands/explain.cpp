@@ -1,10 +1,12 @@
 // `cluster explain` (P6): every node tells in sentences its role, the reason for it, and the events
 // that it waits for. From these follow the obstacles of the whole cluster.
 #include "checks/server_disks.hpp"
+#include "commands/remedies.hpp"
 #include "commands/table.hpp"
 #include "core/units.hpp"
 #include "node_parts.hpp"
 #include "platform/boottime.hpp"
+#include "protocol/state_codec.hpp"
 #include "status/operations.hpp"
 #include "status/told_values.hpp"
 
@@ -12,7 +14,6 @@ namespace repld {
 
 namespace {
 
-constexpr duration explain_limit = std::chrono::seconds(1);
 // Below the limit of the node that asks.
 constexpr duration disks_limit = std::chrono::milliseconds(300);
 constexpr std::size_t decisions_told = 8;
@@ -149,18 +150,9 @@ json cluster_sentences(const node_parts& here, const std::map<node_id, json>& to
     lines.push_back(line + ".");
     if (const auto moved = here.peers.unrecorded_address())
         lines.push_back(moved->text + ". " + moved->hint);
-    if (leads == 0 && reached(s.voters) < needed) {
+    if (leads == 0 && reached(s.voters) < needed)
         lines.push_back("What is missing for an election: " +
                         std::to_string(needed - reached(s.voters)) + " more voter(s).");
-        std::string lost;
-        for (const member& m : s.members)
-            if (!told.contains(m.id)) lost += " --lost " + m.name;
-        lines.push_back(
-            "Start their daemons. Only where they are lost for good, on the data node that is to "
-            "be "
-            "the primary: \"replctl cluster force-quorum" +
-            lost + "\".");
-    }
     if (s.next_voters) lines.push_back("A change of the voters is under way.");
     if (s.paused)
         lines.push_back("It is paused" + describe_pause(*s.paused, {})["text"].get<std::string>() +
@@ -191,17 +183,11 @@ json cluster_sentences(const node_parts& here, const std::map<node_id, json>& to
 }  // namespace
 
 task<json> api_explain(node_parts& here, command_call) {
-    std::map<node_id, json> told;
     const std::vector<std::string> of_disks = co_await explain_disks(here);
+    survey found = co_await survey_members(here);
+    std::map<node_id, json>& told = found.explanations;
     told[here.config.node.id] = own_explanation(here, of_disks);
     const std::vector<member> members = here.state()->members;
-    for (const auto& link : here.mesh.links()) {
-        if (!link.up || here.state()->find(link.peer) == nullptr) continue;
-        json request = {{"command", "node explanation"}, {"args", json::object()}};
-        auto reply = co_await here.mesh.call(link.peer, std::move(request), explain_limit, {});
-        if (reply && reply->contains("result") && (*reply)["result"].is_object())
-            told[link.peer] = std::move((*reply)["result"]);
-    }
     json nodes = json::array();
     for (const member& m : members) {
         if (const auto it = told.find(m.id); it != told.end()) {
@@ -219,16 +205,22 @@ task<json> api_explain(node_parts& here, command_call) {
                        {"decisions", json::array()}};
         nodes.push_back(std::move(silent));
     }
+    const remedy advised = recommend(here.config.node.id, found.reports);
+    json sentences = cluster_sentences(here, told);
+    for (std::string& line : describe(advised, found.reports)) sentences.push_back(std::move(line));
     json result = {{"cluster", here.state()->cluster},
                    {"source", here.config.node.name},
-                   {"sentences", cluster_sentences(here, told)},
+                   {"sentences", std::move(sentences)},
+                   {"recommendation", encode(advised, found.reports)},
                    {"nodes", std::move(nodes)}};
     co_return answer(std::move(result));
 }
 
 task<json> api_node_explanation(node_parts& here, command_call) {
     const std::vector<std::string> of_disks = co_await explain_disks(here);
-    co_return answer(own_explanation(here, of_disks));
+    json own = own_explanation(here, of_disks);
+    own["report"] = protocol::encode(here.core.core().report());
+    co_return answer(std::move(own));
 }
 
 }  // namespace repld

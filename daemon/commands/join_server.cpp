@@ -102,7 +102,11 @@ task<std::optional<error>> judge_history(local_node& here, const json& begin,
     const auto seen = co_await here.server->look();
     json history = begin.value("history", json::array());
     const wal_position last = co_await data_end(here.server->server(), control, seen.core);
-    const parting left = co_await find_parting(here.server->server(), std::move(history), last);
+    parting left;
+    if (here.core.core().durable().other_era)
+        left = where_reused(history, last, here.state()->timelines);
+    if (left.where.empty())
+        left = co_await find_parting(here.server->server(), std::move(history), last);
     if (left.where.empty()) co_return std::nullopt;
     if (left.needs_person)
         co_return error{errc::refused, left_history, left.where,

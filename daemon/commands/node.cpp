@@ -4,6 +4,7 @@
 #include "checks/node_checks.hpp"
 #include "checks/own_facts.hpp"
 #include "checks/server_facts.hpp"
+#include "commands/remedies.hpp"
 #include "commands/table.hpp"
 #include "core/units.hpp"
 #include "limits.hpp"
@@ -102,7 +103,16 @@ task<json> api_promote(node_parts& here, command_call call) {
         co_return refuse({errc::refused, "cannot promote this node", "The cluster is paused.",
                           "Resume it first; where the paused primary's host is dead: \"replctl "
                           "cluster resume --force\"."});
-    json result = {{"node", here.config.node.name}, {"dry_run", dry_run}};
+    stand_for_election order;
+    order.accept_loss = call.args.value("force", false);
+    order.accept_data_loss = call.args.value("accept_data_loss", false);
+    const survey found = co_await survey_members(here);
+    const remedy needed = remedy_for(here.config.node.id, found.reports);
+    order.newest = needed.newest;
+    if (const auto why = why_promotion_fails(needed, found.reports, order)) co_return refuse(*why);
+    json result = {{"node", here.config.node.name},
+                   {"dry_run", dry_run},
+                   {"consequences", describe_loss(needed)}};
     if (dry_run) {
         if (here.leader() != 0)
             co_return refuse({errc::refused, "cannot promote this node",
@@ -115,8 +125,6 @@ task<json> api_promote(node_parts& here, command_call call) {
                "",
                call.args.value("by", std::string()) + " asks for the promotion of this node",
                {}});
-    stand_for_election order;
-    order.accept_loss = call.args.value("force", false);
     const auto standing = co_await here.core.request(order, commit_limit);
     if (!standing) co_return refuse(standing.error());
     co_return co_await wait_until_primary(here, std::move(result), std::chrono::seconds(wait));

@@ -3,6 +3,7 @@
 #include <tuple>
 
 #include "commands/promotion.hpp"
+#include "commands/remedies.hpp"
 #include "commands/table.hpp"
 #include "core/units.hpp"
 #include "limits.hpp"
@@ -109,20 +110,27 @@ task<json> resume_plainly(node_parts& here, json args) {
 
 task<json> resume_by_force(node_parts& here, json args) {
     const bool dry_run = args.value("dry_run", false);
-    if (!here.state()->paused)
+    // This node may have missed the pause.
+    const survey found = co_await survey_members(here);
+    resume_cluster resume;
+    resume.force = true;
+    resume.newest = remedy_for(here.config.node.id, found.reports).newest;
+    const cluster_state value = resume.newest->value;
+    if (!value.paused)
         co_return refuse({errc::refused, "the cluster is not paused, as far as this node knows", "",
                           "See \"replctl cluster show\"."});
-    if (here.leads() || here.state()->leader == here.config.node.id)
+    const bool stranded = here.leads() && !here.core.core().view().has_quorum;
+    if (!stranded && (here.leads() || value.leader == here.config.node.id))
         co_return co_await resume_plainly(here, std::move(args));
-    const std::string primary = here.quoted_name(here.state()->leader);
-    if (here.leader() != 0)
+    const std::string primary = quoted_name(&value, value.leader);
+    if (here.leader() != 0 && !stranded)
         co_return refuse(
             {errc::refused, "the leader " + primary + " is alive", "", "Resume without --force."});
     if (!here.server)
         co_return refuse({errc::refused, "this node is a witness", "",
                           "Run it on the data node that is to become the primary."});
-    const member* old = here.state()->find(here.state()->leader);
-    const std::string name = old != nullptr ? old->name : std::to_string(here.state()->leader);
+    const member* old = value.find(value.leader);
+    const std::string name = old != nullptr ? old->name : std::to_string(value.leader);
     // The question may have stood open while others worked.
     const auto confirmed = args.value("primary", name);
     if (confirmed != name)
@@ -140,14 +148,16 @@ task<json> resume_by_force(node_parts& here, json args) {
                    args.value("by", std::string()) +
                        " resumes the cluster by force and says that " + primary + " is fenced",
                    {}});
-        resume_cluster resume;
-        resume.force = true;
         const auto done = co_await here.core.request(resume, commit_limit);
         if (!done) co_return refuse(done.error());
     }
     result["text"] = dry_run ? "would resume the cluster without " + primary
                              : "resumed the cluster without " + primary +
                                    ": a primary is elected now, see \"replctl cluster show\"";
+    if (stranded)
+        result["text"] = std::string(dry_run ? "would stop" : "stopped") +
+                         " accepting writes, since no majority answers; \"replctl cluster "
+                         "explain\" shows the next step";
     co_return answer(std::move(result));
 }
 

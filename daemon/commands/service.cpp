@@ -19,7 +19,7 @@ namespace {
 constexpr duration stop_limit = std::chrono::seconds(60);
 constexpr duration stuck_stop_limit = std::chrono::seconds(10);
 constexpr duration service_report_interval = std::chrono::seconds(5);
-constexpr duration history_limit = std::chrono::seconds(5);
+constexpr duration timeline_history_limit = std::chrono::seconds(5);
 constexpr duration checkpoint_limit = std::chrono::minutes(10);
 constexpr duration reload_limit = std::chrono::seconds(5);
 
@@ -215,7 +215,7 @@ task<json> api_service(node_parts& here, command_call call) {
     }
     // No other primary follows in a pause, and a restore may: it goes by these files.
     if (*wanted == service_action::stop && plan.in_pause) {
-        const bool whole = co_await here.archive->complete(history_limit);
+        const bool whole = co_await here.archive->complete(timeline_history_limit);
         if (!whole)
             report(call.progress, "archive",
                    "the archive lacks history files of timelines: a restore may end too early");

@@ -7,6 +7,7 @@
 #include "commands/planned.hpp"
 #include "commands/switchover_target.hpp"
 #include "commands/table.hpp"
+#include "core/quorum.hpp"
 #include "core/units.hpp"
 #include "limits.hpp"
 #include "node_parts.hpp"
@@ -256,6 +257,12 @@ task<json> watch_switchover(node_parts& here, node_id to, json result, wait_limi
                   here.quoted_name(to) + " was not elected.", "See \"replctl cluster explain\"."};
         co_return refuse(why);
     }
+    const auto has_vote = [&here] { return !single_vote_is_moving(*here.state()); };
+    if (!co_await here.changes.until(has_vote, limit.at()))
+        co_return refuse({errc::timed_out,
+                          here.quoted_name(to) + " is the primary, but has no vote yet",
+                          "It depends on this host until the only vote has moved.",
+                          "See \"replctl cluster show\"."});
     std::vector<std::string> missing =
         co_await wait_for_standbys(here, to, std::move(expected), limit.at(), progress);
     result["steps"] = std::move(steps);

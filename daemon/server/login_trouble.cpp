@@ -10,7 +10,7 @@ namespace {
 constexpr std::string_view authentication = "28";
 constexpr std::string_view too_many_connections = "53300";
 
-std::string remedy(const error& e) {
+std::string login_remedy(const error& e) {
     const auto state = postgres::sqlstate_of(e);
     if (state.starts_with(authentication))
         return "pg_hba.conf needs a line that lets the local superuser in, before all others that "
@@ -31,7 +31,7 @@ login_trouble explain_login(const error& e) {
     std::string text = logging::redact(e.detail.empty() ? e.message : e.detail);
     for (char& c : text)
         if (c == '\n') c = ' ';
-    return {std::move(text), remedy(e)};
+    return {std::move(text), login_remedy(e)};
 }
 
 }  // namespace repld

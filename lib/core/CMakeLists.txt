@@ -7,6 +7,7 @@ add_library(repld_core STATIC
   promises.cpp
   quorum.cpp
   ranking.cpp
+  remedy.cpp
   restored.cpp
   server_copy.cpp
   settings.cpp
@@ -28,6 +29,7 @@ add_library(repld_core STATIC
   node/rounds.cpp
   node/reign.cpp
   node/identity.cpp
+  node/eras.cpp
   node/next_ballot.cpp
   node/commit_rules.cpp
   node/switchover.cpp

@@ -17,6 +17,17 @@ const member* cluster_state::find(const std::string& name) const {
     return it == members.end() ? nullptr : &*it;
 }
 
+std::vector<member> cluster_state::lost_members() const {
+    if (!forced) return {};
+    std::vector<member> lost = forced->lost;
+    std::erase_if(lost, [this](const member& gone) {
+        return std::any_of(members.begin(), members.end(), [&](const member& m) {
+            return m.id == gone.id || m.address == gone.address;
+        });
+    });
+    return lost;
+}
+
 namespace {
 
 const timeline_entry* entry_of(const cluster_state& state, timeline_id timeline) {

@@ -111,6 +111,27 @@ struct upgraded_data {
     bool operator==(const upgraded_data&) const = default;
 };
 
+// R41: one random number for each forced quorum in the history of a value. An era is later than
+// another if it includes it. Two eras of which neither includes the other are rivals.
+using era_id = std::set<std::uint32_t>;
+[[nodiscard]] inline bool includes(const era_id& later, const era_id& earlier) {
+    return std::includes(later.begin(), later.end(), earlier.begin(), earlier.end());
+}
+
+// An era, and where to find it. Also the message that announces it to a node of another era.
+struct era_notice {
+    era_id era;
+    std::string leader;   // name
+    std::string address;  // of that node's peer port
+    bool operator==(const era_notice&) const = default;
+};
+
+struct era_record {
+    era_id id;
+    std::vector<member> lost;  // declared lost; they are notified if they ever come back
+    bool operator==(const era_record&) const = default;
+};
+
 struct cluster_state {
     std::string cluster;
     std::uint64_t system_identifier = 0;  // of the data that the cluster was made with
@@ -127,8 +148,13 @@ struct cluster_state {
     std::optional<switchover_plan> switchover;
     std::optional<planned_switchover> planned;
     std::optional<upgraded_data> upgraded;  // by the last major upgrade
+    std::optional<era_record> forced;       // nothing: no quorum was ever forced
 
     bool operator==(const cluster_state&) const = default;
+
+    [[nodiscard]] era_id era() const { return forced ? forced->id : era_id{}; }
+    // Members that were declared lost and whose id and address no member has taken since.
+    [[nodiscard]] std::vector<member> lost_members() const;
 
     // The system identifier in the control files of its servers.
     [[nodiscard]] std::uint64_t data_identifier() const {

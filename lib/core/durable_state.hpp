@@ -76,6 +76,12 @@ struct durable_state {
     // ten seconds late at most.
     std::optional<last_written> written{};
     std::map<node_id, peer_memory> peers;
+    // R41: an era that this node has heard of and that its value does not include. While this is
+    // set, the node serves no leader of its own era.
+    std::optional<era_notice> other_era{};
+    // R41: the data directory dates from an earlier era, so only an operator may rewind or replace
+    // it. Its timelines above this number are not the cluster's; 0: it knew of no such timeline.
+    std::optional<timeline_id> old_era_data{};
 
     bool operator==(const durable_state&) const = default;
 
@@ -84,6 +90,7 @@ struct durable_state {
     [[nodiscard]] const cluster_state* state() const {
         return accepted ? &accepted->value : nullptr;
     }
+    [[nodiscard]] era_id era() const { return accepted ? accepted->value.era() : era_id{}; }
     [[nodiscard]] std::uint64_t data_identifier() const {
         return accepted ? accepted->value.data_identifier() : system_identifier;
     }

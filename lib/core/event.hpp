@@ -85,7 +85,9 @@ struct adopt_upgrade {
 };
 struct resume_cluster {
     // Without the leader: a person says that the old primary is fenced (R34).
+    // On a paused leader without a majority: it stops its server and gives up its role.
     bool force = false;
+    std::optional<accepted_value> newest{};  // that the other nodes have just reported
 };
 struct acknowledge_failovers {};  // failover_limit counts from now on
 struct switch_over {              // to be given to the leader
@@ -111,6 +113,9 @@ struct stand_for_election {
     // Also when this node's data may have gone back and a silent data node may hold more. Commits
     // that only the silent node has are then lost (R25).
     bool accept_loss = false;
+    // R43: also when acknowledged commits may be missing here. Implies the above.
+    bool accept_data_loss = false;
+    std::optional<accepted_value> newest{};  // that the other nodes have just reported
 };
 // A person declares that the nodes in `lost`, a majority of the voters, never come back. Within a
 // minute this node may be elected without them. Refused while one of them answers, while a lease
@@ -119,6 +124,7 @@ struct force_quorum {
     node_set lost{};
     node_set reachable{};  // nodes whose link is up
     std::string by{};
+    std::optional<accepted_value> newest{};  // that the other nodes have just reported
 };
 // A person wants this node's PostgreSQL under the leader now, not at the next try.
 struct rejoin_now {

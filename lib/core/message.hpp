@@ -10,12 +10,20 @@
 
 namespace repld {
 
+// What an operator has allowed a candidate to do without.
+struct waiver {
+    bool missing_wal = false;  // R43: voters do not compare WAL positions
+    era_id overrides{};        // R41: eras that the candidate's forced quorum will include
+    bool operator==(const waiver&) const = default;
+};
+
 // R19: a question that binds no node.
 struct prevote_request {
     nonce attempt = 0;
     wal_position position{};
     ballot accepted_under{};  // the newest value that the asking node knows
     version_number version = 0;
+    std::optional<waiver> waived{};
 };
 
 struct prevote_answer {
@@ -47,6 +55,7 @@ struct prepare {
     nonce attempt = 0;
     wal_position position{};
     nonce token = 0;  // R7: proves that the sender holds the lease; 0: no proof
+    std::optional<waiver> waived{};
 };
 
 struct promise_answer {
@@ -115,7 +124,8 @@ struct release {
     node_id successor = 0;  // of a switchover: the node that stands for election first; 0: any
     // R35: where the WAL of that server ends. Its daemon gives the missing part to the others.
     std::optional<wal_position> end{};
-    std::string why{};  // for people; empty from an earlier version
+    std::string why{};       // for people; empty from an earlier version
+    bool host_ends = false;  // an orderly shutdown: the host is expected back (R36)
 };
 
 // R10: a fence_command, or a person, has made certain that `closed.node` writes no more under that
@@ -169,7 +179,7 @@ struct postmaster_lost {
 using message =
     std::variant<prevote_request, prevote_answer, prepare, promise_answer, accept, heartbeat,
                  grant_answer, release, fenced, handover_question, handover_answer, readmit_request,
-                 readmit_answer, upstream_question, upstream_answer, postmaster_lost>;
+                 readmit_answer, upstream_question, upstream_answer, postmaster_lost, era_notice>;
 
 // Travels with every message (R24).
 struct envelope {
@@ -184,6 +194,7 @@ struct envelope {
     std::uint64_t remembers = 0;
     std::uint64_t remembers_boot = 0;
     nonce remembers_start = 0;
+    std::optional<era_id> era{};  // of the sender's value; nothing: a release without eras
 };
 
 }  // namespace repld

@@ -16,6 +16,7 @@ node::node(node_config config, durable_state durable, boot_time now)
       rounds_(config_, out_, standing_, postgres_, guard_, voter_, pause_),
       reign_(config_, out_, standing_, postgres_, others_, guard_, voter_, pause_, rounds_),
       identity_(config_, out_, standing_, postgres_, others_, voter_, rounds_, reign_),
+      eras_(out_, standing_, others_, rounds_, reign_),
       leaving_(out_, standing_, postgres_, guard_, rounds_, reign_),
       leader_(config_, out_, standing_, postgres_, guard_, voter_, identity_, pause_, rounds_,
               reign_, leaving_),
@@ -23,7 +24,7 @@ node::node(node_config config, durable_state durable, boot_time now)
       objection_(config_, out_),
       eligibility_(config_, out_, standing_, postgres_, others_, voter_, leaving_, objection_),
       successor_(out_, standing_, postgres_, others_, voter_, leaving_, eligibility_),
-      mandate_(config_, out_, standing_, others_, voter_, eligibility_),
+      mandate_(config_, out_, standing_, others_, voter_, identity_, eligibility_),
       election_(config_, out_, standing_, postgres_, others_, guard_, voter_, rounds_, leader_,
                 fencing_, objection_, eligibility_, successor_, mandate_, leaving_),
       keeper_(config_, out_, standing_, postgres_, others_, guard_, voter_, identity_, leaving_,
@@ -73,6 +74,7 @@ void node::drain() {
 void node::time_passes() {
     out_.time_passes();
     identity_.time_passes();
+    eras_.time_passes();
     fencing_.time_passes();
     objection_.time_passes();
     if (standing_.leads())
@@ -103,7 +105,8 @@ boot_time node::next_deadline() const {
 void node::handle(const message_received& e) {
     if (identity_.is_copy() || !durable().in_cluster() || !identity_.admits(e.from, e.body)) return;
     others_.hear(e.from.from);
-    hand_on(e);
+    message_received admitted = e;
+    if (eras_.admits(admitted)) hand_on(admitted);
 }
 
 namespace {
@@ -152,6 +155,7 @@ void node::hand_on(const message_received& m) {
                    [&](const upstream_question& body) { keeper_.hear(from, body); },
                    [&](const upstream_answer& body) { keeper_.hear(from, body); },
                    [&](const postmaster_lost& body) { successor_.hear(from, body); },
+                   [](const era_notice&) {},
                },
                m.body);
 }
@@ -264,6 +268,7 @@ void node::handle(const operator_request& e) {
                        if (!led) keeper_.finish_leaving();
                    },
                    [&](const resume_cluster& r) {
+                       if (r.newest && r.newest->value.paused) others_.hear_pause(r.newest->under);
                        if (!fencing_.resume(id, r.force)) leader_.request(e);
                    },
                    [&](const auto&) { leader_.request(e); },

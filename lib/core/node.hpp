@@ -24,10 +24,12 @@
 #include "core/event.hpp"
 #include "core/node/election.hpp"
 #include "core/node/entry.hpp"
+#include "core/node/eras.hpp"
 #include "core/node/keeper.hpp"
 #include "core/node_config.hpp"
 #include "core/node_view.hpp"
 #include "core/rejoin_outlook.hpp"
+#include "core/remedy.hpp"
 
 namespace repld {
 
@@ -47,6 +49,8 @@ public:
     // The newest value this node knows; nothing before it has heard of one.
     [[nodiscard]] const cluster_state* state() const { return durable().state(); }
     [[nodiscard]] node_view view() const;
+    // This node's input to recommend().
+    [[nodiscard]] node_report report() const;
     [[nodiscard]] bool is_leader() const { return standing_.leads(); }
     // Leader only: the end of the lease, by this host's clock (R8).
     [[nodiscard]] std::optional<boot_time> lease_end() const { return rounds_.lease_end(); }
@@ -97,6 +101,7 @@ private:
     rounds rounds_;
     reign reign_;
     identity identity_;
+    eras eras_;
     leaving leaving_;
     leader leader_;
     fencing fencing_;

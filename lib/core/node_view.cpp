@@ -49,6 +49,7 @@ node_view node::view() const {
 
 // The sentence for a node that does not lead.
 std::string node::state_text(const node_view& v) const {
+    if (durable().other_era) return describe_other_era(durable());
     if (durable().went_back) return "its state went back; does not vote yet";
     if (!out_.disk_ok()) return "its state directory cannot be written; does not vote";
     if (v.leader != 0 && !voter_.lease_granted())
@@ -56,6 +57,34 @@ std::string node::state_text(const node_view& v) const {
     if (v.leader != 0) return "follows " + durable().name_of(v.leader);
     if (!standing_.reason().empty()) return standing_.reason();
     return "no leader known";
+}
+
+node_report node::report() const {
+    node_report r;
+    r.accepted = durable().accepted;
+    r.other_era = durable().other_era;
+    r.written = durable().written;
+    r.lease_runs = standing_.leads() || voter_.lease_granted() || others_.leader_claims();
+    r.went_back = durable().went_back;
+    if (r.accepted) r.pause_overridden = others_.overrides_pause();
+    if (identity_.is_copy())
+        r.cannot_vote = "its state directory comes from another machine";
+    else if (!out_.disk_ok())
+        r.cannot_vote = "its state directory cannot be written";
+    else
+        r.cannot_vote = voter_.refuse_server().value_or("");
+    if (config_.role != node_role::data) return r;
+    const server_observation& seen = postgres_.seen();
+    if (seen.state == server_state::standby && !postgres_.strayed()) r.position = seen.position;
+    r.ancestors = seen.ancestors;
+    r.leads_without_primary =
+        standing_.leads() && reign_.is_unenforced() &&
+        (seen.state == server_state::stopped || seen.state == server_state::standby);
+    r.settled = postgres_.own_worth();
+    r.holds_nothing = postgres_.holds_nothing();
+    r.unsure = postgres_.is_unsure();
+    r.why_not_candidate = eligibility_.why_not_candidate().value_or("");
+    return r;
 }
 
 start_verdict node::may_start(boot_time now) const {

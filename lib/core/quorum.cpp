@@ -81,7 +81,17 @@ voter_set wanted_voters(const cluster_state& state, const std::function<bool(nod
         }
         if (drop != automatic.rend()) voters.erase(*drop);
     }
+    // A single vote belongs to the primary. Anywhere else it makes the primary depend on two hosts.
+    const member* leader = state.find(state.leader);
+    if (voters.size() == 1 && !chosen && leader != nullptr && !leader->leaving &&
+        leader->votes == voter_choice::automatic)
+        return {state.leader};
     return voters;
+}
+
+bool single_vote_is_moving(const cluster_state& state) {
+    return state.voters.size() == 1 && !state.voters.contains(state.leader) &&
+           wanted_voters(state).contains(state.leader);
 }
 
 }  // namespace repld

@@ -36,4 +36,7 @@ enum class ballot_answer { none, yes, no };
     const cluster_state& state,
     const std::function<bool(node_id)>& answers = [](node_id) { return true; });
 
+// R23: the only vote is yet to reach the leader, which loses its lease if the voter goes away.
+[[nodiscard]] bool single_vote_is_moving(const cluster_state& state);
+
 }  // namespace repld

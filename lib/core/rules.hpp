@@ -74,6 +74,9 @@ enum class rule {
     delayed_stands_back,           // R37 Preferred candidate
     answered_before_start,         // R38 Switchover: an undone one
     old_data_rest,                 // R40 Major upgrade
+    waits_for_primary,             // R36 Bounded loss: after a cold start or a shutdown
+    eras,                          // R41 Eras
+    old_era_data_kept,             // R41 Eras: no rewind without consent
     count_
 };
 

@@ -208,6 +208,11 @@ std::vector<key_entry> failover_keys() {
         {"max_lag", "a standby further behind is not promoted automatically",
          [](S s) { return format_size(s.max_lag_bytes); },
          size_key(&cluster_settings::max_lag_bytes)},
+        {"primary_wait",
+         "after a cold start or a shutdown, how long a standby that lacks WAL waits for the "
+         "primary",
+         [](S s) { return format_duration(s.primary_wait); },
+         duration_key(&cluster_settings::primary_wait)},
     };
 }
 

@@ -39,6 +39,7 @@ struct cluster_settings {
     crash_policy on_crash = crash_policy::promote;
     duration recovery_limit = std::chrono::minutes(1);  // 0: none
     std::uint64_t max_lag_bytes = 16ULL << 20U;
+    duration primary_wait = std::chrono::minutes(5);  // R36
     unsigned synchronous = 0;
     bool strict = false;
     duration degrade_delay = std::chrono::seconds(10);

@@ -12,14 +12,20 @@ namespace repld::protocol {
 namespace {
 
 // In the order of `message`.
-constexpr std::array<std::string_view, 16> kinds{
+constexpr std::array<std::string_view, 17> kinds{
     "prevote_request", "prevote_answer",    "prepare",         "promise_answer",
     "accept",          "heartbeat",         "grant_answer",    "release",
     "fenced",          "handover_question", "handover_answer", "readmit_request",
-    "readmit_answer",  "upstream_question", "upstream_answer", "postmaster_lost"};
+    "readmit_answer",  "upstream_question", "upstream_answer", "postmaster_lost",
+    "era_notice"};
 static_assert(kinds.size() == std::variant_size_v<message>);
 
 constexpr std::size_t usual_bytes = 600;
+
+constexpr auto waiver_fields = [](auto codec, auto& waived) {
+    codec("missing_wal", waived.missing_wal);
+    codec("overrides", waived.overrides);
+};
 
 template <class Codec>
 void fields(Codec c, typename Codec::template of<prevote_request>& m) {
@@ -27,6 +33,7 @@ void fields(Codec c, typename Codec::template of<prevote_request>& m) {
     c("position", m.position);
     c("accepted_under", m.accepted_under);
     c("version", m.version);
+    c.object("waived", m.waived, waiver_fields);
 }
 
 template <class Codec>
@@ -55,6 +62,7 @@ void fields(Codec c, typename Codec::template of<prepare>& m) {
     c("attempt", m.attempt);
     c("position", m.position);
     c("token", m.token);
+    c.object("waived", m.waived, waiver_fields);
 }
 
 template <class Codec>
@@ -91,6 +99,7 @@ void fields(Codec c, typename Codec::template of<envelope>& from) {
     c("remembers", from.remembers);
     c("remembers_boot", from.remembers_boot);
     c("remembers_start", from.remembers_start);
+    c("era", from.era);
 }
 
 // For the two above: it does not see later declarations.
@@ -140,6 +149,7 @@ void fields(Codec c, typename Codec::template of<release>& m) {
     c("successor", m.successor);
     c("end", m.end);
     c.if_set("why", m.why);
+    c.if_set("host_ends", m.host_ends);
 }
 
 template <class Codec>
@@ -193,6 +203,11 @@ void fields(Codec c, typename Codec::template of<postmaster_lost>& m) {
     c("under", m.under);
 }
 
+template <class Codec>
+void fields(Codec c, typename Codec::template of<era_notice>& m) {
+    notice_fields(c, m);
+}
+
 // `kind`: a place in `kinds`.
 template <std::size_t Kind = 0>
 message read_message(const json& body, std::size_t kind) {
@@ -232,7 +247,8 @@ std::optional<message_received> read_as(std::string_view text) {
 
 std::string encode_message(const envelope& from, const message& body) {
     // Older daemons would complain of a kind that they do not know.
-    const bool hint = std::holds_alternative<postmaster_lost>(body);
+    const bool hint =
+        std::holds_alternative<postmaster_lost>(body) || std::holds_alternative<era_notice>(body);
     std::string text = "{";
     text.reserve(usual_bytes);
     std::visit(

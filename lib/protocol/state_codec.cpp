@@ -132,8 +132,35 @@ void fields(Codec c, typename Codec::template of<accepted_value>& accepted) {
     c("value", accepted.value);
 }
 
+template <class Codec>
+void fields(Codec c, typename Codec::template of<era_record>& era) {
+    c("id", era.id);
+    c.list("lost", era.lost, members_max, [](auto codec, auto& m) { fields(codec, m); });
+}
+
 // For the types above: it does not see later declarations.
 constexpr auto each = [](auto codec, auto& value) { fields(codec, value); };
+
+// Released daemons refuse an unknown key in "settings", so newer keys are fields beside it.
+bool is_newer(const setting_row& row) {
+    return row.key == "primary_wait";
+}
+
+void newer_settings(text_writer c, const cluster_settings& settings) {
+    for (const setting_row& row : list_settings(settings))
+        if (is_newer(row) && row.value != row.default_value) c(row.key.c_str(), row.value);
+}
+
+void newer_settings(field_reader c, cluster_settings& settings) {
+    for (const setting_row& row : list_settings(settings)) {
+        std::optional<std::string> text;
+        if (is_newer(row)) c(row.key.c_str(), text);
+        if (!text) continue;
+        const auto changed = with_setting(settings, row.key, *text);
+        if (!changed) throw bad_field{changed.error().message};
+        settings = *changed;
+    }
+}
 
 template <class Codec>
 void fields(Codec c, typename Codec::template of<cluster_state>& s) {
@@ -151,6 +178,8 @@ void fields(Codec c, typename Codec::template of<cluster_state>& s) {
     c.object("switchover", s.switchover, each);
     c.object("planned", s.planned, each);
     c.object("upgraded", s.upgraded, each);
+    c.object("forced", s.forced, each);
+    newer_settings(c, s.settings);
 }
 
 // All but the closed ballots, which are no objects.
@@ -177,6 +206,26 @@ void fields(Codec c, typename Codec::template of<durable_state>& s) {
     c("written", s.written);
     c.list("starts", s.starts, starts_max, each);
     c.by_id("peers", s.peers, peers_max, each);
+    c.object("other_era", s.other_era, notice_fields);
+    c("old_era_data", s.old_era_data);
+}
+
+template <class Codec>
+void fields(Codec c, typename Codec::template of<node_report>& r) {
+    c("accepted", r.accepted);
+    c.object("other_era", r.other_era, notice_fields);
+    c("written", r.written);
+    c("lease_runs", r.lease_runs);
+    c("leads_without_primary", r.leads_without_primary);
+    c("went_back", r.went_back);
+    c("pause_overridden", r.pause_overridden);
+    c("cannot_vote", r.cannot_vote);
+    c("position", r.position);
+    c("settled", r.settled);
+    c("ancestors", r.ancestors);
+    c("holds_nothing", r.holds_nothing);
+    c("unsure", r.unsure);
+    c("why_not_candidate", r.why_not_candidate);
 }
 
 // A value that is an object of its fields.
@@ -218,7 +267,8 @@ wal_position read_position(const json& object, const char* key) {
 void append_json(std::string& out, const cluster_settings& settings) {
     out += '{';
     const text_writer c(out);
-    for (const setting_row& row : list_settings(settings)) c(row.key.c_str(), row.value);
+    for (const setting_row& row : list_settings(settings))
+        if (!is_newer(row)) c(row.key.c_str(), row.value);
     out += '}';
 }
 
@@ -264,6 +314,20 @@ result<member> decode_member(const json& body) {
         return read_object<member>(body);
     } catch (const bad_field& bad) {
         return error{errc::protocol, "invalid description of a node", bad.text};
+    }
+}
+
+json encode(const node_report& report) {
+    std::string text;
+    append_object(text, report);
+    return json::parse(text);
+}
+
+result<node_report> decode_report(const json& body) {
+    try {
+        return read_object<node_report>(body);
+    } catch (const bad_field& bad) {
+        return error{errc::protocol, "invalid report of a node", bad.text};
     }
 }
 

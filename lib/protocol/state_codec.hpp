@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/durable_state.hpp"
+#include "core/remedy.hpp"
 #include "core/result.hpp"
 
 namespace repld::protocol {
@@ -32,5 +33,15 @@ void append_json(std::string& out, const last_written& w);
 [[nodiscard]] ballot read_ballot(const nlohmann::json& object, const char* key);
 [[nodiscard]] last_written read_written(const nlohmann::json& object, const char* key);
 [[nodiscard]] wal_position read_position(const nlohmann::json& object, const char* key);
+
+[[nodiscard]] nlohmann::json encode(const node_report& report);
+[[nodiscard]] result<node_report> decode_report(const nlohmann::json& body);
+
+// Both a message and a part of the durable state.
+inline constexpr auto notice_fields = [](auto codec, auto& notice) {
+    codec("era", notice.era);
+    codec("leader", notice.leader);
+    codec("address", notice.address);
+};
 
 }  // namespace repld::protocol

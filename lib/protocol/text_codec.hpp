@@ -245,6 +245,16 @@ private:
         rest_->remove_prefix(text.size());
         expect("\"");
     }
+    void get(node_set& ids) const {
+        expect("[");
+        while (!rest_->empty() && !rest_->starts_with(']')) {
+            if (!ids.empty()) expect(",");
+            node_id id = 0;
+            get(id);
+            ids.insert(id);
+        }
+        expect("]");
+    }
     void get(ballot& b) const { pair(b.term, b.node); }
     void get(wal_position& p) const { pair(p.timeline, p.end.value); }
     template <class A, class B>

@@ -88,6 +88,7 @@ foreach(topic
     ways_out
     layouts
     force
+    exits
     own_way
     footprint
     import_repmgr

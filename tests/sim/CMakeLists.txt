@@ -16,6 +16,7 @@ add_library(repld_sim_engine STATIC
   commits.cpp
   daemon.cpp
   decisions.cpp
+  disasters.cpp
   disk.cpp
   faults.cpp
   guard.cpp
@@ -52,6 +53,7 @@ add_library(repld_sim_search STATIC
   generate_aimed_leases.cpp
   generate_aimed_sets.cpp
   generate_aimed_votes.cpp
+  generate_disasters.cpp
   generate_faults.cpp
   generate_mixes.cpp
   generate_mixes_aimed.cpp
@@ -79,10 +81,11 @@ set_tests_properties(sim.text PROPERTIES LABELS sim TIMEOUT 120)
 add_test(NAME sim.stories COMMAND repld_sim --stories ${CMAKE_CURRENT_SOURCE_DIR}/stories)
 add_test(NAME sim.determinism COMMAND repld_sim --from 1 --seconds 4 --check-determinism --quiet)
 add_test(NAME sim.schedules COMMAND repld_sim --from 1 --schedules 15000 --quiet)
+add_test(NAME sim.disasters COMMAND repld_sim --from 1 --schedules 5000 --mix disasters --quiet)
 add_test(NAME sim.fingerprints
   COMMAND repld_sim --fingerprints ${CMAKE_CURRENT_SOURCE_DIR}/fingerprints)
 add_test(NAME sim.selection COMMAND repld_sim --seconds 10 --quiet)
 add_test(NAME sim.mutants COMMAND repld_sim --from 1 --mutants --quiet)
-foreach(test fingerprints stories determinism schedules selection mutants)
+foreach(test fingerprints stories determinism schedules disasters selection mutants)
   set_tests_properties(sim.${test} PROPERTIES LABELS sim TIMEOUT 600 RUN_SERIAL TRUE)
 endforeach()

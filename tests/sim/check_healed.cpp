@@ -167,6 +167,7 @@ bool world::seems_paused() const {
 }
 
 void world::look_at_health() {
+    if (operator_acts_) return look_for_exit();
     auto why = why_not_healthy();
     if (why && seems_paused()) resume_after_calm();
     if (result_.writes != writes_seen_) last_write_seen_ = now_;

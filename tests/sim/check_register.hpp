@@ -27,6 +27,7 @@ public:
     // Raised whenever an accepted value changed on some disk.
     [[nodiscard]] std::uint64_t changes() const { return changes_; }
     void member_may_go(node_id id) { may_go_.insert(id); }
+    [[nodiscard]] bool may_go(node_id id) const { return may_go_.contains(id); }
 
 private:
     [[nodiscard]] std::optional<std::string> commits(const accepted_value& value);

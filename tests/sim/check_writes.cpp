@@ -145,10 +145,16 @@ bool world::only_its_server_died(const host& dead) const {
     return crashes == 1;
 }
 
-// Since the last heartbeat that a voter may have heard; the lead ends two of them later.
+// Since the last heartbeat that a voter may have heard. Commits are held two of them later, or
+// else acknowledged until the longest lease of the run ends.
 std::uint64_t world::written_unheard() const {
-    const duration unheard =
-        4 * register_.committed()->value.settings.heartbeat_interval + what_.delay_max;
+    const cluster_settings& settings = register_.committed()->value.settings;
+    duration unheard = 4 * settings.heartbeat_interval;
+    if (!settings.hold_commits) unheard = std::max(unheard, what_.settings.lease_duration);
+    for (const fault& f : what_.faults)
+        if (f.kind == fault_kind::set_lease && !settings.hold_commits)
+            unheard = std::max<duration>(unheard, std::chrono::milliseconds(f.amount));
+    unheard += what_.delay_max;
     const auto interval = std::max<duration>(what_.write_interval, std::chrono::microseconds(500));
     return static_cast<std::uint64_t>(unheard / interval) * 1600;
 }
@@ -170,6 +176,11 @@ void world::check_loss(host& h, branch_id fresh) {
         return find(checker::p3_lost_too_much,
                     h.name + " became writable without " + std::to_string(lost) +
                         " bytes of acknowledged commits that " + old.name + " could have given");
+    // In a pause a primary that is cut off keeps writing (R34).
+    const auto pauses = [](const fault& f) { return f.kind == fault_kind::pause_cluster; };
+    if (bound < cluster_settings{}.max_lag_bytes &&
+        std::any_of(what_.faults.begin(), what_.faults.end(), pauses))
+        return;
     if (lost > bound + written_unheard())
         find(checker::p3_lost_too_much,
              h.name + " became writable without " + std::to_string(lost) +

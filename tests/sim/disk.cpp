@@ -87,6 +87,7 @@ void world::put_back(host& h, duration then, bool with_data) {
 void world::check_state_file(host& h, const durable_state& before) {
     keep_moment(h);
     if (h.is_copy) return;
+    check_era(h, before);
     const std::uint64_t changes = register_.changes();
     const version_number committed =
         register_.committed() ? register_.committed()->value.version : 0;

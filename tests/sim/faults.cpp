@@ -77,6 +77,8 @@ void world::fault_begins(std::uint32_t index) {
         case fault_kind::switchover:
         case fault_kind::fence_command:
         case fault_kind::choose_upstream: return begin_people(f);
+        case fault_kind::lose_hosts: return lose_hosts(f);
+        case fault_kind::lost_hosts_boot: lost_boot_ = &f; return;
         case fault_kind::count_: return;
     }
 }

@@ -56,6 +56,7 @@ void put_settings(schedule& s, const mix& m, dice& d) {
     set.on_crash = d.percent(70) ? crash_policy::promote : crash_policy::restart;
     set.hold_commits = d.percent(70);
     set.degrade_delay = d.ms(4, 20) * 100;
+    set.primary_wait = set.degrade_delay * 4;
     if (!d.percent(m.synchronous_percent)) return;
     const auto data = std::count_if(s.hosts.begin(), s.hosts.end(), [](auto& h) { return h.data; });
     set.synchronous = data >= 4 && d.percent(40) ? 2 : 1;

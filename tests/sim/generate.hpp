@@ -44,7 +44,8 @@ struct mix {
 };
 
 [[nodiscard]] std::span<const mix> all_mixes();
-[[nodiscard]] std::vector<mix> aimed_mixes();  // the part of them that aims
+[[nodiscard]] std::vector<mix> aimed_mixes();     // the part of them that aims
+[[nodiscard]] std::vector<mix> disaster_mixes();  // the part that loses hosts for good
 [[nodiscard]] const mix* find_mix(std::string_view name);
 // For "all": the mix that this seed takes.
 [[nodiscard]] const mix& mix_of_seed(std::uint64_t seed);

@@ -233,8 +233,8 @@ std::vector<mix> mixes_of_people() {
 const std::vector<mix>& mix_table() {
     static const std::vector<mix> all = [] {
         std::vector<mix> mixes;
-        for (const auto& part :
-             {mixes_of_hosts(), mixes_of_values(), mixes_of_people(), aimed_mixes()})
+        for (const auto& part : {mixes_of_hosts(), mixes_of_values(), mixes_of_people(),
+                                 aimed_mixes(), disaster_mixes()})
             mixes.insert(mixes.end(), part.begin(), part.end());
         return mixes;
     }();

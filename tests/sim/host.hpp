@@ -93,6 +93,7 @@ struct host {
     host_setup setup;
     std::string machine_id;
     bool is_copy = false;
+    bool lost = false;         // for good, as far as the operator knows
     bool joined = false;       // has entered the cluster
     bool on = true;            // the machine is powered
     std::uint32_t serial = 0;  // of this boot

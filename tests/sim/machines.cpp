@@ -104,7 +104,7 @@ void world::machine_off(host& h, duration back_after) {
 }
 
 void world::machine_on(host& h) {
-    if (h.on) return;
+    if (h.on || h.lost) return;
     h.on = true;
     close_streams(h);
     tell(h.name, "the machine is up again");

@@ -364,6 +364,18 @@ std::vector<mutant> guard_mutants() {
          3000,
          false,
          asynchronous},
+        {"eras_ignored",
+         "R41: a forced quorum starts a new era",
+         {r::eras},
+         {},
+         {"returning_hosts"},
+         {checker::era, checker::no_exit}},
+        {"old_era_rewound",
+         "R41: the writes of an earlier era are not rewound without consent",
+         {r::old_era_data_kept},
+         {},
+         {"returning_hosts"},
+         {checker::era}},
     };
 }
 

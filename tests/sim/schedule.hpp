@@ -73,6 +73,10 @@ enum class fault_kind {
     switchover,       // to a
     fence_command,    // from now on a's fence_command works (b = 1) or fails (b = 0)
     choose_upstream,  // a is to stream from b; b = 0: from the primary
+    // From here on the operator does what `cluster explain` recommends.
+    lose_hosts,       // those in the bit mask `amount`, but not the last one with usable data
+    lost_hosts_boot,  // `amount` ms after a quorum is forced; for `lasts` they reach only each
+                      // other
     count_
 };
 
@@ -149,6 +153,8 @@ enum class checker {
     invariant_sync_set,
     cascade,
     archive,
+    era,      // R41: a node went back to an earlier era, or that era's data was discarded unasked
+    no_exit,  // R43: the recommended commands do not lead to exactly one primary
     crash
 };
 

@@ -18,6 +18,7 @@ void world::go_on(host& h, const rejoin_server& t) {
     running_task& task = h.daemon.task;
     switch (task.stage) {
         case 0:
+            check_rejoin(h);
             if (const host* source = running_primary(t.upstream, h); source == nullptr)
                 return finish_task(h, false, "the source is not a running primary", std::nullopt,
                                    !pg.half_rewound);

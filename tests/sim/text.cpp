@@ -154,6 +154,8 @@ std::string name_of(checker c) {
         case checker::invariant_sync_set: return "synchronous set";
         case checker::cascade: return "cascade";
         case checker::archive: return "archive";
+        case checker::era: return "era";
+        case checker::no_exit: return "no exit";
         case checker::crash: return "crash";
     }
     return "?";

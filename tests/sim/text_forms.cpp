@@ -64,6 +64,8 @@ constexpr std::array<fault_form, static_cast<std::size_t>(k::count_)> forms{{
     {k::switchover, "switchover", o::node, o::none, m::none, false},
     {k::fence_command, "fence_command", o::node, o::works, m::none, false},
     {k::choose_upstream, "choose_upstream", o::node, o::upstream, m::none, false},
+    {k::lose_hosts, "lose_hosts", o::none, o::none, m::nodes, false},
+    {k::lost_hosts_boot, "lost_hosts_boot", o::none, o::none, m::milliseconds, true},
 }};
 
 constexpr bool in_order() {
@@ -77,7 +79,8 @@ constexpr std::array<std::string_view, std::variant_size_v<message>> names{
     "prevote_request", "prevote_answer",    "prepare",         "promise_answer",
     "accept",          "heartbeat",         "grant_answer",    "release",
     "fenced",          "handover_question", "handover_answer", "readmit_request",
-    "readmit_answer",  "upstream_question", "upstream_answer", "postmaster_lost"};
+    "readmit_answer",  "upstream_question", "upstream_answer", "postmaster_lost",
+    "era_notice"};
 
 template <std::size_t Index, class Message>
 constexpr bool is_at = std::is_same_v<std::variant_alternative_t<Index, message>, Message>;

@@ -79,6 +79,9 @@ constexpr std::array<rule_name, static_cast<std::size_t>(rule::count_)> rule_nam
     {rule::delayed_stands_back, "delayed_stands_back"},
     {rule::answered_before_start, "answered_before_start"},
     {rule::old_data_rest, "old_data_rest"},
+    {rule::waits_for_primary, "waits_for_primary"},
+    {rule::eras, "eras"},
+    {rule::old_era_data_kept, "old_era_data_kept"},
 }};
 
 constexpr bool rules_in_order() {

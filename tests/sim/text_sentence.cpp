@@ -146,6 +146,8 @@ std::string people(const fault& f) {
         case fault_kind::switchover: return "a person asks for a switchover to " + a;
         case fault_kind::fence_command:
             return "from now on the fence_command of " + a + (f.b != 0 ? " works" : " fails");
+        case fault_kind::lose_hosts: return "hosts are lost for good";
+        case fault_kind::lost_hosts_boot: return "lost hosts will boot after a forced quorum";
         case fault_kind::choose_upstream:
             return "a person wants " + a + " to stream from " +
                    (f.b == 0 ? std::string("the primary") : node(f.b));

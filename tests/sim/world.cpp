@@ -248,6 +248,7 @@ host* world::machine_of(node_id id) {
 }
 
 void world::find(checker by, std::string text) {
+    if (is_waived(by)) return;
     if (unnoticed_ && by != checker::crash && by != checker::p5_not_healed) {
         result_.healed = true;
         ended_ = true;
@@ -281,8 +282,10 @@ void world::begin() {
 outcome world::finish() {
     if (!ended_) {
         loop(origin_ + what_.calm_at + what_.patience);
-        if (!ended_ && only_a_person_can_heal()) {
-            result_.healed = true;
+        if (!ended_ && (operator_acts_ || only_a_person_can_heal())) {
+            operator_acts_ = true;
+            loop(now_ + 2 * what_.patience);
+            if (!ended_) find(checker::no_exit, "no exit: " + ill_because_);
             ended_ = true;
         }
         if (!ended_)

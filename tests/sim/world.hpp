@@ -249,6 +249,19 @@ private:
     void force_resume(node_id at);
     void fence_by_person(node_id at);
 
+    // --- disasters.cpp
+    void lose_hosts(const fault& f);
+    [[nodiscard]] bool has_usable_data(const host& h) const;
+    void follow_recommendation();
+    void carry_out(const remedy& advised);
+    void order(host& h, decltype(operator_request::what) what, std::string text);
+    void boot_lost_hosts();
+    void look_for_exit();
+    [[nodiscard]] std::optional<std::string> why_no_single_primary() const;
+    void check_era(const host& h, const durable_state& before);
+    void check_rejoin(const host& h);
+    [[nodiscard]] bool is_waived(checker by) const;
+
     // --- check_leases.cpp, check_writes.cpp, check_sync.cpp, check_cascade.cpp, check_healed.cpp
     void check_leases();
     [[nodiscard]] bool is_excused(host& h);
@@ -318,6 +331,16 @@ private:
     std::string ill_because_;
     duration resume_asked_{};
     unsigned resume_tries_ = 0;
+
+    // disasters.cpp
+    bool operator_acts_ = false;
+    bool loss_accepted_ = false;
+    era_id forced_era_;  // all that the operator has started
+    const fault* lost_boot_ = nullptr;
+    std::uint64_t returned_ = 0;  // bit mask of the lost hosts that have booted
+    std::optional<duration> boots_at_, reachable_at_;
+    std::pair<remedy::step, node_id> advice_{};
+    duration advice_since_{};
     std::map<std::string, std::string> last_told_;
 };
 

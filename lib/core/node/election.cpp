@@ -149,8 +149,16 @@ void election::ask(candidacy& c) {
     c.opinions.clear();
     c.again_at.reset();
     c.again_after = news_pause;
-    out_.post_all(rounds_.everybody(), question_of(c));
+    out_.post_all(electorate(), question_of(c));
     judge_opinions();
+}
+
+// The newest value may name voters that this node's own does not.
+std::vector<node_id> election::electorate() const {
+    std::vector<node_id> ids = rounds_.everybody();
+    for (const member& m : others_.newest().value.members)
+        if (durable_.state()->find(m.id) == nullptr) ids.push_back(m.id);
+    return ids;
 }
 
 void election::plan_to_ask_again(candidacy& c) {
@@ -169,7 +177,7 @@ void election::ask_again(candidacy& c) {
 }
 
 prevote_request election::question_of(const candidacy& c) const {
-    prevote_request question{c.attempt, c.position, {}, 0};
+    prevote_request question{c.attempt, c.position, {}, 0, mandate_.waived()};
     if (durable_.accepted) {
         question.accepted_under = durable_.accepted->under;
         question.version = durable_.accepted->value.version;
@@ -270,7 +278,8 @@ void election::send_prepare(candidacy& c) {
     own.voided = in_force(rule::void_in_s) ? durable_.voided : 0;
     own.unsure = postgres_.is_unsure();
     c.promises[config_.id] = std::move(own);
-    out_.post_all(rounds_.everybody(), prepare{c.under, c.attempt, c.position, guard_.token()},
+    out_.post_all(electorate(),
+                  prepare{c.under, c.attempt, c.position, guard_.token(), mandate_.waived()},
                   written);
     out_.say(
         severity::notice, "election",
@@ -324,6 +333,7 @@ void election::hear(const envelope& from, const release& m) {
         how += ": " + m.why;
     const bool covered = voter_.close(m.closed, how, promise_follows);
     note_unsent(m);
+    if (m.host_ends && !others_.leader()) others_.hear_shutdown();
     if (auto* c = candidate(); c && c->at == candidacy::phase::asking) plan_to_ask_again(*c);
     if (covered) successor_.hear(m);
 }

@@ -77,6 +77,7 @@ private:
     void ask_owner();
     void start();
     void ask(candidacy& c);
+    [[nodiscard]] std::vector<node_id> electorate() const;
     void plan_to_ask_again(candidacy& c);
     void ask_again(candidacy& c);
     [[nodiscard]] prevote_request question_of(const candidacy& c) const;
@@ -91,6 +92,7 @@ private:
     [[nodiscard]] std::string refusals(const candidacy& c) const;
     [[nodiscard]] bool lacks_news(const prevote_answer& o) const;
     [[nodiscard]] std::optional<std::string> better_candidate(const candidacy& c) const;
+    [[nodiscard]] std::optional<std::string> ahead_of_forced(const candidacy& c) const;
     void judge_opinions();
     bool catch_up_first(candidacy& c);
     [[nodiscard]] std::optional<std::string> worth_waiting_for(const candidacy& c) const;
@@ -98,7 +100,8 @@ private:
 
     // election_promises.cpp
     void judge_promises();
-    [[nodiscard]] bool holds_everything(const cluster_state& newest_value) const;
+    [[nodiscard]] bool needs_sync_quorum(const cluster_state& newest_value) const;
+    [[nodiscard]] timeline_id next_timeline(const candidacy& c, const cluster_state& value) const;
     [[nodiscard]] ballot_answer counts_for_sync(const cluster_state& newest_value,
                                                 const candidacy& c, node_id id) const;
     [[nodiscard]] tally judge_unsure(const cluster_state& newest_value, const candidacy& c) const;

@@ -55,6 +55,7 @@ bool election::lacks_news(const prevote_answer& o) const {
 
 // R37: why another node that has answered goes first; nothing: none does.
 std::optional<std::string> election::better_candidate(const candidacy& c) const {
+    if (standing_.waives_missing_wal()) return ahead_of_forced(c);
     const cluster_state known = newest_known(c).value;
     const auto refuses = [&](node_id id) { return turned_away_by(id, server_.cannot_follow, c); };
     const contender me{config_.id, locate(known, c.position).counts, server_.replay_time,
@@ -77,6 +78,22 @@ std::optional<std::string> election::better_candidate(const candidacy& c) const 
         return durable_.name_of(best.id) + " would be writable sooner (replay here needs about " +
                format_duration(std::chrono::ceil<std::chrono::seconds>(me.replay_time)) + ")";
     return durable_.name_of(best.id) + " is preferred";
+}
+
+// R39: a forced quorum gives up the WAL of the lost nodes, not that of the remaining ones.
+std::optional<std::string> election::ahead_of_forced(const candidacy& c) const {
+    if (!mandate_.forces_quorum()) return std::nullopt;
+    const cluster_state known = mandate_.without_lost(newest_known(c).value);
+    const wal_position mine = measured(known, c.position, postgres_.own_worth(), server_.ancestors);
+    for (const auto& [id, o] : c.opinions) {
+        const member* other = known.find(id);
+        if (other == nullptr || other->role != node_role::data) continue;
+        if (!o.position && !o.unsure)
+            return "the WAL position of " + durable_.name_of(id) + " is not known";
+        if (o.can_serve && measured(known, o.position, o.settled, o.ancestors) > mine)
+            return durable_.name_of(id) + " has more WAL";
+    }
+    return std::nullopt;
 }
 
 void election::judge_opinions() {
@@ -121,17 +138,15 @@ void election::judge_opinions() {
     if (outcome == tally::won)
         if (const auto why = eligibility_.why_not_by(newest_value, c->position))
             return standing_.fail(why->reason, why->details, first_wait);
-    if (outcome == tally::won && known.sync && in_force(rule::prevote)) {
+    if (outcome == tally::won && needs_sync_quorum(known) && in_force(rule::prevote)) {
         // R25: data that went back do not count, this node's own included.
         const auto of_s = [&](node_id id) {
             const bool counts = id != config_.id || durable_.voided == 0 || asks_for_all(known) ||
                                 !in_force(rule::void_in_s);
             return counts ? opinion(id) : ballot_answer::no;
         };
-        outcome = in_force(rule::sync_quorum) && !holds_everything(known)
-                      ? count_sync(*known.sync, of_s)
-                      : tally::won;
-        if (outcome == tally::won && in_force(rule::sync_quorum) && !holds_everything(known)) {
+        outcome = count_sync(*known.sync, of_s);
+        if (outcome == tally::won) {
             outcome = judge_unsure(known, *c);
             // A node that is ahead may be caught up with, when all have said how far they are.
             if (outcome != tally::won && !late && !all_said) return;
@@ -189,13 +204,14 @@ std::optional<std::string> election::worth_waiting_for(const candidacy& c) const
 bool election::catch_up_first(candidacy& c) {
     if (!in_force(rule::catches_up) || voter_.lease_granted()) return false;
     const cluster_state known = newest_known(c).value;
-    const unsigned attempts_max = known.sync ? 3 : 1;
+    const unsigned attempts_max = known.sync || standing_.waives_missing_wal() ? 3 : 1;
     if (c.caught_up >= attempts_max || locate(known, c.position).is != lineage::relation::on_branch)
         return false;
     node_id source = 0;
     wal_position best = locate(known, c.position).counts;
     for (const auto& [id, opinion] : c.opinions) {
-        if (could_lead(known, id, opinion) || !opinion.can_serve || !opinion.position) continue;
+        if (!opinion.can_serve || !opinion.position) continue;
+        if (could_lead(known, id, opinion) && !standing_.waives_missing_wal()) continue;
         // A server that left the history would send WAL that does not belong to it.
         if (by_history(known, opinion.ancestors, *opinion.position) != *opinion.position ||
             locate(known, *opinion.position).is != lineage::relation::on_branch)
@@ -207,7 +223,7 @@ bool election::catch_up_first(candidacy& c) {
     if (source == 0) return false;
     out_.say(severity::notice, "catch_up",
              "fetches the WAL up to " + to_string(best) + " from " + durable_.name_of(source) +
-                 ", which cannot lead itself");
+                 (standing_.waives_missing_wal() ? "" : ", which cannot lead itself"));
     ++c.caught_up;
     c.at = candidacy::phase::catching_up;
     c.deadline = now_ + catch_up_limit + std::chrono::seconds(1);
@@ -235,8 +251,7 @@ bool election::fence_the_silent(const candidacy& c) {
     const cluster_state known = newest_known(c).value;
     if (count_votes(known, silent) != tally::won) return false;
     // It would be of no use if too few of S agreed to the election that follows.
-    if (known.sync && !holds_everything(known) && count_sync(*known.sync, silent) != tally::won)
-        return false;
+    if (needs_sync_quorum(known) && count_sync(*known.sync, silent) != tally::won) return false;
     fencing_.run(closed);
     return true;
 }

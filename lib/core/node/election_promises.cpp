@@ -9,6 +9,7 @@
 #include "core/node/election.hpp"
 #include "core/promises.hpp"
 #include "core/sync_set.hpp"
+#include "core/units.hpp"
 
 namespace repld {
 
@@ -57,10 +58,9 @@ void election::judge_promises() {
                 describe(*basis.value.sync, basis.value) + ")";
     // R20: and q members of S, which together hold every acknowledged commit.
     if (basis.value.sync && outcome == tally::won && in_force(rule::candidate_in_s) &&
-        !basis.value.sync->members.contains(config_.id))
+        !basis.value.sync->members.contains(config_.id) && !standing_.waives_missing_wal())
         outcome = tally::lost;
-    if (basis.value.sync && outcome == tally::won && in_force(rule::sync_quorum) &&
-        !holds_everything(basis.value)) {
+    if (outcome == tally::won && needs_sync_quorum(basis.value)) {
         outcome = count_sync(*basis.value.sync,
                              [&](node_id id) { return counts_for_sync(basis.value, *c, id); });
         if (outcome == tally::won) {
@@ -85,9 +85,12 @@ void election::judge_promises() {
 // The leader of the newest value holds every acknowledged commit: those since its election are its
 // own, and it had the earlier ones when it was elected. So it needs no other member of S (R20),
 // unless its own data went back.
-bool election::holds_everything(const cluster_state& newest_value) const {
-    return newest_value.leader == config_.id &&
-           (durable_.voided == 0 || !in_force(rule::void_in_s)) && !durable_.data_unsure;
+bool election::needs_sync_quorum(const cluster_state& newest_value) const {
+    const bool holds_everything = newest_value.leader == config_.id &&
+                                  (durable_.voided == 0 || !in_force(rule::void_in_s)) &&
+                                  !durable_.data_unsure;
+    return newest_value.sync && !holds_everything && !standing_.waives_missing_wal() &&
+           in_force(rule::sync_quorum);
 }
 
 // A member of S may not know yet that it is one, and so not have measured the candidate (R16): the
@@ -161,6 +164,23 @@ void election::keep_as_member(cluster_state& value) {
              "its removal from the cluster is called off: it is to be the primary");
 }
 
+// R26: higher than every number that any node has seen, with one number left out. A server that is
+// promoted by hand takes the number after its own, which the register therefore never uses.
+timeline_id election::next_timeline(const candidacy& c, const cluster_state& value) const {
+    timeline_id highest = std::max(value.last_timeline(), c.position.timeline);
+    for (const auto& [id, opinion] : c.opinions)
+        if (opinion.position) highest = std::max(highest, opinion.position->timeline);
+    for (const auto& [id, promise] : c.promises)
+        if (promise.position) highest = std::max(highest, promise.position->timeline);
+    if (!mandate_.forces_quorum()) return highest + (in_force(rule::timelines_leave_gaps) ? 2 : 1);
+    // R41: an odd step, which no election among the lost nodes takes, and a different one on each
+    // node, in case they are forced too.
+    const auto earlier = std::count_if(value.members.begin(), value.members.end(), [&](auto& m) {
+        return m.role == node_role::data && m.id < config_.id;
+    });
+    return highest + 3 + 2 * static_cast<timeline_id>(earlier);
+}
+
 void election::win(const candidacy& c, const accepted_value& basis) {
     cluster_state value = basis.value;
     if (const auto why = eligibility_.why_not_by(basis, c.position))
@@ -179,14 +199,13 @@ void election::win(const candidacy& c, const accepted_value& basis) {
         value.sync->members.insert(config_.id);
         value.sync->quorum = 1;
     }
-    // R26: higher than every number that any node has seen, with one number left out. A server that
-    // is promoted by hand takes the number after its own, which the register therefore never uses.
-    timeline_id highest = std::max(value.last_timeline(), c.position.timeline);
-    for (const auto& [id, opinion] : c.opinions)
-        if (opinion.position) highest = std::max(highest, opinion.position->timeline);
-    for (const auto& [id, promise] : c.promises)
-        if (promise.position) highest = std::max(highest, promise.position->timeline);
-    const timeline_id next = highest + (in_force(rule::timelines_leave_gaps) ? 2 : 1);
+    // R43: whatever S promised is void. It grows again from this node by the steps of R21.
+    if (value.sync && standing_.waives_missing_wal())
+        value.sync = synchronous_set{{config_.id}, 1, {}};
+    const accepted_value with_lost = newest_of(c.promises, durable_.accepted);
+    if (mandate_.forces_quorum()) mandate_.start_era(value, with_lost.value);
+    const timeline_id next = next_timeline(c, with_lost.value);
+    const std::uint64_t lost = eligibility_.known_loss();
     value.timelines.push_back({next, c.position.timeline, c.position.end, c.under});
     if (value.timelines.size() > timelines_max)
         value.timelines.erase(value.timelines.begin(), value.timelines.end() - timelines_max);
@@ -199,10 +218,14 @@ void election::win(const candidacy& c, const accepted_value& basis) {
     // WAL that this one lacks.
     postgres_.trust_data();
     standing_.settle();
-    out_.say(severity::notice, "elected",
-             "was promised ballot " + to_string(c.under) + " by a majority, after " +
-                 voter_.end_of_lease(),
-             std::move(evidence));
+    postgres_.leave_old_era();
+    std::string text = "was promised ballot " + to_string(c.under) + " by a majority, after " +
+                       voter_.end_of_lease();
+    if (lost > 0) {
+        text += "; at least " + format_size(lost) + " of the last primary's WAL is missing here";
+        evidence.emplace_back("lost_bytes", std::to_string(lost));
+    }
+    out_.say(severity::notice, "elected", std::move(text), std::move(evidence));
     leader_.be_elected(c.under, c.attempt, std::move(value));
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/node/eras.hpp"
 #include "core/sync_set.hpp"
 #include "core/units.hpp"
 
@@ -12,6 +13,8 @@ namespace {
 // PostgreSQL itself writes up to a page of WAL after a promotion. It contains no commit of a
 // client.
 constexpr std::uint64_t written_unasked = 8192;
+// Two servers with the same records may report positions that differ by this much.
+constexpr std::uint64_t page_header = 40;
 
 // When no lease runs any more, the last leader leaves the others so much time before it stands
 // against the owner's wish.
@@ -39,12 +42,21 @@ eligibility::eligibility(const node_config& config, outbox& out, const standing&
 std::optional<std::string> eligibility::why_not_candidate() const {
     const bool asked = standing_.is_asked();
     if (auto why = why_not_candidate(asked)) return why;
-    const std::uint64_t lost = asked || durable_.state()->sync ? 0 : known_loss();
-    if (lost <= std::max(durable_.state()->settings.max_lag_bytes, written_unasked) ||
-        worth_salvaging())
-        return std::nullopt;
-    return "it lacks " + format_size(lost) +
-           " that the last primary has written, more than max_lag";
+    const cluster_state& newest = others_.newest().value;
+    const std::uint64_t lost = asked || newest.sync ? 0 : known_loss();
+    if (lost == 0 || worth_salvaging()) return std::nullopt;
+    const cluster_settings& settings = newest.settings;
+    const std::string lacks =
+        "it lacks " + format_size(lost) + " that the last primary has written";
+    if (lost > std::max(settings.max_lag_bytes, written_unasked))
+        return lacks + ", more than max_lag";
+    const bool same_timeline = durable_.written->end.timeline == server_.position->timeline;
+    if (lost > (same_timeline ? page_header : written_unasked) && others_.expects_primary() &&
+        durable_.written->under.node != config_.id &&
+        others_.without_leader() < settings.primary_wait && in_force(rule::waits_for_primary))
+        return lacks + ", and waits up to " + format_duration(settings.primary_wait) + " for " +
+               durable_.name_of(durable_.written->under.node) + " to return (primary_wait)";
+    return std::nullopt;
 }
 
 std::optional<std::string> eligibility::why_not_candidate(bool asked) const {
@@ -53,9 +65,8 @@ std::optional<std::string> eligibility::why_not_candidate(bool asked) const {
     if (config_.role == node_role::witness) return "it is a witness";
     if (s == nullptr || me == nullptr) return "it is not a member yet";
     if (leaving_.is_ending()) return "its daemon is ending";
-    const auto& shown = others_.shown();
-    const bool missed = shown && durable_.accepted->older_than(*shown);
-    const bool needed = is_needed(missed ? shown->value : *s) || standing_.is_insisted_on();
+    if (durable_.other_era && !standing_.waives_missing_wal()) return describe_other_era(durable_);
+    const bool needed = is_needed(others_.newest().value) || standing_.is_insisted_on();
     if (me->priority <= 0 && !needed) return "its priority is 0";
     if (!server_.held_back.empty() && !needed && !asked && in_force(rule::delayed_stands_back))
         return server_.held_back;
@@ -111,6 +122,7 @@ std::optional<eligibility::obstacle> eligibility::why_not_by(const accepted_valu
     if (postgres_.strayed_by(value))
         return obstacle{"its server wrote on timeline " + std::to_string(server_.strayed) +
                         ", which is another node's"};
+    if (standing_.waives_missing_wal()) return std::nullopt;
     switch (locate(value, position).is) {
         case lineage::relation::on_branch: break;
         case lineage::relation::diverged:
@@ -144,7 +156,7 @@ bool eligibility::answer(const envelope& from, const prevote_request& m) {
         refusal = "it is not a member any more";
     if (!refusal) refusal = voter_.refuse_ballot(next, 0);
     if (!refusal) refusal = voter_.refuse_server();
-    if (!refusal) refusal = voter_.refuse_position(m.position);
+    if (!refusal) refusal = voter_.refuse_position(m.position, m.waived);
     if (!refusal && standing_.leads()) refusal = "it leads itself";
     answer.would = !refusal;
     answer.reason = refusal.value_or("");
@@ -187,11 +199,9 @@ std::optional<salvage_wal> eligibility::worth_salvaging() const {
         return std::nullopt;
     if (durable_.state() == nullptr || durable_.state()->sync || !server_.position)
         return std::nullopt;
-    const accepted_value* newest = &*durable_.accepted;
-    if (others_.shown() && newest->older_than(*others_.shown())) newest = &*others_.shown();
     // An election since then ends that timeline, though its winner may never have written: with WAL
     // from beyond that place this server would have left the history as well.
-    const wal_position target = locate(newest->value, others_.unsent()->end).counts;
+    const wal_position target = locate(others_.newest().value, others_.unsent()->end).counts;
     // On an earlier timeline it would first have to follow the dead primary onto its last one.
     if (server_.position->timeline != target.timeline || !(*server_.position < target) ||
         locate(*durable_.state(), *server_.position).is != lineage::relation::on_branch)

@@ -2,12 +2,13 @@
 
 namespace repld {
 
-entry::entry(const node_config& config, outbox& out, standing& role, const own_server& postgres,
+entry::entry(const node_config& config, outbox& out, standing& role, own_server& postgres,
              others& heard, voter& votes, identity& identity, leader& leader)
     : config_(config),
       out_(out),
       durable_(out.durable()),
       standing_(role),
+      postgres_(postgres),
       server_(postgres.seen()),
       others_(heard),
       voter_(votes),
@@ -67,6 +68,8 @@ void entry::request(std::uint64_t id, const enter_cluster& r) {
                                                            durable_.cluster + "\" already"}});
     if (!same && durable_.has_left()) forget_cluster();
     enter(r.cluster, r.system_identifier);
+    postgres_.leave_old_era();
+    postgres_.join();
     out_.when_durable(out_.write(), reply{id, {}});
 }
 

@@ -9,7 +9,7 @@ namespace repld {
 
 class entry {
 public:
-    entry(const node_config& config, outbox& out, standing& role, const own_server& postgres,
+    entry(const node_config& config, outbox& out, standing& role, own_server& postgres,
           others& heard, voter& votes, identity& identity, leader& leader);
 
     void request(std::uint64_t id, const create_cluster& r);
@@ -23,6 +23,7 @@ private:
     outbox& out_;
     const durable_state& durable_;
     standing& standing_;
+    own_server& postgres_;
     const server_observation& server_;
     others& others_;
     voter& voter_;

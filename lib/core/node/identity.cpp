@@ -247,7 +247,9 @@ void identity::ask_for_readmission() {
     if (basis.value.next_voters)
         asked.insert(basis.value.next_voters->begin(), basis.value.next_voters->end());
     asked.erase(config_.id);
-    if (asked.empty()) {
+    if (now_ < forced_until_) {
+        // R39: the operator has declared the silent nodes lost.
+    } else if (asked.empty()) {
         // This node is the only voter: the others never promised or granted anything, but they have
         // accepted values.
         std::size_t members = 0;
@@ -271,7 +273,7 @@ void identity::ask_for_readmission() {
         // node's promise might not know that value.
         if (answer.accepted && in_force(rule::readmitted_takes_value) &&
             (!durable_.accepted || durable_.accepted->older_than(*answer.accepted)))
-            out_.change().accepted = answer.accepted;
+            voter_.adopt(*answer.accepted);
     }
     postgres_.hear_value();
     out_.change().grant_max = std::max(durable_.grant_max, voter_.granted_figure());

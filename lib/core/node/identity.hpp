@@ -28,6 +28,8 @@ public:
     [[nodiscard]] bool peers_had_their_say() const;
 
     void leave_cluster();
+    // R39: until then a readmission does without a majority.
+    void force_until(boot_time end) { forced_until_ = end; }
     void time_passes();
     void wake(alarm& next) const;
 
@@ -59,6 +61,7 @@ private:
     rounds& rounds_;
     reign& reign_;
 
+    boot_time forced_until_{};
     bool unadmitted_;
     boot_time started_;
     boot_time asks_until_{}, ask_again_{};    // peers are asked for their memory of this node

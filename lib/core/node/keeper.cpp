@@ -257,6 +257,8 @@ void keeper::follow_leader() {
         timeline_released_ = false;
         stalled_since_.reset();
         left_dead_end_.reset();
+        if (server_.position && server_.position->timeline == s->last_timeline())
+            postgres_.leave_old_era();
         postgres_.explain({});
         return;
     }
@@ -314,6 +316,7 @@ void keeper::follow_leader() {
         return clone_only(*s, "the primary was restored to " + to_string(where.counts) +
                                   ", and this server has later WAL (" +
                                   to_string(*server_.position) + ")");
+    if (keeps_old_era_data("replctl node rejoin")) return;
     if (s->settings.rejoin == rejoin_policy::follow) {
         postgres_.explain("its WAL (" + to_string(*server_.position) +
                           ") left the cluster's history and \"rejoin\" is follow: needs a person");
@@ -330,6 +333,7 @@ void keeper::follow_leader() {
 // Clones the server, if the setting `rejoin` allows that. `why`: the reason why only a clone helps.
 // Precondition: there is a leader to follow, and its newest value has been accepted.
 void keeper::clone_only(const cluster_state& known, const std::string& why) {
+    if (keeps_old_era_data("replctl standby clone")) return;
     if (known.settings.rejoin != rejoin_policy::clone) {
         postgres_.explain(
             why +
@@ -352,8 +356,11 @@ void keeper::clone_only(const cluster_state& known, const std::string& why) {
 // From here on its data count neither in an election nor for a commit (R25).
 void keeper::distrust_strayed() {
     if (!postgres_.strayed() || standing_.leads()) return;
-    postgres_.distrust("it was started as a primary without a promotion and wrote on timeline " +
-                       std::to_string(server_.strayed) + ", which is another node's");
+    const std::string how = durable_.old_era_data.value_or(0) != 0
+                                ? "its data is from before a forced quorum and is"
+                                : "it was started as a primary without a promotion and wrote";
+    postgres_.distrust(how + " on timeline " + std::to_string(server_.strayed) +
+                       ", which is another node's");
     if (durable_.voided != 0 || identity_.is_copy()) return;
     out_.say(severity::error, "strayed", server_.position_unknown + "; it can only be cloned",
              {{"timeline", std::to_string(server_.strayed)}});

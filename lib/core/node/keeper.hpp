@@ -50,6 +50,7 @@ private:
     bool leave_dead_end(const cluster_state& known);
     void clone_only(const cluster_state& known, const std::string& why);
     void end_waiting();
+    bool keeps_old_era_data(const std::string& command);
     [[nodiscard]] bool waits_in_vain() const;
     [[nodiscard]] std::optional<std::string> lacks_for_good() const;
     void distrust_strayed();

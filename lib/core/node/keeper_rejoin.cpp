@@ -44,6 +44,17 @@ std::optional<std::string> keeper::why_not_rejoin() const {
     return std::nullopt;
 }
 
+// R41: the writes of an earlier era are discarded only when an operator runs `command`.
+bool keeper::keeps_old_era_data(const std::string& command) {
+    if (!durable_.old_era_data || !in_force(rule::old_era_data_kept)) return false;
+    postgres_.explain(
+        "it may hold writes that the cluster lost when a quorum was forced; copy what you need, "
+        "then discard them with \"" +
+        command + "\"");
+    not_before_ = now_ + std::chrono::seconds(5);
+    return true;
+}
+
 // A rewound server is consistent only with the WAL that its source wrote meanwhile. If the source
 // is lost before all of that came, the next leader goes on without it. Then no start brings the
 // server up, nor a second rewind, which would have to read that WAL. Nothing: that WAL may still

@@ -70,6 +70,7 @@ private:
     bool complete_voters();
     bool list_fork();
 
+    bool abandon_pause(std::uint64_t request);
     void end_pause(std::uint64_t request);
     void end_pause_armed(bool ok);
     void finish_end_of_pause();

@@ -91,6 +91,7 @@ void leader::request(const operator_request& r) {
         [&](const auto& what) {
             using kind = std::decay_t<decltype(what)>;
             if constexpr (std::is_same_v<kind, resume_cluster>) {
+                if (what.force && abandon_pause(r.request)) return;
                 if (reign_.may_change(r.request, what)) end_pause(r.request);
             } else if constexpr (requires { changes_.request(r.request, what); }) {
                 changes_.request(r.request, what);
@@ -155,6 +156,16 @@ bool leader::list_fork() {
 }
 
 // --- the end of a pause (R34): the guard is armed before the value without it leaves ------------
+
+// A pause ends only with a majority, and a forced quorum needs a node that does not lead.
+bool leader::abandon_pause(std::uint64_t request) {
+    if (!reign_.goes_on() || !reign_.is_unenforced() || rounds_.lease_end().value_or(now_) > now_)
+        return false;
+    reign_.stop("an operator resumed the cluster by force, and no majority answers",
+                now_ + rounds_.margin());
+    out_.put(reply{request, {}});
+    return true;
+}
 
 void leader::end_pause(std::uint64_t request) {
     const auto refuse = [&](const char* why, const char* hint = "") {

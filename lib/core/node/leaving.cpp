@@ -37,6 +37,7 @@ void leaving::time_passes() {
 void leaving::request(std::uint64_t id, const step_down& r) {
     request_ = id;
     host_ends_ = r.host_ends;
+    if (host_ends_) reign_.announce_shutdown();
     if (!standing_.leads()) {
         standing_.give_way();
         // A server that is writable, or may be, is fenced first: the keeper sees to it and answers.

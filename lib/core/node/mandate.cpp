@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/node/eras.hpp"
 #include "core/quorum.hpp"
 
 namespace repld {
@@ -10,11 +11,12 @@ namespace {
 
 // How long a node that a person asked to stand goes on trying.
 constexpr duration stand_limit = std::chrono::seconds(60);
+constexpr std::ptrdiff_t lost_max = 100;
 
 }  // namespace
 
-mandate::mandate(const node_config& config, outbox& out, standing& role, const others& heard,
-                 const voter& votes, const eligibility& eligibility)
+mandate::mandate(const node_config& config, outbox& out, standing& role, others& heard,
+                 const voter& votes, identity& identity, const eligibility& eligibility)
     : config_(config),
       out_(out),
       now_(out.now()),
@@ -22,11 +24,22 @@ mandate::mandate(const node_config& config, outbox& out, standing& role, const o
       standing_(role),
       others_(heard),
       voter_(votes),
+      identity_(identity),
       eligibility_(eligibility) {}
 
 void mandate::end() {
     standing_.ask_until({});
-    lost_.clear();
+    lost_until_ = {};
+    identity_.force_until({});
+}
+
+void mandate::hear_newest(const std::optional<accepted_value>& reported) {
+    if (reported && reported->value.era() == durable_.era()) others_.hear_value(*reported);
+}
+
+std::optional<waiver> mandate::waived() const {
+    if (!standing_.waives_missing_wal()) return std::nullopt;
+    return waiver{true, forces_quorum() ? overrides_ : era_id{}};
 }
 
 void mandate::request(std::uint64_t id, const stand_for_election& r) {
@@ -42,9 +55,15 @@ void mandate::request(std::uint64_t id, const stand_for_election& r) {
                                                                   : others_.claims()) +
                           " is alive, or its lease has not run out.",
                       "Where it is alive, use \"replctl standby switchover\".");
+    if (durable_.other_era)
+        return refuse("This node is no candidate: " + describe_other_era(durable_) + ".",
+                      "See \"replctl cluster explain\".");
+    end();
+    hear_newest(r.newest);
     standing_.ask_until(now_ + stand_limit);
     standing_.accept_loss(r.accept_loss);
     standing_.insist(r.accept_loss);
+    if (r.accept_data_loss) standing_.waive();
     if (const auto why = eligibility_.why_not_candidate()) {
         standing_.insist(true);
         const bool insisting_helps = !eligibility_.why_not_candidate();
@@ -54,11 +73,14 @@ void mandate::request(std::uint64_t id, const stand_for_election& r) {
                                         "promote --force\"."
                                       : "See \"replctl cluster explain\".");
     }
+    if (r.accept_data_loss) standing_.give_way();  // a running candidacy lacks the waiver
     standing_.wait({});
-    out_.say(severity::notice, "standby_promote",
-             std::string("a person wants this node to be the primary") +
-                 (r.accept_loss ? ", although the writes that only silent data nodes have are lost"
-                                : ""));
+    const char* const cost = r.accept_data_loss ? ", accepting the loss of acknowledged commits"
+                             : r.accept_loss
+                                 ? ", although the writes that only silent data nodes have are lost"
+                                 : "";
+    out_.say(r.accept_data_loss ? severity::warning : severity::notice, "standby_promote",
+             std::string("a person wants this node to be the primary") + cost);
     out_.put(reply{id, {}});
 }
 
@@ -75,17 +97,22 @@ void mandate::request(std::uint64_t id, const acknowledge_failovers&) {
 void mandate::request(std::uint64_t id, const force_quorum& r) {
     if (auto why = why_not(r)) return out_.put(reply{id, std::move(*why)});
     standing_.ask_until(now_ + stand_limit);
-    standing_.insist(true);
+    standing_.waive();
+    hear_newest(r.newest);
     lost_ = r.lost;
     lost_until_ = now_ + stand_limit;
-    if (const auto why = eligibility_.why_not_candidate()) {
-        standing_.ask_until({});
-        lost_.clear();
+    overrides_ = durable_.other_era ? durable_.other_era->era : era_id{};
+    identity_.force_until(lost_until_);
+    if (const auto why = eligibility_.why_not_candidate(); why && !durable_.went_back) {
+        end();
         return out_.put(reply{id, error{errc::refused, "cannot force a quorum",
                                         "This node is no candidate: " + *why + "."}});
     }
     std::string names;
     for (const node_id lost : r.lost) names += (names.empty() ? "" : ", ") + durable_.name_of(lost);
+    if (durable_.other_era)
+        names += (names.empty() ? "the side of \"" : " and the side of \"") +
+                 durable_.other_era->leader + "\"";
     out_.say(severity::warning, "force_quorum",
              (r.by.empty() ? std::string("somebody") : r.by) + " says that " + names +
                  " will never come back, and wants this node to be the primary without them");
@@ -103,15 +130,21 @@ std::optional<error> mandate::why_not(const force_quorum& r) const {
     if (config_.role != node_role::data || s == nullptr || durable_.self() == nullptr)
         return refuse("This node is no data node of the cluster.",
                       "Run it on the data node that is to become the primary.");
+    if (standing_.leads() && s->paused)
+        return refuse("This node is the primary of a paused cluster.",
+                      "If no majority answers, run \"replctl cluster resume --force\" here first.");
     if (standing_.leads())
         return refuse("This node leads, so there is a majority.",
                       "Remove a member that is lost with \"replctl standby unregister\".");
-    if (r.lost.empty()) return refuse("No node is named as lost.");
+    if (r.lost.empty() && !durable_.other_era) return refuse("No node is named as lost.");
+    if (r.newest && r.newest->value.era() == s->era() && durable_.accepted->older_than(*r.newest))
+        s = &r.newest->value;
     const duration recent =
         std::max<duration>(2 * s->settings.heartbeat_interval, std::chrono::seconds(1));
     for (const node_id id : r.lost) {
         if (id == config_.id) return refuse("This node cannot be lost: it was asked.");
-        if (s->find(id) == nullptr) return refuse("Node " + std::to_string(id) + " is no member.");
+        if (s->find(id) == nullptr && durable_.state()->find(id) == nullptr)
+            return refuse("Node " + std::to_string(id) + " is no member.");
         const auto silent = others_.silent_for(id);
         if (r.reachable.contains(id) || (silent && *silent < recent))
             return refuse(durable_.name_of(id) + " answers, so it is not lost.");
@@ -122,9 +155,12 @@ std::optional<error> mandate::why_not(const force_quorum& r) const {
                                                                   : others_.claims()) +
                           " has not run out.",
                       "Try again when it has, if there is no primary then.");
-    const auto left = static_cast<std::size_t>(std::count_if(
-        s->voters.begin(), s->voters.end(), [&](node_id id) { return !r.lost.contains(id); }));
-    if (!s->next_voters && left >= majority_of(s->voters.size()))
+    const auto votes = [&](node_id id) { return !r.lost.contains(id); };
+    const auto left =
+        static_cast<std::size_t>(std::count_if(s->voters.begin(), s->voters.end(), votes));
+    // Only a new era overrides another, and a node that went back needs the others' majority.
+    const bool needed = durable_.other_era || durable_.went_back || s->next_voters;
+    if (!needed && left >= majority_of(s->voters.size()))
         return refuse("The voters that are not lost are a majority (" + std::to_string(left) +
                           " of " + std::to_string(s->voters.size()) + ").",
                       "See \"replctl cluster explain\" for the events that they wait for.");
@@ -132,7 +168,7 @@ std::optional<error> mandate::why_not(const force_quorum& r) const {
 }
 
 cluster_state mandate::without_lost(const cluster_state& value) const {
-    if (lost_.empty() || now_ >= lost_until_) return value;
+    if (!forces_quorum()) return value;
     cluster_state left = value;
     const auto lost = [this](node_id id) { return lost_.contains(id); };
     std::erase_if(left.members, [&](const member& m) { return lost(m.id); });
@@ -140,14 +176,20 @@ cluster_state mandate::without_lost(const cluster_state& value) const {
     left.next_voters.reset();
     std::erase_if(left.voters, lost);
     if (left.voters.empty()) left.voters.insert(config_.id);
-    if (left.sync) {
-        std::erase_if(left.sync->members, lost);
-        // Commits that only the lost nodes held are lost.
-        if (left.sync->members.empty()) left.sync->members.insert(config_.id);
-        left.sync->quorum =
-            std::min<unsigned>(left.sync->quorum, static_cast<unsigned>(left.sync->members.size()));
-    }
+    for (member& m : left.members)
+        if (lost(m.upstream)) m.upstream = 0;
     return left;
+}
+
+void mandate::start_era(cluster_state& value, const cluster_state& before) {
+    era_record era = before.forced.value_or(era_record{});
+    era.id.insert(overrides_.begin(), overrides_.end());
+    era.id.insert(static_cast<std::uint32_t>(out_.random()));
+    era.lost = before.lost_members();
+    for (const member& m : before.members)
+        if (lost_.contains(m.id)) era.lost.push_back(m);
+    if (era.lost.size() > lost_max) era.lost.erase(era.lost.begin(), era.lost.end() - lost_max);
+    value.forced = std::move(era);
 }
 
 }  // namespace repld

@@ -7,13 +7,14 @@
 #include <optional>
 
 #include "core/node/eligibility.hpp"
+#include "core/node/identity.hpp"
 
 namespace repld {
 
 class mandate {
 public:
-    mandate(const node_config& config, outbox& out, standing& role, const others& heard,
-            const voter& votes, const eligibility& eligibility);
+    mandate(const node_config& config, outbox& out, standing& role, others& heard,
+            const voter& votes, identity& identity, const eligibility& eligibility);
 
     void request(std::uint64_t id, const stand_for_election& r);
     void request(std::uint64_t id, const acknowledge_failovers& r);
@@ -22,6 +23,13 @@ public:
     [[nodiscard]] std::optional<error> why_not(const force_quorum& r) const;
     // The value without the lost nodes; unchanged when no quorum is forced.
     [[nodiscard]] cluster_state without_lost(const cluster_state& value) const;
+    [[nodiscard]] bool forces_quorum() const {
+        return now_ < lost_until_ && standing_.waives_missing_wal();
+    }
+    // For the voters.
+    [[nodiscard]] std::optional<waiver> waived() const;
+    // R41: `value` is about to be elected by a forced quorum, and `before` is it with the lost.
+    void start_era(cluster_state& value, const cluster_state& before);
     // It is elected.
     void end();
 
@@ -31,11 +39,15 @@ private:
     const boot_time& now_;
     const durable_state& durable_;
     standing& standing_;
-    const others& others_;
+    others& others_;
     const voter& voter_;
+    identity& identity_;
     const eligibility& eligibility_;
 
+    void hear_newest(const std::optional<accepted_value>& reported);
+
     node_set lost_;
+    era_id overrides_;
     boot_time lost_until_{};
 };
 

@@ -20,6 +20,7 @@ bool others::follow(const contact& now) {
     const bool news = !contact_ || contact_->under != now.under;
     contact_ = now;
     led_at_ = out_.now();
+    expects_primary_ = false;
     unsent_.reset();
     return news;
 }
@@ -90,11 +91,15 @@ term_number others::paused_term_of(node_id leader) const {
 }
 
 void others::forget() {
+    forget_era();
+    heard_.clear();
+}
+
+void others::forget_era() {
     contact_.reset();
     unsent_.reset();
     shown_.reset();
     claimed_leader_ = 0;
-    heard_.clear();
     seen_pause_of_ = past_pause_of_ = {};
 }
 

@@ -40,6 +40,10 @@ public:
     void forget_leader() { contact_.reset(); }
     // Since the last message of any leader, this node included, or the start.
     [[nodiscard]] duration without_leader() const { return out_.now() - led_at_; }
+    // R36: the last primary is likely to return. No leader has been heard since this daemon
+    // started, or the last one announced the shutdown of its host.
+    [[nodiscard]] bool expects_primary() const { return expects_primary_; }
+    void hear_shutdown() { expects_primary_ = true; }
     // The last node that claimed to lead, whether this node follows it or not: no node stands for
     // election against a leader that is alive.
     void hear_claim(const ballot& under);
@@ -60,6 +64,10 @@ public:
     // --- the newest value that others told of and that this node has not accepted
     void hear_value(const accepted_value& told);
     [[nodiscard]] const std::optional<accepted_value>& shown() const { return shown_; }
+    // That value or the accepted one, whichever is newer. Precondition: one has been accepted.
+    [[nodiscard]] const accepted_value& newest() const {
+        return shown_ && durable_.accepted->older_than(*shown_) ? *shown_ : *durable_.accepted;
+    }
 
     // --- pauses
     void hear_pause(const ballot& under) { seen_pause_of_ = under; }
@@ -67,10 +75,15 @@ public:
     // The paused leader of that ballot is known to be fenced.
     void pass_pause(const ballot& of) { past_pause_of_ = of; }
     [[nodiscard]] bool pause_forbids(const accepted_value& newest_value) const;
+    [[nodiscard]] bool overrides_pause() const {
+        return !past_pause_of_.none() && !pause_forbids(newest());
+    }
     [[nodiscard]] node_id paused_leader() const;
     // The highest term of that leader that this node knows to be paused; 0: none.
     [[nodiscard]] term_number paused_term_of(node_id leader) const;
 
+    // Everything but who answers: this node's era is over (R41).
+    void forget_era();
     // This node enters another cluster.
     void forget();
 
@@ -80,6 +93,7 @@ private:
     std::map<node_id, boot_time> heard_;
     std::optional<contact> contact_;
     boot_time led_at_ = out_.now();
+    bool expects_primary_ = true;
     node_id claimed_leader_ = 0;
     boot_time claimed_at_{};
     std::optional<unsent_wal> unsent_;

@@ -77,6 +77,7 @@ void outbox::address(send& s) const {
     from.boot = durable_.boot;
     from.start = durable_.start;
     from.generation = generation_on_disk_;
+    from.era = durable_.era();
     if (const auto known = durable_.peers.find(s.to); known != durable_.peers.end()) {
         from.remembers = known->second.generation;
         from.remembers_boot = known->second.boot;

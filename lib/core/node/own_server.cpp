@@ -1,5 +1,8 @@
 #include "core/node/own_server.hpp"
 
+#include <algorithm>
+#include <utility>
+
 namespace repld {
 
 namespace {
@@ -28,8 +31,12 @@ void own_server::see(const server_observation& seen, bool leads) {
 }
 
 void own_server::judge_timeline() {
-    if (seen_.position && durable_.state() != nullptr)
-        seen_.position = by_history(*durable_.state(), seen_.ancestors, *seen_.position);
+    if (!seen_.position || durable_.state() == nullptr) return;
+    seen_.position = by_history(*durable_.state(), seen_.ancestors, *seen_.position);
+    // R41: both eras have given out this number. Neither PostgreSQL nor pg_rewind would notice.
+    const timeline_id own = seen_.position->timeline;
+    const timeline_id shared = durable_.old_era_data.value_or(0);
+    if (shared != 0 && own > shared && durable_.state()->gave_out(own)) seen_.strayed = own;
 }
 
 void own_server::hear_value() {
@@ -194,6 +201,27 @@ void own_server::forget_void(const cluster_state& agreed, nonce heard_by_leader)
         if (known == agreed.sync->readmitted.end() || known->second != durable_.voided) return;
     }
     out_.change().voided = 0;
+    out_.write();
+}
+
+void own_server::enter_era(const cluster_state& later) {
+    const bool joined = std::exchange(joining_, false) && later.find(config_.id) != nullptr;
+    if (config_.role != node_role::data || joined || later.leader == config_.id)
+        return out_.change().old_era_data.reset();
+    timeline_id shared = 0;
+    for (const timeline_entry& own : durable_.state()->timelines)
+        if (std::any_of(later.timelines.begin(), later.timelines.end(), [&](const auto& e) {
+                return e.timeline == own.timeline && e.by == own.by;
+            }))
+            shared = own.timeline;
+    if (shared == durable_.state()->last_timeline()) shared = 0;
+    if (durable_.old_era_data.value_or(0) == 0) out_.change().old_era_data = shared;
+}
+
+void own_server::leave_old_era() {
+    joining_ = false;
+    if (!durable_.old_era_data) return;
+    out_.change().old_era_data.reset();
     out_.write();
 }
 

@@ -85,6 +85,14 @@ public:
     // `heard_by_leader`: the number of the last loss that the leader has heard of.
     void forget_void(const cluster_state& agreed, nonce heard_by_leader);
 
+    // --- R41: data from an earlier era
+    // An operator has let this node join, and the join has checked its data.
+    void join() { joining_ = true; }
+    // Precondition: the accepted value is still that of the earlier era.
+    void enter_era(const cluster_state& later);
+    // The data is known to be of the current era.
+    void leave_old_era();
+
     // The explanation for people.
     void explain(std::string text) { note_ = std::move(text); }
     [[nodiscard]] const std::string& explanation() const { return note_; }
@@ -108,6 +116,7 @@ private:
     std::function<void()> before_tasks_;
     boot_time left_to_person_until_{}, stays_down_until_{};
     std::string note_;
+    bool joining_ = false;
 };
 
 }  // namespace repld

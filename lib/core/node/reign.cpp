@@ -127,7 +127,8 @@ void reign::end(std::string why, node_id successor, std::optional<wal_position> 
     guard_.disarm_for_good();
     for (const node_id id : voters)
         if (id != config_.id)
-            guard_.when_disarmed(written, send{id, {}, release{closed, successor, wal_end, why}});
+            guard_.when_disarmed(
+                written, send{id, {}, release{closed, successor, wal_end, why, host_ends_}});
     for (const auto& request : waiting_)
         out_.put(reply{request.request, error{errc::unreachable, "the leader stepped down", why}});
     waiting_.clear();

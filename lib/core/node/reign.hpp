@@ -32,6 +32,8 @@ public:
     // --- its end
     // PostgreSQL is stopped first, before `deadline`.
     void stop(const std::string& why, boot_time deadline);
+    // The release that ends this lead says that the host is shutting down (R36).
+    void announce_shutdown() { host_ends_ = true; }
     void stopped(const server_task_done& e);
     void stop_again();
     [[nodiscard]] const std::string& stop_reason() const { return stop_reason_; }
@@ -83,6 +85,7 @@ private:
     rounds& rounds_;
 
     phase at_ = phase::electing;
+    bool host_ends_ = false;
     bool reclaiming_ = false;
     boot_time unconfirmed_until_{};
     boot_time fence_again_{};  // after a failed one; 0: none is due

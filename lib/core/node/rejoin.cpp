@@ -43,6 +43,7 @@ bool rejoin::done(const server_task_done& e) {
     if (e.ok) {
         out_.change().rejoining = false;
         out_.write();
+        postgres_.leave_old_era();
         postgres_.explain({});
         out_.say(severity::notice, "node_rejoin", e.text);
     } else {

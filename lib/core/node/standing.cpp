@@ -32,6 +32,7 @@ void standing::fail(std::string reason, const std::string& details, duration wai
 }
 
 void standing::settle() {
+    waives_ = false;  // the consent does not extend to the commits of a later primary
     failed_ = 0;
     deferred_ = 0;
     reason_.clear();

@@ -41,7 +41,7 @@ public:
     void ask_until(boot_time end) {
         asked_until_ = end;
         patient_until_ = std::min(end, out_.now() + patience);
-        with_loss_ = insists_ = false;
+        with_loss_ = insists_ = waives_ = false;
     }
     void accept_loss(bool accepted) { with_loss_ = accepted; }
     [[nodiscard]] bool is_asked() const { return out_.now() < asked_until_; }
@@ -53,6 +53,9 @@ public:
     // That person wants no other node: priority 0 and a removal under way do not count either.
     void insist(bool insists) { insists_ = insists; }
     [[nodiscard]] bool is_insisted_on() const { return insists_ && is_asked(); }
+    // R43: the operator accepts that acknowledged commits may be missing on this node.
+    void waive() { with_loss_ = insists_ = waives_ = true; }
+    [[nodiscard]] bool waives_missing_wal() const { return waives_ && is_asked(); }
     // Of two equals the preferred one goes first, but not for ever.
     [[nodiscard]] bool is_polite() const;
     void defer() { ++deferred_; }
@@ -88,7 +91,7 @@ private:
     boot_time not_before_{};
     unsigned failed_ = 0, deferred_ = 0;
     boot_time asked_until_{}, patient_until_{};
-    bool with_loss_ = false, insists_ = false;
+    bool with_loss_ = false, insists_ = false, waives_ = false;
     std::string reason_;
     std::string failure_;  // the same without the details of the last attempt
     boot_time told_{};

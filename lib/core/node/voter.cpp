@@ -106,7 +106,9 @@ wal_position voter::worth_as_shown(const wal_position& mine) const {
     return std::min(mine, place.counts);
 }
 
-std::optional<std::string> voter::refuse_position(const wal_position& theirs) {
+std::optional<std::string> voter::refuse_position(const wal_position& theirs,
+                                                  const std::optional<waiver>& waived) {
+    if (waived && waived->missing_wal) return std::nullopt;
     const member* me = durable_.self();
     if (config_.role == node_role::witness || me == nullptr || postgres_.holds_nothing())
         return std::nullopt;
@@ -178,12 +180,12 @@ void voter::hear(const envelope& from, const prepare& m) {
     if (!refusal && m.under == durable_.floor) refusal = "it may have promised that ballot before";
     if (!refusal) refusal = refuse_server();
     if (!refusal && server_.state == server_state::stopped && !postgres_.holds_nothing() &&
-        in_force(rule::position_known))
+        !(m.waived && m.waived->missing_wal) && in_force(rule::position_known))
         refusal = "its PostgreSQL is stopped, so its WAL position is not known";
     if (refusal) return answer_prepare(from.from, m, std::move(refusal));
     if (config_.role == node_role::witness || !in_force(rule::frozen)) {
         if (!shows_token(m))
-            if (auto behind = refuse_position(m.position))
+            if (auto behind = refuse_position(m.position, m.waived))
                 return answer_prepare(from.from, m, std::move(behind));
         const auto written = record_promise(m.under, m.attempt);
         return answer_prepare(from.from, m, std::nullopt, written);
@@ -212,7 +214,7 @@ void voter::hear(const envelope& from, const prepare& m) {
     if (standing_.stands()) {
         // One with less WAL would not win, and this candidate may.
         if (!shows_token(m))
-            if (auto behind = refuse_position(m.position))
+            if (auto behind = refuse_position(m.position, m.waived))
                 return answer_prepare(from.from, m, std::move(behind));
         // The higher ballot goes first; R19 makes this rare.
         standing_.follow();
@@ -249,7 +251,7 @@ std::optional<message_received> voter::frozen(const server_task_done& e) {
             if (in_force(rule::lease_in_prepare)) refusal = refuse_ballot(m->under, m->token);
             if (!refusal) refusal = refuse_server();
         }
-        if (!refusal && !shows_token(*m)) refusal = refuse_position(m->position);
+        if (!refusal && !shows_token(*m)) refusal = refuse_position(m->position, m->waived);
         if (refusal)
             answer_prepare(candidate, *m, std::move(refusal));
         else

@@ -38,7 +38,8 @@ public:
     // R13: certainly in recovery or certainly dead; everything else counts as writable.
     [[nodiscard]] std::optional<std::string> refuse_server() const;
     // R15 and R16, with the position as it is known at this moment.
-    [[nodiscard]] std::optional<std::string> refuse_position(const wal_position& theirs);
+    [[nodiscard]] std::optional<std::string> refuse_position(const wal_position& theirs,
+                                                             const std::optional<waiver>& waived);
     // The number of the write that makes it durable.
     std::uint64_t record_promise(const ballot& to, nonce attempt);
     [[nodiscard]] std::uint64_t promise_write() const { return promise_sequence_; }
@@ -80,6 +81,8 @@ public:
     // Handles it.
     void take_waiting();
 
+    // Replaces the accepted value. The caller writes it to disk.
+    void adopt(const accepted_value& next);
     void readmit();
     void start_over();
     void wake(alarm& next) const;

@@ -111,7 +111,7 @@ void voter::accept_value(const accept& m) {
     const auto& plan = durable_.accepted ? durable_.accepted->value.switchover : std::nullopt;
     const bool planned = plan && plan->to == m.value.leader;
     if (before != 0 && before != m.value.leader && !planned) standing_.count_failover();
-    out_.change().accepted = accepted_value{m.under, m.value};
+    adopt({m.under, m.value});
     postgres_.hear_value();
     if (!m.value.paused) {
         out_.change().pause_committed = 0;
@@ -122,6 +122,17 @@ void voter::accept_value(const accept& m) {
     out_.change().grant_max = std::max(durable_.grant_max, m.value.settings.lease_duration);
     keep_token(m.under.node, m.token);
     accepted_sequence_ = out_.write();
+}
+
+void voter::adopt(const accepted_value& next) {
+    durable_state& kept = out_.change();
+    if (const era_id era = next.value.era(); kept.accepted && kept.era() != era) {  // R41
+        if (kept.other_era && includes(era, kept.other_era->era)) kept.other_era.reset();
+        kept.written.reset();
+        others_.forget_era();
+        postgres_.enter_era(next.value);
+    }
+    kept.accepted = next;
 }
 
 // R9: true if the token has to reach the disk before the grant leaves. The first value under a

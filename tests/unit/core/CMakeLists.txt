@@ -14,6 +14,8 @@ add_executable(unit_core
   failover_test.cpp
   few_rounds_test.cpp
   force_test.cpp
+  era_test.cpp
+  remedy_test.cpp
   partition_test.cpp
   restart_test.cpp
   policy_test.cpp

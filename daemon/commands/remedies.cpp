@@ -1,0 +1,201 @@
+#include "commands/remedies.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <array>
+
+#include "core/units.hpp"
+#include "gather.hpp"
+#include "local_node.hpp"
+#include "protocol/state_codec.hpp"
+
+namespace repld {
+
+namespace {
+
+using remedy_step = remedy::step;
+
+constexpr duration survey_limit = std::chrono::seconds(1);
+
+task<json> explanation_of(local_node& here, node_id id) {
+    json request = {{"command", "node explanation"}, {"args", json::object()}};
+    auto reply = co_await here.mesh.call(id, std::move(request), survey_limit, {});
+    if (!reply || !reply->contains("result")) co_return json();
+    co_return std::move((*reply)["result"]);
+}
+
+std::string member_name(const remedy& found, node_id id) {
+    const member* m = found.newest->value.find(id);
+    return m != nullptr ? m->name : std::to_string(id);
+}
+
+std::string member_names(const remedy& found, const node_set& ids) {
+    std::vector<std::string> names;
+    for (const node_id id : ids) names.push_back(quoted_name(&found.newest->value, id));
+    return fmt::format("{}", fmt::join(names, ", "));
+}
+
+std::string advice_for(const remedy& found, const node_reports& reports) {
+    const std::string at = member_names(found, {found.at});
+    const std::string run = fmt::format("run \"{}\" on {}", command_of(found, reports), at);
+    const auto& other_era = reports.at(found.at).other_era;
+    switch (found.what) {
+        case remedy_step::none: return {};
+        case remedy_step::wait: return fmt::format("{} can be elected; no action is needed.", at);
+        case remedy_step::no_usable_data:
+            return "No reachable node has a standby that can be promoted. Start a data node, or "
+                   "repair its PostgreSQL. If all data is lost, restore a backup with \"replctl "
+                   "cluster restore --new-cluster\".";
+        case remedy_step::join:
+            return fmt::format(
+                "A quorum was forced without {0}, and the cluster continues with \"{1}\". Copy any "
+                "writes that exist only here, then {2}, which discards them. Only if that side is "
+                "lost for good, run \"replctl cluster force-quorum\" here instead.",
+                at, other_era->leader, run);
+        case remedy_step::resume: return fmt::format("To have a primary elected, {}.", run);
+        case remedy_step::resume_by_force:
+            return fmt::format("Make sure that PostgreSQL on {} is stopped, then {}.",
+                               member_names(found, {found.newest->value.leader}), run);
+        case remedy_step::promote:
+        case remedy_step::promote_by_force:
+            return fmt::format("To promote the best standby now, {}.", run);
+        case remedy_step::accept_data_loss:
+            return fmt::format(
+                "No reachable node is certain to have every acknowledged commit. If the others "
+                "cannot be brought back, {}.",
+                run);
+        case remedy_step::force_quorum: break;
+    }
+    if (other_era)
+        return fmt::format(
+            "A quorum was forced both here and on the side of \"{}\". To keep this side's data, "
+            "{}; to keep the other side's, run \"replctl cluster force-quorum\" there. Then join "
+            "the remaining hosts to the side that you kept.",
+            other_era->leader, run);
+    const std::string stop = found.stop.empty() ? ""
+                                                : fmt::format("stop repld on {}, then ",
+                                                              member_names(found, found.stop));
+    return fmt::format(
+        "Too few voters are available; bring one back if you can. Only if they are lost for good, "
+        "{}{}.",
+        stop, run);
+}
+
+}  // namespace
+
+task<survey> survey_members(local_node& here) {
+    std::vector<node_id> asked;
+    std::vector<task<json>> questions;
+    for (const auto& link : here.mesh.links()) {
+        if (!link.up) continue;
+        asked.push_back(link.peer);
+        questions.push_back(explanation_of(here, link.peer));
+    }
+    std::vector<json> answers = co_await all_of(std::move(questions));
+    survey found;
+    for (std::size_t i = 0; i < asked.size(); ++i) {
+        if (!answers[i].is_object()) continue;
+        auto report = protocol::decode_report(answers[i].value("report", json()));
+        if (!report) found.outdated.insert(asked[i]);
+        node_report& kept = found.reports[asked[i]];
+        if (report) kept = std::move(*report);
+        kept.lease_runs = kept.lease_runs || answers[i].value("leads", false);
+        answers[i].erase("report");
+        if (here.state()->find(asked[i]) != nullptr)
+            found.explanations[asked[i]] = std::move(answers[i]);
+    }
+    found.reports[here.config.node.id] = here.core.core().report();
+    co_return found;
+}
+
+std::string command_of(const remedy& found, const node_reports& reports) {
+    switch (found.what) {
+        case remedy_step::none:
+        case remedy_step::wait:
+        case remedy_step::no_usable_data: return {};
+        case remedy_step::join: {
+            const member* self = found.newest->value.find(found.at);
+            const bool witness = self != nullptr && self->role == node_role::witness;
+            return fmt::format("replctl {} join {}", witness ? "witness" : "node",
+                               reports.at(found.at).other_era->address);
+        }
+        case remedy_step::resume: return "replctl cluster resume";
+        case remedy_step::resume_by_force: return "replctl cluster resume --force";
+        case remedy_step::promote: return "replctl standby promote";
+        case remedy_step::promote_by_force: return "replctl standby promote --force";
+        case remedy_step::accept_data_loss: return "replctl standby promote --accept-data-loss";
+        case remedy_step::force_quorum: break;
+    }
+    std::string command = "replctl cluster force-quorum";
+    for (const node_id id : found.lost) command += " --lost " + member_name(found, id);
+    return command;
+}
+
+std::vector<std::string> describe_loss(const remedy& found) {
+    const std::string at = member_names(found, {found.at});
+    std::vector<std::string> lines;
+    if (found.known_loss > 0)
+        lines.push_back(fmt::format("{} lacks at least {} of the WAL that the last primary wrote.",
+                                    at, format_size(found.known_loss)));
+    if (!found.may_have_more.empty())
+        lines.push_back(fmt::format(
+            "Commits that exist only on {} are lost by a promotion of {}, even if they were "
+            "acknowledged.",
+            member_names(found, found.may_have_more), at));
+    return lines;
+}
+
+std::vector<std::string> describe(const remedy& found, const node_reports& reports) {
+    if (found.what == remedy_step::none) return {};
+    std::vector<std::string> lines;
+    if (found.what >= remedy_step::accept_data_loss)
+        for (const auto& [id, why] : found.hindered)
+            lines.push_back(
+                fmt::format("{} cannot take part in an election now: {}. Wait for it, "
+                            "or repair it, before you give up any data.",
+                            member_names(found, {id}), why));
+    lines.push_back(advice_for(found, reports));
+    if (found.what >= remedy_step::promote)
+        for (std::string& line : describe_loss(found)) lines.push_back(std::move(line));
+    return lines;
+}
+
+std::optional<error> why_promotion_fails(const remedy& needed, const node_reports& reports,
+                                         const stand_for_election& order) {
+    const bool waiver_missing =
+        needed.what == remedy_step::accept_data_loss && !order.accept_data_loss;
+    if ((!waiver_missing && needed.what != remedy_step::force_quorum) || !needed.hindered.empty())
+        return std::nullopt;
+    // A node that answers and is ahead either wins, or supplies the missing WAL (R16).
+    const auto answers = [&](node_id id) { return reports.contains(id); };
+    if (waiver_missing &&
+        std::any_of(needed.may_have_more.begin(), needed.may_have_more.end(), answers))
+        return std::nullopt;
+    const auto loss = describe_loss(needed);
+    return error{errc::refused, "cannot promote this node",
+                 waiver_missing ? fmt::format("{}", fmt::join(loss, " "))
+                                : "A majority of the voters does not answer.",
+                 advice_for(needed, reports)};
+}
+
+json encode(const remedy& found, const node_reports& reports) {
+    static constexpr std::array steps{
+        "none",    "wait",          "no_usable_data",   "join",        "resume", "resume_force",
+        "promote", "promote_force", "accept_data_loss", "force_quorum"};
+    if (found.what == remedy_step::none) return nullptr;
+    const auto names = [&](const node_set& ids) {
+        json list = json::array();
+        for (const node_id id : ids) list.push_back(member_name(found, id));
+        return list;
+    };
+    const std::string command = command_of(found, reports);
+    return {{"action", steps.at(static_cast<std::size_t>(found.what))},
+            {"node", member_name(found, found.at)},
+            {"command", command.empty() ? json() : json(command)},
+            {"lost", names(found.lost)},
+            {"stop_first", names(found.stop)},
+            {"may_have_more", names(found.may_have_more)},
+            {"known_loss_bytes", found.known_loss}};
+}
+
+}  // namespace repld

@@ -1,0 +1,180 @@
+#include "core/remedy.hpp"
+
+#include <algorithm>
+#include <tuple>
+
+#include "core/promises.hpp"
+#include "core/quorum.hpp"
+#include "core/sync_set.hpp"
+
+namespace repld {
+
+namespace {
+
+using step = remedy::step;
+
+// The reports, judged by the newest value in the era of one of them.
+class situation {
+public:
+    situation(node_id from, const node_reports& reports)
+        : reports_(reports), newest_(*reports.at(from).accepted) {
+        for (const auto& [id, r] : reports)
+            if (in_era(r) && newest_.older_than(*r.accepted)) newest_ = *r.accepted;
+    }
+
+    [[nodiscard]] bool in_era(const node_report& r) const {
+        return r.accepted && r.accepted->value.era() == value().era();
+    }
+    [[nodiscard]] const cluster_state& value() const { return newest_.value; }
+    [[nodiscard]] wal_position counts(const node_report& r) const {
+        return in_era(r) ? measured(value(), r.position, r.settled, r.ancestors) : wal_position{};
+    }
+    [[nodiscard]] remedy judge(node_id at) const;
+
+private:
+    [[nodiscard]] const node_report* find(node_id id) const {
+        const auto it = reports_.find(id);
+        return it == reports_.end() ? nullptr : &it->second;
+    }
+    [[nodiscard]] bool lacks_position(node_id id) const {
+        const member* m = value().find(id);
+        const node_report& r = reports_.at(id);
+        return m != nullptr && m->role == node_role::data && r.accepted && !r.position &&
+               !r.holds_nothing;
+    }
+    [[nodiscard]] bool can_vote(node_id id) const {
+        const node_report* r = find(id);
+        return r != nullptr && r->cannot_vote.empty() && !r->went_back;
+    }
+    [[nodiscard]] bool has_majority(const std::function<bool(node_id)>& votes) const {
+        return count_votes(value(), [&](node_id id) {
+                   return votes(id) ? ballot_answer::yes : ballot_answer::no;
+               }) == tally::won;
+    }
+    void describe_cost(remedy& found) const;
+    [[nodiscard]] step step_for(node_id at) const;
+    [[nodiscard]] step step_with_majority(node_id at) const;
+
+    const node_reports& reports_;
+    accepted_value newest_;
+};
+
+// R16, R20, R25, R37. Precondition: a majority can vote, and `at` has a position.
+step situation::step_with_majority(node_id at) const {
+    const node_report& own = reports_.at(at);
+    const lineage place = locate(value(), by_history(value(), own.ancestors, *own.position));
+    const auto agrees = [&](node_id id) {
+        return can_vote(id) && !lacks_position(id) && counts(reports_.at(id)) <= place.counts;
+    };
+    // It would wait for a node with more WAL, which neither can be elected nor can supply it.
+    const bool outdone = std::any_of(reports_.begin(), reports_.end(), [&](const auto& other) {
+        return counts(other.second) > place.counts &&
+               locate(value(), *other.second.position).is == lineage::relation::diverged;
+    });
+    if (place.is != lineage::relation::on_branch || outdone || !has_majority(agrees))
+        return step::accept_data_loss;
+    bool insist = false;
+    if (const auto& sync = value().sync) {
+        const auto of_set = [&](node_id id) {
+            const bool yes = agrees(id) && (!reports_.at(id).unsure || asks_for_all(value()));
+            return yes ? ballot_answer::yes : ballot_answer::no;
+        };
+        const bool holds_everything = value().leader == at && !own.unsure;
+        if (!sync->members.contains(at) ||
+            (!holds_everything && count_sync(*sync, of_set) != tally::won))
+            return step::accept_data_loss;
+        const auto unsure = [&](node_id id) { return reports_.at(id).unsure; };
+        const bool leader_is_sure = agrees(value().leader) && !unsure(value().leader);
+        if (asks_for_all(value()) && !leader_is_sure &&
+            std::any_of(sync->members.begin(), sync->members.end(), unsure))
+            for (const member& m : value().members) {
+                if (m.role != node_role::data || agrees(m.id)) continue;
+                if (find(m.id) != nullptr) return step::accept_data_loss;
+                insist = true;
+            }
+    }
+    if (!insist && own.why_not_candidate.empty()) return step::wait;
+    const member& self = *value().find(at);
+    const member* as_known = own.accepted->value.find(at);
+    for (const member* m : {&self, as_known})
+        insist = insist || (m != nullptr && (m->priority <= 0 || m->leaving));
+    return insist ? step::promote_by_force : step::promote;
+}
+
+step situation::step_for(node_id at) const {
+    const node_report& own = reports_.at(at);
+    const member* self = value().find(at);
+    if (own.other_era && includes(own.other_era->era, value().era())) return step::join;
+    const bool majority = has_majority([&](node_id id) { return can_vote(id); });
+    if (own.leads_without_primary) return majority ? step::resume : step::resume_by_force;
+    if (std::any_of(reports_.begin(), reports_.end(),
+                    [&](const auto& r) { return in_era(r.second) && r.second.lease_runs; }))
+        return step::none;
+    if (self == nullptr || self->role != node_role::data) return step::no_usable_data;
+    if (value().paused && !own.pause_overridden)
+        return value().leader == at ? step::resume : step::resume_by_force;
+    if (!own.position || !own.cannot_vote.empty()) return step::no_usable_data;
+    if (own.other_era || own.went_back || !majority) return step::force_quorum;
+    return step_with_majority(at);
+}
+
+void situation::describe_cost(remedy& found) const {
+    const node_report& own = reports_.at(found.at);
+    std::optional<last_written> written;
+    for (const member& m : value().members) {
+        const node_report* r = find(m.id);
+        if (r != nullptr && r->went_back)
+            found.hindered[m.id] = "its state went back, and it has not been readmitted yet";
+        else if (r != nullptr && !r->cannot_vote.empty())
+            found.hindered[m.id] = r->cannot_vote;
+        else if (r != nullptr && lacks_position(m.id))
+            found.hindered[m.id] = r->why_not_candidate;
+        if (r != nullptr && in_era(*r) && r->written &&
+            (!written || r->written->newer_than(*written)))
+            written = r->written;
+        if (m.id == found.at) continue;
+        const bool hindered = found.hindered.contains(m.id);
+        if (m.role == node_role::data && (r == nullptr || hindered || counts(*r) > counts(own)))
+            found.may_have_more.insert(m.id);
+        if (found.what != step::force_quorum) continue;
+        if (r == nullptr || hindered) found.lost.insert(m.id);
+        if (hindered) found.stop.insert(m.id);
+    }
+    if (!written || !own.position) return;
+    const lsn end = locate(value(), written->end).counts.end;
+    if (end > own.position->end) found.known_loss = end.value - own.position->end.value;
+}
+
+remedy situation::judge(node_id at) const {
+    remedy found{step_for(at), at};
+    found.newest = newest_;
+    if (found.what != step::none) describe_cost(found);
+    return found;
+}
+
+}  // namespace
+
+remedy remedy_for(node_id candidate, const node_reports& reports) {
+    return situation(candidate, reports).judge(candidate);
+}
+
+remedy recommend(node_id asking, const node_reports& reports) {
+    const situation all(asking, reports);
+    remedy best = all.judge(asking);
+    if (best.what == step::join) return best;
+    // WAL comes first, unless a node is elected anyway or a pause has to end.
+    const auto rank = [&](const remedy& r) {
+        const bool usable = r.what != step::no_usable_data && r.what != step::join;
+        const bool on_leader = r.what == step::resume || reports.at(r.at).leads_without_primary;
+        return std::tuple(usable, r.what == step::wait || on_leader,
+                          r.what != step::resume_by_force, all.counts(reports.at(r.at)),
+                          -static_cast<int>(r.what), -static_cast<std::int64_t>(r.at));
+    };
+    for (const auto& [id, report] : reports) {
+        if (!all.in_era(report) || report.accepted->value.find(id) == nullptr) continue;
+        if (remedy other = all.judge(id); rank(other) > rank(best)) best = std::move(other);
+    }
+    return best;
+}
+
+}  // namespace repld

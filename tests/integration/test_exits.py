@@ -1,0 +1,134 @@
+"""Clusters without a primary: the command that `cluster explain` recommends leads out, and stale data never wins."""
+import os
+import re
+import time
+
+from conftest import LEASE, SETTINGS
+from lab.lab import wait_for
+
+
+def recommendation(host, action):
+    def found():
+        advised = host.replctl("cluster", "explain", form="json").json["recommendation"]
+        return advised if advised and advised["action"] == action else None
+    return wait_for(found, 30, f"{host.name} recommends {action}")
+
+
+def follow(lab, advised, *more):
+    return lab[advised["node"]].replctl(*advised["command"].split()[1:], *more, limit=90)
+
+
+def timeline(host):
+    return host.value("select substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)")
+
+
+def orders(host):
+    return [row[0] for row in host.sql("select note from orders order by note")]
+
+
+def standby_orders(host):
+    return host.value("select pg_is_in_recovery()") and orders(host)
+
+
+def written(host):
+    """The primary's position in the host's state file."""
+    with open(os.path.join(host.dir, "state", "register.json"), encoding="utf-8") as file:
+        found = re.search(r'"written":.*?"end":\[\d+,(\d+)\]', file.read())
+    return int(found[1]) if found else 0
+
+
+def order(host, note):
+    host.sql("insert into orders values (%s)", (note,), deadline=30)
+
+
+def test_two_hosts_without_a_witness(new_lab):
+    """The only vote follows the primary. After a forced quorum the lost host elects itself, then yields."""
+    lab = new_lab().build(data=2, witness=False, settings_=SETTINGS)
+    n1, n2 = lab["n1"], lab["n2"]
+    n1.sql("create table orders (note text)")
+    n2.replctl("standby", "switchover", limit=90)
+    assert [node["name"] for node in lab.show(n2)["nodes"] if node["voter"]] == ["n2"]
+    assert lab.wait_healthy() is n2
+
+    n2.power_off()
+    follow(lab, recommendation(n1, "force_quorum"), "--yes")
+    order(n1, "new era")
+    lab.network.cut("n2", "drop")
+    lab.start_daemon(n2, limit=30)
+    wait_for(lambda: lab.primaries([n2]), 40, "n2 elects itself")
+    order(n2, "old era")
+    assert timeline(n1) != timeline(n2)
+    postmaster = n1.postmaster()
+    lab.network.heal()
+    advised = recommendation(n2, "join")
+    wait_for(lambda: standby_orders(n2), 40, "n2 is a standby")
+    assert orders(n2) == ["old era"] and n1.postmaster() == postmaster
+    assert n2.replctl("cluster", "force-quorum", "--yes", check=False).code == 2
+    follow(lab, advised)
+    assert lab.wait_healthy(60) is n1
+    wait_for(lambda: orders(n2) == ["new era"], 20, "n2 has the data of the new era")
+
+
+def test_both_sides_are_forced(new_lab):
+    lab = new_lab().build(data=2, witness=True, settings_=SETTINGS)
+    n1, n2 = lab["n1"], lab["n2"]
+    n1.sql("create table orders (note text)")
+    wait_for(lambda: n2.value("select to_regclass('orders')"), 20, "the table is replicated")
+    lab["w"].power_off()
+    lab.network.cut_pair("n1", "n2")
+    for host in (n1, n2):
+        follow(lab, recommendation(host, "force_quorum"), "--yes")
+        order(host, host.name)
+    lab.network.heal()
+    wait_for(lambda: lab.primaries([n1, n2]) == [], 40, "both sides stop")
+    advised = recommendation(n2, "force_quorum")
+    assert n1.replctl("cluster", "show", check=False).code == 25
+    wait_for(lambda: standby_orders(n1) == ["n1"], 30, "n1 keeps its data")
+    follow(lab, advised, "--yes")
+    follow(lab, recommendation(n1, "join"))
+    assert lab.wait_healthy(60, members=[n1, n2]) is n2
+    wait_for(lambda: orders(n1) == ["n2"], 20, "n1 has the chosen data")
+
+
+def test_a_standby_that_lacks_commits(new_lab):
+    """After a power cut it waits for the primary. In synchronous mode it needs --accept-data-loss."""
+    lab = new_lab().build(data=2, witness=True, settings_=SETTINGS)
+    n1, n2, witness = lab["n1"], lab["n2"], lab["w"]
+    n2.power_off()
+    n1.sql("create table orders as select 'kept'::text as note from generate_series(1, 20000)")
+    end = n1.value("select (pg_current_wal_lsn() - '0/0')::bigint")
+    wait_for(lambda: written(witness) >= end, 40, "the witness has recorded the primary's position")
+    lab.each(lambda host: host.power_off(), [n1, witness])
+    lab.each(lambda host: lab.start_daemon(host, limit=30), [n2, witness])
+    wait_for(lambda: "primary_wait" in n2.replctl("cluster", "explain").out, 40, "n2 waits")
+    assert recommendation(witness, "promote")["known_loss_bytes"] > 0
+    time.sleep(2 * LEASE)   # in which n2 must not be elected
+    lab.start_daemon(n1, limit=30)
+    primary = lab.wait_healthy(60)
+    assert len(orders(primary)) == 20000
+
+    standby = n2 if primary is n1 else n1
+    for key, value in (("degrade_delay", "1s"), ("synchronous", "1")):
+        primary.replctl("cluster", "settings", key, value)
+    wait_for(lambda: standby.name in primary.value("show synchronous_standby_names"), 20, "synchronous mode")
+    standby.power_off()
+    order(primary, "lost")
+    primary.power_off()
+    lab.start_daemon(standby, limit=30)
+    advised = recommendation(witness, "accept_data_loss")
+    assert advised["node"] == standby.name and advised["may_have_more"] == [primary.name]
+    wait_for(lambda: "--accept-data-loss" in standby.replctl("standby", "promote", "--force", "--wait", "1s",
+                                                             check=False).err, 20, "the refusal names the option")
+    unconfirmed = standby.replctl("standby", "promote", "--accept-data-loss", check=False)
+    assert unconfirmed.code == 1 and "--yes" in unconfirmed.err and lab.primaries([standby]) == []
+    witness.stop_daemon()
+    recommendation(standby, "force_quorum")
+    no_majority = standby.replctl("standby", "promote", "--accept-data-loss", "--yes", check=False)
+    assert no_majority.code == 2 and "majority" in no_majority.err, no_majority
+    lab.start_daemon(witness)
+    done = follow(lab, recommendation(standby, "accept_data_loss"), "--yes")
+    assert f'only on "{primary.name}"' in done.out + done.err
+    order(standby, "new")
+    lab.start_daemon(primary, limit=30)
+    assert lab.wait_healthy(90) is standby
+    assert set(orders(standby)) == {"kept", "new"}

@@ -1,0 +1,138 @@
+// R43: the exits from a cluster without a primary. R23, R36: two ways not to need one.
+#include "catch.hpp"
+#include "scripted.hpp"
+
+using namespace repld;
+using namespace repld::test;
+
+namespace {
+
+remedy advice_on(script& w, node_id asking) {
+    node_reports reports;
+    for (const node_id id : w.ids())
+        if (w.at(id).daemon.core) reports[id] = w.core(id).report();
+    return recommend(asking, reports);
+}
+
+// The primary continues alone in synchronous mode, and is lost.
+void lose_the_only_copy(script& w) {
+    w.create_and_join_all();
+    REQUIRE(w.set("synchronous", "1"));
+    w.run_for(3s);
+    w.power_off(2);
+    w.run_for(20s);
+    w.power_off(1);
+    w.power_on(2);
+    w.run_for(20s);
+    REQUIRE(w.leader() == 0);
+}
+
+// 2 misses some commits, then all hosts lose power. 2 and the witness boot first.
+void boot_stale_standby(script& w) {
+    w.create_and_join_all();
+    w.run_for(2s);
+    w.power_off(2);
+    w.run_for(25s);
+    w.power_off(1);
+    w.power_off(3);
+    w.power_on(2);
+    w.power_on(3);
+    w.run_for(60s);
+}
+
+}  // namespace
+
+TEST_CASE("R43: a standby outside of S is promoted only if the operator accepts the loss") {
+    script w({2, 1, {}, 1});
+    lose_the_only_copy(w);
+    const remedy advised = advice_on(w, 3);
+    CHECK(advised.what == remedy::step::accept_data_loss);
+    CHECK(advised.at == 2);
+    CHECK(advised.may_have_more == node_set{1});
+    CHECK(advised.known_loss > 0);
+    CHECK(wait_for(w, w.ask(2, stand_for_election{true, false})).has_value());
+    w.run_for(10s);
+    REQUIRE(w.leader() == 0);
+    CHECK(wait_for(w, w.ask(2, stand_for_election{false, true})).has_value());
+    INFO(w.tell());
+    REQUIRE(w.run_until([&] { return w.leader() == 2; }, 10s));
+    CHECK(w.value(2).sync->members == node_set{2});
+}
+
+TEST_CASE("R43: accepting data loss waives neither the majority nor the lease") {
+    script w({2, 1, {}, 1});
+    SECTION("the majority") {
+        lose_the_only_copy(w);
+        w.power_off(3);
+        CHECK(advice_on(w, 2).what == remedy::step::force_quorum);
+        CHECK(advice_on(w, 2).lost == node_set{1, 3});
+        CHECK(wait_for(w, w.ask(2, stand_for_election{false, true})).has_value());
+        w.run_for(30s);
+        CHECK(w.leader() == 0);
+    }
+    SECTION("the lease") {
+        w.create_and_join_all();
+        w.cut(1, 2);
+        w.run_for(15s);
+        CHECK(wait_for(w, w.ask(2, stand_for_election{false, true})).has_value());
+        w.run_for(30s);
+        CHECK(w.writable() == std::vector<node_id>{1});
+        CHECK_SAFE(w);
+    }
+}
+
+TEST_CASE("R43: a paused primary without a majority has an exit") {
+    script w({2, 1, {}, 1});
+    w.create_and_join_all();
+    REQUIRE(wait_for(w, w.ask(1, pause_cluster{})).has_value());
+    w.power_off(2);
+    w.power_off(3);
+    w.run_for(15s);
+    CHECK(wait_for(w, w.ask(1, resume_cluster{true})).has_value());
+    w.run_for(10s);
+    REQUIRE(advice_on(w, 1).what == remedy::step::resume);
+    CHECK(wait_for(w, w.ask(1, resume_cluster{})).has_value());
+    w.run_for(10s);
+    REQUIRE(advice_on(w, 1).what == remedy::step::force_quorum);
+    CHECK(wait_for(w, w.ask(1, force_quorum{{2, 3}})).has_value());
+    CHECK(w.run_until([&] { return w.leader() == 1; }, 20s));
+}
+
+TEST_CASE("R36: after a cold start a standby that lacks WAL waits for the primary") {
+    script w({2, 1, {}, 1});
+    boot_stale_standby(w);
+    INFO(w.tell());
+    REQUIRE(w.leader() == 0);
+    CHECK(advice_on(w, 2).what == remedy::step::promote);
+    SECTION("which returns") {
+        w.power_on(1);
+        CHECK(w.run_until([&] { return w.leader() == 1; }, 20s));
+    }
+    SECTION("until primary_wait is over, and reports the loss") {
+        REQUIRE(w.run_until([&] { return w.leader() == 2; }, 5min));
+        CHECK(w.tell().find("of the last primary's WAL is missing here") != std::string::npos);
+    }
+    SECTION("or until an operator promotes it") {
+        CHECK(wait_for(w, w.ask(2, stand_for_election{})).has_value());
+        CHECK(w.run_until([&] { return w.leader() == 2; }, 15s));
+    }
+}
+
+TEST_CASE("R36 off: the standby that boots first is promoted without the last commits") {
+    const rule_off off(rule::waits_for_primary);
+    script w({2, 1, {}, 1});
+    boot_stale_standby(w);
+    CHECK(w.leader() == 2);
+}
+
+TEST_CASE("R23: a single vote moves with the primary") {
+    script w({2, 0, {}, 1});
+    w.create_and_join_all();
+    w.run_for(2s);
+    CHECK(wait_for(w, w.ask(1, switch_over{2})).has_value());
+    REQUIRE(w.run_until([&] { return w.leader() == 2 && w.voters() == voter_set{2}; }, 10s));
+    w.power_off(1);
+    w.run_for(30s);
+    CHECK(w.leader() == 2);
+    CHECK_SAFE(w);
+}
