@@ -71,12 +71,6 @@ task<json> api_force_quorum(node_parts& here, command_call call) {
     if (names.empty())
         co_return refuse(
             {errc::usage, "which nodes are lost?", "", "Name each of them: --lost n1 --lost w."});
-    for (const auto& [id, report] : found.reports)
-        if (other_era && report.lease_runs && report.accepted &&
-            !includes(here.state()->era(), report.accepted->value.era()))
-            co_return refuse({errc::refused, "cannot force a quorum",
-                              "The side of \"" + other_era->leader + "\" has a primary.",
-                              "See \"replctl cluster explain\" for how to join it."});
     for (const auto& link : here.mesh.links()) {
         if (!link.up || !order.lost.contains(link.peer)) continue;
         if (co_await still_answers(here, link.peer)) order.reachable.insert(link.peer);

@@ -48,9 +48,12 @@ std::string advice_for(const remedy& found, const node_reports& reports) {
                    "cluster restore --new-cluster\".";
         case remedy_step::join:
             return fmt::format(
-                "A quorum was forced without {0}, and the cluster continues with \"{1}\". Copy any "
-                "writes that exist only here, then {2}, which discards them. Only if that side is "
-                "lost for good, run \"replctl cluster force-quorum\" here instead.",
+                "A quorum was forced without {0}, and the cluster continues with \"{1}\". To "
+                "return "
+                "to it, {2}. Writes that exist only here do not reach the cluster; copy them "
+                "first. "
+                "Only if that side is lost for good, run \"replctl cluster force-quorum\" here "
+                "instead.",
                 at, other_era->leader, run);
         case remedy_step::resume: return fmt::format("To have a primary elected, {}.", run);
         case remedy_step::resume_by_force:
@@ -116,8 +119,9 @@ std::string command_of(const remedy& found, const node_reports& reports) {
         case remedy_step::join: {
             const member* self = found.newest->value.find(found.at);
             const bool witness = self != nullptr && self->role == node_role::witness;
-            return fmt::format("replctl {} join {}", witness ? "witness" : "node",
-                               reports.at(found.at).other_era->address);
+            return fmt::format("replctl {} join {}{}", witness ? "witness" : "node",
+                               reports.at(found.at).other_era->address,
+                               witness ? "" : " --replace");
         }
         case remedy_step::resume: return "replctl cluster resume";
         case remedy_step::resume_by_force: return "replctl cluster resume --force";

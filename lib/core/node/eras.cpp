@@ -78,6 +78,8 @@ era_notice eras::notice_from(const cluster_state* value, node_id id, era_id era)
 bool eras::admits(message_received& m) {
     if (const auto* notice = std::get_if<era_notice>(&m.body)) {
         learn(*notice, false);
+        if (m.from.era != durable_.era() && includes(notice->era, durable_.era()))
+            others_.hear_later_era();
         return false;
     }
     const cluster_state* own = durable_.state();

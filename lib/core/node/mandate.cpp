@@ -12,6 +12,8 @@ namespace {
 // How long a node that a person asked to stand goes on trying.
 constexpr duration stand_limit = std::chrono::seconds(60);
 constexpr std::ptrdiff_t lost_max = 100;
+// Long enough for a link to come up and carry a notice.
+constexpr duration later_era_silence = std::chrono::seconds(10);
 
 }  // namespace
 
@@ -137,6 +139,11 @@ std::optional<error> mandate::why_not(const force_quorum& r) const {
         return refuse("This node leads, so there is a majority.",
                       "Remove a member that is lost with \"replctl standby unregister\".");
     if (r.lost.empty() && !durable_.other_era) return refuse("No node is named as lost.");
+    if (durable_.other_era && includes(durable_.other_era->era, s->era()) &&
+        others_.later_era_silent_for() < later_era_silence)
+        return refuse(
+            "The side of \"" + durable_.other_era->leader + "\" answers, so it is not lost.",
+            "See \"replctl cluster explain\" for how to join it.");
     if (r.newest && r.newest->value.era() == s->era() && durable_.accepted->older_than(*r.newest))
         s = &r.newest->value;
     const duration recent =

@@ -82,6 +82,9 @@ public:
     // The highest term of that leader that this node knows to be paused; 0: none.
     [[nodiscard]] term_number paused_term_of(node_id leader) const;
 
+    // R41: since the last notice of a later era, or since this daemon started.
+    [[nodiscard]] duration later_era_silent_for() const { return out_.now() - later_era_at_; }
+    void hear_later_era() { later_era_at_ = out_.now(); }
     // Everything but who answers: this node's era is over (R41).
     void forget_era();
     // This node enters another cluster.
@@ -94,6 +97,7 @@ private:
     std::optional<contact> contact_;
     boot_time led_at_ = out_.now();
     bool expects_primary_ = true;
+    boot_time later_era_at_ = out_.now();
     node_id claimed_leader_ = 0;
     boot_time claimed_at_{};
     std::optional<unsent_wal> unsent_;

@@ -47,6 +47,7 @@ TEST_CASE("R41: hosts declared lost yield to the new era, whatever their ballot"
     CHECK(w.count_said("fence", 2) == 0);
     CHECK(w.position(w.value(1).leader) >= kept);
     CHECK(recommend(1, {{1, w.core(1).report()}}).what == remedy::step::join);
+    CHECK(refused(wait_for(w, w.ask(1, force_quorum{})), "is not lost"));
     // They remember it when the new primary is out of reach again.
     w.cut(2);
     w.restart_daemon(1);

@@ -129,7 +129,10 @@ TEST_CASE("wanted voters: odd, the present ones kept, the leader's own among the
                 REQUIRE(wanted.size() == (count % 2 == 0 ? count - 1 : count));
                 std::size_t kept = 0;
                 for (const node_id id : s.voters) kept += wanted.contains(id) ? 1 : 0;
-                REQUIRE(kept == std::min(wanted.size(), s.voters.size()));
+                if (wanted.size() == 1)
+                    REQUIRE(wanted == voter_set{leader});
+                else
+                    REQUIRE(kept == std::min(wanted.size(), s.voters.size()));
                 if (s.voters.contains(leader)) REQUIRE(wanted.contains(leader));
                 s.voters = wanted;
                 REQUIRE(wanted_voters(s) == wanted);  // it comes to rest
