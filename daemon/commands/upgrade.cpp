@@ -20,10 +20,37 @@ namespace {
 constexpr duration member_facts_limit = std::chrono::seconds(30);
 constexpr duration upgrade_report_interval = std::chrono::seconds(1);
 
+constexpr duration member_rehearsal_limit = std::chrono::minutes(15);
+
+std::string failure_text(const error& why) {
+    return why.detail.empty() ? why.message : why.message + ": " + why.detail;
+}
+
+task<json> rehearse_here(node_parts& here, json args) {
+    if (!here.server) co_return answer(json::object());
+    const auto admitted = co_await admit_named_programs(here, args);
+    if (!admitted) co_return refuse(admitted.error());
+    const auto outcome =
+        co_await here.trial.rehearse(args.at("version").get<int>(), text_in(args, "programs"));
+    if (!outcome) co_return refuse({outcome.error().code, failure_text(outcome.error())});
+    json facts = {{"rehearsed", true}, {"left_behind", outcome->left_behind}};
+    if (const auto& why = outcome->start_failure) facts["start_failure"] = failure_text(*why);
+    if (const auto& why = outcome->schema_failure) facts["schema_failure"] = failure_text(*why);
+    if (const auto& why = outcome->schema_untested) facts["schema_untested"] = failure_text(*why);
+    co_return answer(std::move(facts));
+}
+
+// A daemon of an earlier release ignores "rehearse", and answers with its facts.
+task<json> own_upgrade_facts(node_parts& here, json args) {
+    if (flag_in(args, "rehearse")) co_return co_await rehearse_here(here, std::move(args));
+    co_return answer(co_await upgrade_facts(here, std::move(args)));
+}
+
 task<json> facts_of(node_parts& here, node_id of, json args) {
-    if (of == here.id()) co_return answer(co_await upgrade_facts(here, std::move(args)));
+    if (of == here.id()) co_return co_await own_upgrade_facts(here, std::move(args));
+    const duration limit = flag_in(args, "rehearse") ? member_rehearsal_limit : member_facts_limit;
     json request = {{"command", "upgrade facts"}, {"args", std::move(args)}};
-    auto told = co_await here.mesh.call(of, std::move(request), member_facts_limit, {});
+    auto told = co_await here.mesh.call(of, std::move(request), limit, {});
     if (!told) co_return refuse(told.error());
     co_return std::move(*told);
 }
@@ -78,12 +105,14 @@ task<void> work_on_upgrade(node_parts& here, task<result<void>> work, shared_out
 
 // The daemon goes on where the command is ended.
 task<result<void>> watch_upgrade(node_parts& here, task<result<void>> work,
-                                 net::progress_sink progress) {
+                                 net::progress_sink progress, std::string step) {
     const auto outcome = std::make_shared<std::optional<result<void>>>();
     async::spawn(here.loop.get_executor(), work_on_upgrade(here, std::move(work), outcome));
     while (!*outcome) {
-        if (progress && !here.upgrade.doing().empty())
-            progress({{"step", "upgrade"}, {"text", here.upgrade.doing()}});
+        const std::string text = step.empty() ? here.upgrade.doing() : step;
+        if (progress && !text.empty()) progress({{"step", "upgrade"}, {"text", text}});
+        if (here.upgrade.aborted()) co_await here.trial.call_off();
+        if (*outcome) break;
         co_await here.changes.next(platform::boot_now() + upgrade_report_interval);
     }
     co_return std::move(**outcome);
@@ -100,10 +129,15 @@ task<finding> ask_pg_upgrade(node_parts& here, const upgrade_view& view, const j
         wish.column_options.push_back(name.get<std::string>());
     wish.by = text_in(args, "by");
     task<repld::result<void>> work = here.upgrade.prepare(std::move(wish));
-    const auto prepared = co_await watch_upgrade(here, std::move(work), std::move(progress));
+    const auto prepared = co_await watch_upgrade(here, std::move(work), std::move(progress), "");
     finding told;
     told.check = "pg_upgrade";
     told.text = "its own checks find nothing";
+    if (prepared && !here.upgrade.warnings().empty()) {
+        told.is = finding::verdict::warning;
+        told.text = "its own checks find nothing that prevents the upgrade";
+        for (const std::string& text : here.upgrade.warnings()) told.text += "\n" + text;
+    }
     if (prepared) co_return told;
     told.is = finding::verdict::refused;
     told.text = to_string(prepared.error());
@@ -111,10 +145,66 @@ task<finding> ask_pg_upgrade(node_parts& here, const upgrade_view& view, const j
     co_return told;
 }
 
+task<result<void>> ask_for_rehearsals(node_parts& here, json args,
+                                      std::shared_ptr<upgrade_view> view) {
+    args["rehearse"] = true;
+    co_await ask_members(here, *view, std::move(args));
+    co_return result<void>();
+}
+
+task<std::vector<finding>> rehearse_everywhere(node_parts& here, json args,
+                                               net::progress_sink progress) {
+    const auto view = std::make_shared<upgrade_view>();
+    view->primary = here.id();
+    view->to = args.at("version").get<int>();
+    task<result<void>> work = ask_for_rehearsals(here, std::move(args), view);
+    static_cast<void>(co_await watch_upgrade(here, std::move(work), std::move(progress),
+                                             "tests the new version on every node"));
+    view->state = here.state();
+    // `cluster abort` has killed the rehearsal, so its failure means nothing.
+    if (here.upgrade.aborted()) {
+        const finding cancelled{"operation", finding::verdict::refused, "the upgrade was aborted"};
+        co_return std::vector<finding>(1, cancelled);
+    }
+    co_return check_rehearsal(*view);
+}
+
+// What every node is told about the request.
+json programs_request(const node_parts& here, const command_call& call) {
+    const member* asking = here.state()->find(call.from);
+    return {{"version", call.args.at("to").get<int>()},
+            {"programs", call.args.value("programs", std::string())},
+            {"by", call.args.value("by", std::string())},
+            {"from_witness", asking != nullptr && asking->role == node_role::witness}};
+}
+
+task<json> upgrade_prepared(node_parts& here, command_call call, json result) {
+    const std::string to = std::to_string(call.args.at("to").get<int>());
+    here.tell({severity::notice,
+               "",
+               call.args.value("by", std::string()) + " asks for an upgrade of PostgreSQL to " + to,
+               {}});
+    task<repld::result<void>> work = here.upgrade.carry_out();
+    const auto done = co_await watch_upgrade(here, std::move(work), std::move(call.progress), "");
+    if (!done) co_return refuse(done.error());
+    const auto interrupted = here.upgrade.interrupted() / std::chrono::milliseconds(1);
+    result["interrupted_ms"] = interrupted;
+    result["text"] = "PostgreSQL " + to + " serves; writes were interrupted for " +
+                     std::to_string(interrupted) + " ms. The standbys follow one after the other";
+    result["logs"] = upgrade_logs(here, "upgrade").string();
+    result["warnings"] = here.upgrade.warnings();
+    json reply = answer(std::move(result));
+    for (const std::string& text : here.upgrade.warnings())
+        reply["notices"].push_back("pg_upgrade: " + text);
+    co_return reply;
+}
+
 }  // namespace
 
 task<json> api_upgrade_facts(node_parts& here, command_call call) {
-    co_return answer(co_await upgrade_facts(here, std::move(call.args)));
+    if (call.from != here.leader())
+        co_return refuse({errc::refused, "only the primary's node may prepare an upgrade here"});
+    co_return co_await own_upgrade_facts(here, std::move(call.args));
 }
 
 task<json> api_upgrade(node_parts& here, command_call call) {
@@ -122,13 +212,15 @@ task<json> api_upgrade(node_parts& here, command_call call) {
     const int to = call.args.at("to").get<int>();
     const bool force = call.args.value("force", false);
     const bool dry_run = call.args.value("dry_run", false);
-    const auto programs = call.args.value("programs", std::string());
+    const json request = programs_request(here, call);
     if (here.upgrade.under_way())
         co_return refuse({errc::refused, "an upgrade of PostgreSQL is under way already",
                           here.upgrade.doing(), "See \"replctl cluster show\"."});
     if (here.restores->replacing)
         co_return refuse({errc::refused, "a restore of the cluster is under way", "",
                           "See \"replctl cluster show\"."});
+    here.log.info(text_in(request, "by") + " asks for the checks of an upgrade to PostgreSQL " +
+                  std::to_string(to));
     if (call.progress) call.progress({{"step", "checks"}, {"text", "looks at every node"}});
     co_await here.server->look();
     upgrade_view view;
@@ -139,7 +231,7 @@ task<json> api_upgrade(node_parts& here, command_call call) {
         view.old = *old;
     else
         view.old_silent = old.error().message + " " + old.error().detail;
-    json question = {{"version", to}, {"programs", programs}};
+    json question = request;
     for (const char* key : {"extensions", "extension_versions"})
         if (old) question[key] = (*old)[key];
     co_await ask_members(here, view, std::move(question));
@@ -152,15 +244,19 @@ task<json> api_upgrade(node_parts& here, command_call call) {
     if (!stands_in_the_way(findings, force))
         findings.push_back(co_await ask_pg_upgrade(here, view, call.args, call.progress));
     std::string left;
-    json measured;
-    if (dry_run && !stands_in_the_way(findings, force)) {
-        co_await here.upgrade.forget();
-        left = here.upgrade.doing();
-        if (call.args.value("measure", false)) {
-            auto tried = co_await measure_upgrade(here, view, programs, call.progress);
-            findings.push_back(std::move(tried.told));
-            measured = std::move(tried.figures);
+    if (!stands_in_the_way(findings, force)) {
+        const auto rehearsed = co_await rehearse_everywhere(here, request, call.progress);
+        findings.insert(findings.end(), rehearsed.begin(), rehearsed.end());
+        if (dry_run || stands_in_the_way(findings, force)) {
+            co_await here.upgrade.forget();
+            left = here.upgrade.doing();
         }
+    }
+    json measured;
+    if (dry_run && call.args.value("measure", false) && !stands_in_the_way(findings, force)) {
+        auto tried = co_await measure_upgrade(here, view, request, call.progress);
+        findings.push_back(std::move(tried.told));
+        measured = std::move(tried.figures);
     }
     const bool refused = stands_in_the_way(findings, force);
     json result = {{"to", to},
@@ -179,19 +275,7 @@ task<json> api_upgrade(node_parts& here, command_call call) {
         if (!left.empty()) reply["notices"] = json::array({left});
         co_return reply;
     }
-    here.tell({severity::notice,
-               "",
-               call.args.value("by", std::string()) + " asks for an upgrade of PostgreSQL to " +
-                   std::to_string(to),
-               {}});
-    task<repld::result<void>> work = here.upgrade.carry_out();
-    const auto done = co_await watch_upgrade(here, std::move(work), std::move(call.progress));
-    if (!done) co_return refuse(done.error());
-    result["interrupted_ms"] = here.upgrade.interrupted() / std::chrono::milliseconds(1);
-    result["text"] = "PostgreSQL " + std::to_string(to) + " serves; writes were interrupted for " +
-                     std::to_string(here.upgrade.interrupted() / std::chrono::milliseconds(1)) +
-                     " ms. The standbys follow one after the other";
-    co_return answer(std::move(result));
+    co_return co_await upgrade_prepared(here, std::move(call), std::move(result));
 }
 
 }  // namespace repld

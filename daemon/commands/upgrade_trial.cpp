@@ -7,6 +7,7 @@
 #include "checks/server_facts.hpp"
 #include "node_parts.hpp"
 #include "platform/boottime.hpp"
+#include "upgrade/upgrade_facts.hpp"
 
 namespace repld {
 
@@ -75,6 +76,10 @@ task<json> api_upgrade_trial(node_parts& here, command_call call) {
         co_await here.trial.call_off();
         co_return answer(json::object());
     }
+    if (call.from != here.leader())
+        co_return refuse({errc::refused, "only the primary's node may try an upgrade here"});
+    const auto admitted = co_await admit_named_programs(here, call.args);
+    if (!admitted) co_return refuse(admitted.error());
     const int to = call.args.at("version").get<int>();
     const auto tried = co_await here.trial.run(to, call.args.value("programs", std::string()),
                                                std::move(call.progress));
@@ -87,14 +92,13 @@ task<json> api_upgrade_trial(node_parts& here, command_call call) {
                       {"start_ms", in_ms(tried->start)}});
 }
 
-task<upgrade_measure> measure_upgrade(node_parts& here, upgrade_view view, std::string programs,
+task<upgrade_measure> measure_upgrade(node_parts& here, upgrade_view view, json args,
                                       net::progress_sink progress) {
     const node_id chosen = choose_trial_host(view);
     const member* host = here.state()->find(chosen);
     if (host == nullptr) co_return not_measured("no standby has room for a copy beside its data");
     if (here.trial.asked != 0) co_return not_measured("that is done already for somebody else");
     const std::string name = host->name;
-    json args = {{"version", view.to}, {"programs", std::move(programs)}};
     const auto trial = std::make_shared<trial_under_way>();
     here.trial.asked = chosen;
     async::spawn(here.loop.get_executor(), ask_for_trial(here, chosen, std::move(args), trial));

@@ -16,11 +16,10 @@ struct upgrade_measure {
     json figures{};  // {"node", "interrupted_ms", "stop_ms", "upgrade_ms", "start_ms"}, or null
 };
 
-// Takes as long as a base backup of the server, at a limited rate. Precondition: the other checks
-// have found nothing in the way. The finding is refused where pg_upgrade fails on the copy, and a
-// warning where nothing could be measured.
-[[nodiscard]] task<upgrade_measure> measure_upgrade(node_parts& here, upgrade_view view,
-                                                    std::string programs,
+// `args`: of "upgrade trial". Takes as long as a base backup of the server, at a limited rate.
+// Precondition: the other checks have found nothing in the way. The finding is refused where
+// pg_upgrade fails on the copy, and a warning where nothing could be measured.
+[[nodiscard]] task<upgrade_measure> measure_upgrade(node_parts& here, upgrade_view view, json args,
                                                     net::progress_sink progress);
 
 // Calls that off. False: nothing is measured.

@@ -51,7 +51,7 @@ task<result<void>> major_upgrade::enter(upgrade_step step) {
     co_return written;
 }
 
-postgres::upgrade_request major_upgrade::request_of() const {
+postgres::upgrade_request major_upgrade::request_of() {
     postgres::upgrade_request request;
     request.old_programs = here_.server->server().settings().bin_directory;
     request.new_programs = journal_->programs;
@@ -60,6 +60,8 @@ postgres::upgrade_request major_upgrade::request_of() const {
     request.sockets = here_.config.paths.run;
     request.owner = properties_.owner;
     request.limit = pg_upgrade_limit;
+    request.old_version = journal_->from;
+    request.disk = disk_of_server();
     return request;
 }
 
@@ -118,7 +120,12 @@ task<result<void>> major_upgrade::prepare(upgrade_wish wish) {
     if (done) {
         doing_ = "asks pg_upgrade for its checks";
         postgres::upgrade_request request = request_of();
-        done = co_await postgres::check_upgrade(std::move(request));
+        request.logs = upgrade_logs(here_, "check");
+        auto warnings = co_await postgres::check_upgrade(std::move(request));
+        if (warnings)
+            warnings_ = std::move(*warnings);
+        else
+            done = warnings.error();
     }
     if (done) {
         using found = std::pair<std::filesystem::path, std::string>;
@@ -243,6 +250,7 @@ task<result<void>> major_upgrade::carry_out() {
     if (done) done = still_wanted();
     if (done) done = co_await hold_for_restart(here_);
     if (done) done = still_wanted();
+    if (done) done = co_await find_subscriptions();
     if (done) done = co_await stop_old(std::move(*unknown));
     if (done) done = co_await link();
     if (done) done = co_await serve_new();
@@ -295,13 +303,7 @@ task<result<void>> major_upgrade::link() {
     if (!left_out) co_return left_out.error();
     for (const std::string& name : *left_out) tell_left_out(name);
     co_await note_old_end();
-    // Nobody can write until it is over, or taken back.
-    if (const auto wanted = still_wanted(); !wanted) co_return wanted;
-    doing_ = "runs pg_upgrade";
-    postgres::upgrade_request request = request_of();
-    request.old.data = journal_->old;
-    request.on_step = [this](std::string step) { doing_ = "pg_upgrade: " + step; };
-    auto done = co_await postgres::run_upgrade(std::move(request));
+    auto done = co_await run_pg_upgrade();
     if (!done) co_return done;
     doing_ = "makes the new data ready";
     // Above the cluster's timelines, and above one that a promotion by hand may have taken (R26).

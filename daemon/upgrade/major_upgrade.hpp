@@ -26,6 +26,9 @@ struct upgrade_wish {
     std::string by{};
 };
 
+// Where the logs of the latest pg_upgrade of each kind are kept: "check", "upgrade", "measure".
+[[nodiscard]] std::filesystem::path upgrade_logs(const local_node& here, const char* kind);
+
 class major_upgrade {
 public:
     explicit major_upgrade(local_node& here) : here_(here) {}
@@ -65,6 +68,10 @@ public:
     // The present step, for people; the time without writes.
     [[nodiscard]] const std::string& doing() const { return doing_; }
     [[nodiscard]] duration interrupted() const { return interrupted_; }
+    // The warnings of the latest run of pg_upgrade.
+    [[nodiscard]] const std::vector<std::string>& warnings() const { return warnings_; }
+    // `cluster abort` was run for the upgrade that is under way.
+    [[nodiscard]] bool aborted() const { return aborted_; }
 
 private:
     task<result<void>> enter(upgrade_step step);
@@ -74,6 +81,10 @@ private:
     using unknown_settings = std::vector<postgres::unknown_setting>;
     task<result<void>> stop_old(unknown_settings unknown);
     task<result<void>> link();
+    // upgrade_link.cpp
+    task<result<void>> find_subscriptions();
+    task<result<void>> run_pg_upgrade();
+    task<void> keep_interrupted_logs();
     // upgrade_standbys.cpp
     task<void> note_old_end();
     task<result<void>> seed_standbys();
@@ -93,7 +104,7 @@ private:
     task<result<void>> end_programs();
     task<result<void>> on_disk(std::function<result<void>()> work);
     [[nodiscard]] postgres::disk_runner disk_of_server();
-    [[nodiscard]] postgres::upgrade_request request_of() const;
+    [[nodiscard]] postgres::upgrade_request request_of();
 
     // Removes only the new data. The old ones serve, or are about to. Errors: io, timed_out.
     task<result<void>> drop_new(int version);
@@ -122,6 +133,8 @@ private:
     // The end of the old server, and its time; nothing: the standbys are cloned.
     std::optional<std::pair<stopped_server, postgres::file_moment>> old_end_;
     duration old_end_clock_{};  // the wall clock then, beside that of the boot
+    bool subscribes_ = false;   // the old server has subscriptions or other replication origins
+    std::vector<std::string> warnings_;
     std::string by_;
     std::string doing_;
     boot_time stopped_at_{};

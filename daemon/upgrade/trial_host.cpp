@@ -5,6 +5,7 @@
 #include "local_node.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/programs.hpp"
+#include "upgrade/major_upgrade.hpp"
 
 namespace repld {
 
@@ -60,6 +61,8 @@ task<result<postgres::trial_request>> trial_host::request_for(int to, std::strin
     r.source = here_.conninfo.upstream(here_.id());
     r.disk = disk();
     r.limit = trial_limit;
+    r.from = here_.server->last().server_version / 10000;
+    r.logs = upgrade_logs(here_, "measure");
     co_return r;
 }
 
@@ -80,6 +83,19 @@ task<result<postgres::trial_outcome>> trial_host::run(int to, std::string named_
     auto tried = co_await postgres::try_upgrade(std::move(*request));
     if (called_off_) co_return error{errc::refused, "a person has called it off"};
     co_return tried;
+}
+
+task<result<postgres::rehearsal_outcome>> trial_host::rehearse(int to, std::string named_programs) {
+    if (under_way_) co_return error{errc::refused, "an upgrade is tried on this node already"};
+    const trial_mark busy(under_way_);
+    auto trial = co_await request_for(to, std::move(named_programs));
+    if (!trial) co_return std::move(trial).error();
+    const auto home = co_await find_home(here_, to);
+    if (!home) co_return home.error();
+    trial->limit = rehearsal_limit;
+    postgres::rehearsal_request request{std::move(*trial), home->before,       home->now,
+                                        home->from,        home->is_another(), here_.leads()};
+    co_return co_await postgres::rehearse_upgrade(std::move(request));
 }
 
 // The trial gives up when one of its programs has failed. It may be between two of them.

@@ -1,5 +1,5 @@
 // Tries a major upgrade on a copy of this standby's server, for `cluster upgrade --dry-run
-// --measure`. One at a time.
+// --measure`, or rehearses it on an empty cluster. One at a time.
 #pragma once
 
 #include <memory>
@@ -10,7 +10,7 @@
 #include "core/result.hpp"
 #include "core/types.hpp"
 #include "net/rpc.hpp"
-#include "postgres/upgrade_trial.hpp"
+#include "postgres/upgrade_rehearsal.hpp"
 
 namespace repld {
 
@@ -25,10 +25,16 @@ public:
     // those of postgres::try_upgrade().
     task<result<postgres::trial_outcome>> run(int to, std::string named_programs,
                                               net::progress_sink progress);
+    // On any data node; the primary also restores its schema. Errors: as above, and those of
+    // find_home() and postgres::rehearse_upgrade().
+    task<result<postgres::rehearsal_outcome>> rehearse(int to, std::string named_programs);
     // Ends the trial that is under way. Its run() removes everything.
     task<void> call_off();
     // Removes the trial of an earlier daemon.
     task<void> sweep();
+
+    // The schema of a very large cluster is rehearsed only in part.
+    static constexpr duration rehearsal_limit = std::chrono::minutes(30);
 
     // On the leader: the standby that tries an upgrade for it; 0: none does.
     node_id asked = 0;

@@ -11,7 +11,7 @@ namespace {
 using judgement = finding::verdict;
 
 constexpr int version_first = 13;
-constexpr int version_last = 18;
+constexpr int version_last = 19;
 // From this version on pg_upgrade carries logical slots over, and starts the new server for it.
 constexpr int slots_carried_from = 17;
 
@@ -34,6 +34,12 @@ public:
         else
             old_server();
         for (const member& m : state_.members) host(m);
+        return std::move(found_);
+    }
+
+    std::vector<finding> rehearsals() {
+        for (const member& m : state_.members)
+            if (m.role == node_role::data) rehearsal(m);
         return std::move(found_);
     }
 
@@ -67,13 +73,17 @@ private:
 
     void old_server() {
         const int from = static_cast<int>(number_in(v_.old, "version").value_or(0));
-        const bool known = v_.to >= version_first && v_.to <= version_last;
-        add("version", from < v_.to && known ? judgement::good : judgement::refused,
-            "from PostgreSQL " + std::to_string(from) + " to " + std::to_string(v_.to),
-            from >= v_.to ? "The new version has to be a later one."
-            : known       ? ""
-                          : "repld knows the versions " + std::to_string(version_first) + " to " +
-                          std::to_string(version_last) + ".");
+        const std::string step =
+            "from PostgreSQL " + std::to_string(from) + " to " + std::to_string(v_.to);
+        if (from >= v_.to || v_.to < version_first)
+            add("version", judgement::refused, step, "The new version has to be a later one.");
+        else if (v_.to > version_last)
+            add("version", judgement::blocked, step,
+                "This release of repld supports PostgreSQL " + std::to_string(version_first) +
+                    " to " + std::to_string(version_last) + ". Upgrade repld, or use --force.");
+        else
+            add("version", judgement::good, step);
+        subscriptions();
         if (number_in(v_.old, "prepared").value_or(0) > 0)
             add("prepared_transactions", judgement::refused,
                 "there are prepared transactions, which pg_upgrade refuses",
@@ -92,6 +102,48 @@ private:
             add("archive", judgement::warning, "backups of the old version cannot be continued",
                 "Make a new one right after the upgrade; with pgBackRest after "
                 "\"stanza-upgrade\".");
+    }
+
+    void subscriptions() {
+        if (const std::string names = listed(member_of(v_.old, "unsynchronized")); !names.empty())
+            add("subscriptions", judgement::refused,
+                "subscriptions have not finished their initial copy: " + names,
+                "Wait until srsubstate in pg_subscription_rel is 'r' for these tables.");
+        else if (const std::string all = listed(member_of(v_.old, "subscriptions")); !all.empty())
+            add("subscriptions", judgement::good,
+                "subscriptions keep their tables and positions, and resume if enabled: " + all);
+    }
+
+    void rehearsal(const member& m) {
+        const std::string name = "\"" + m.name + "\"";
+        const std::string version = "PostgreSQL " + std::to_string(v_.to);
+        const auto answer = v_.told.find(m.id);
+        if (answer == v_.told.end() || !flag_in(answer->second, "rehearsed")) {
+            const auto why = v_.silent.find(m.id);
+            const bool outdated = why == v_.silent.end();
+            return add("new_server", outdated ? judgement::warning : judgement::blocked,
+                       "could not test whether " + version + " starts on " + name + ": " +
+                           (outdated ? "its repld is of an earlier release" : why->second),
+                       outdated ? "" : "Fix that, or use --force to upgrade without the test.");
+        }
+        const nlohmann::json& facts = answer->second;
+        if (const std::string why = text_in(facts, "start_failure"); !why.empty())
+            return add("new_server", judgement::refused,
+                       version + " does not start with the files of " + name + ": " + why,
+                       "Change the files so that both versions accept them.");
+        add("new_server", judgement::good, version + " starts with the files of " + name);
+        if (const std::string names = listed(member_of(facts, "left_behind")); !names.empty())
+            add("files", judgement::warning,
+                "large or unreadable files in the data directory of " + name +
+                    " are not copied to the new one: " + names,
+                "Move what you need before \"replctl cluster upgrade --drop-old\".");
+        if (const std::string failure = text_in(facts, "schema_failure"); !failure.empty())
+            add("schema", judgement::blocked, "pg_upgrade would fail: " + failure,
+                "Change or drop that object or setting: " + version + " does not accept it.");
+        else if (const std::string why = text_in(facts, "schema_untested"); !why.empty())
+            add("schema", judgement::warning, "the schema was not fully tested: " + why);
+        else if (m.id == v_.primary)
+            add("schema", judgement::good, version + " accepts all roles, settings and schemas");
     }
 
     void host(const member& m) {
@@ -175,6 +227,10 @@ private:
 
 std::vector<finding> check_major_upgrade(const upgrade_view& view) {
     return upgrade_checkup(view).all();
+}
+
+std::vector<finding> check_rehearsal(const upgrade_view& view) {
+    return upgrade_checkup(view).rehearsals();
 }
 
 node_id choose_trial_host(const upgrade_view& view) {

@@ -27,6 +27,9 @@ struct upgrade_view {
 
 [[nodiscard]] std::vector<finding> check_major_upgrade(const upgrade_view& view);
 
+// Judges the answers to the rehearsal, which are in `told` and `silent`.
+[[nodiscard]] std::vector<finding> check_rehearsal(const upgrade_view& view);
+
 // The standby with the most room for a copy, on which the upgrade can be tried. 0: none has enough.
 [[nodiscard]] node_id choose_trial_host(const upgrade_view& view);
 

@@ -134,6 +134,7 @@ task<result<void>> major_upgrade::go_back() {
     const new_home home = journal_->home;
     auto done = co_await end_programs();
     if (done && stopped) done = co_await return_home(here_, home, std::move(back));
+    if (done && stopped) co_await keep_interrupted_logs();
     // Files that cannot be removed keep no server down, and no cluster paused.
     result<void> dropped;
     const int version = stopped ? journal_->to : nothing_in_tablespaces;

@@ -15,6 +15,7 @@
 #include "postgres/conninfo.hpp"
 #include "postgres/programs.hpp"
 #include "postgres/upgrade_conf.hpp"
+#include "postgres/upgrade_subscriptions.hpp"
 #include "postgres/upgrade_wal.hpp"
 #include "process/runner.hpp"
 #include "upgrade/new_home.hpp"
@@ -39,6 +40,8 @@ SELECT json_build_object(
      WHERE slot_type = 'logical'),
   'physical_slots', (SELECT coalesce(json_agg(slot_name), '[]') FROM pg_replication_slots
      WHERE slot_type = 'physical' AND NOT temporary AND slot_name !~ '^repld_([0-9]+|rewind)$'),
+  'subscriptions', (SELECT coalesce(json_agg(datname || '.' || subname), '[]')
+     FROM pg_subscription JOIN pg_database d ON d.oid = subdbid),
   'archives', current_setting('archive_mode') <> 'off')::text AS facts)";
 
 // Why the data of this host cannot be replaced; empty: they can.
@@ -227,8 +230,35 @@ std::vector<std::string> libraries_in(std::string_view setting) {
     return names;
 }
 
+task<result<void>> admit_named_programs(local_node& here, json args) {
+    const fs::path named = text_in(args, "programs");
+    if (named.empty() || !here.server) co_return result<void>();
+    // These follow from this host's own configuration.
+    const auto usual = postgres::program_places({}, here.server->server().settings().bin_directory,
+                                                args.at("version").get<int>());
+    result<void> trusted;
+    if (std::find(usual.begin(), usual.end(), named) == usual.end()) {
+        std::function<result<void>()> check = [named, root_only = flag_in(args, "from_witness")] {
+            return postgres::check_trusted_programs(named, root_only);
+        };
+        trusted = co_await here.disk.run(std::move(check), upgrade_facts_limit);
+    }
+    const std::string by = args.value("by", std::string("the primary's node"));
+    if (trusted)
+        here.log.info("running programs in \"" + named.string() + "\" at the request of " + by);
+    else
+        here.log.warning(trusted.error().message + " at the request of " + by + ": " +
+                         trusted.error().detail);
+    co_return trusted;
+}
+
 task<json> upgrade_facts(local_node& here, json args) {
     if (!here.server) co_return json::object();
+    const auto admitted = co_await admit_named_programs(here, args);
+    if (!admitted) {
+        const error& why = admitted.error();
+        co_return json{{"no_programs", why.message + ". " + why.detail}, {"hint", why.hint}};
+    }
     const auto version = args.at("version").get<int>();
     const fs::path used = here.server->server().settings().bin_directory;
     auto places = postgres::program_places(args.value("programs", std::string()), used, version);
@@ -261,8 +291,10 @@ task<result<json>> ask_old_server(local_node& here) {
         co_return error{errc::protocol, "could not read what PostgreSQL says of itself"};
     std::map<std::string, std::set<std::string>> extensions;
     std::set<std::string> options;
+    facts["unsynchronized"] = json::array();
+    const json databases = facts["databases"];
     std::size_t asked = 0;
-    for (const json& database : facts["databases"]) {
+    for (const json& database : databases) {
         if (++asked > databases_max) break;
         auto way_in = postgres::conninfo::parse(session);
         if (!way_in) co_return way_in.error();
@@ -279,6 +311,11 @@ task<result<json>> ask_old_server(local_node& here) {
         if (!used) co_return used.error();
         for (std::size_t row = 0; row < used->size(); ++row)
             options.insert(used->text(row, "name"));
+        const auto copying = co_await (*link)->query_simple(
+            postgres::unsynchronized_tables_question, upgrade_facts_limit);
+        if (!copying) co_return copying.error();
+        for (std::size_t row = 0; row < copying->size(); ++row)
+            facts["unsynchronized"].push_back(copying->text(row, "name"));
     }
     facts["extensions"] = json::array();
     for (const auto& each : extensions) facts["extensions"].push_back(each.first);

@@ -23,12 +23,16 @@ class local_node;
 // nothing.
 [[nodiscard]] task<nlohmann::json> upgrade_facts(local_node& here, nlohmann::json args);
 
+// Logs a request that names a directory of programs ("programs", "by", "from_witness"), and checks
+// that directory. Call this before any program in it runs. Errors: refused, timed_out.
+[[nodiscard]] task<result<void>> admit_named_programs(local_node& here, nlohmann::json args);
+
 // The names in shared_preload_libraries that are looked for in the folder of the version. Pure.
 [[nodiscard]] std::vector<std::string> libraries_in(std::string_view setting);
 
 // {"version", "bytes", "extensions", "extension_versions" (name: [versions]), "column_options" (see
-// column_options.hpp), "prepared", "logical_slots", "archives"} of the own primary. Errors: those
-// of its connections.
+// column_options.hpp), "prepared", "logical_slots", "archives", "subscriptions", "unsynchronized"}
+// of the own primary. Errors: those of its connections.
 [[nodiscard]] task<result<nlohmann::json>> ask_old_server(local_node& here);
 
 }  // namespace repld

@@ -16,6 +16,12 @@ namespace repld::postgres {
                                                                 const std::filesystem::path& known,
                                                                 int version);
 
+// Checks a directory that a request names, before any program in it runs: nobody but root, and this
+// user unless `root_only`, may be able to change it, a file in it or the path to it. One that does
+// not exist passes if nobody else could create it. Blocks on the disk. Errors: refused.
+[[nodiscard]] result<void> check_trusted_programs(const std::filesystem::path& directory,
+                                                  bool root_only);
+
 // The first of the places with a server of that version. Errors: configuration (there is none; the
 // text lists the places).
 [[nodiscard]] task<result<std::filesystem::path>> find_programs(

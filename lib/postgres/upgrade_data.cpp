@@ -2,7 +2,10 @@
 
 #include <signal.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <system_error>
 
 #include "platform/files.hpp"
@@ -23,7 +26,6 @@ namespace fs = std::filesystem;
 constexpr const char* options_name = "postmaster.opts";
 constexpr std::size_t options_bytes_max = 64 * 1024;
 constexpr int places_max = 1000;
-constexpr std::string_view first_history = "# made by pg_upgrade\n";
 // The sockets of servers that pg_upgrade starts are in reach of this user alone.
 constexpr std::string_view own_hba = "local all all trust\n";
 constexpr std::string_view placeholder = "1\t0/0\trepld: reserved\n";
@@ -40,6 +42,73 @@ result<void> move_folder(const fs::path& from, const fs::path& to) {
     fs::rename(from, to, failed);
     if (failed) return platform::path_error("rename", from, failed);
     return platform::sync_directory(to.parent_path());
+}
+
+// They are copied while nobody can write to the cluster.
+constexpr std::uintmax_t other_bytes_max = std::uintmax_t{16} << 20U;
+constexpr std::size_t other_files_max = 1000;
+
+// Made by a server, its tools or repld for one cluster.
+bool belongs_to_cluster(const std::string& name) {
+    constexpr std::array names{"base",        "global",       "log",         "lost+found",
+                               "PG_VERSION",  "pg_commit_ts", "pg_dynshmem", "pg_log",
+                               "pg_logical",  "pg_multixact", "pg_notify",   "pg_replslot",
+                               "pg_serial",   "pg_snapshots", "pg_stat",     "pg_stat_tmp",
+                               "pg_subtrans", "pg_tblspc",    "pg_twophase", "pg_wal",
+                               "pg_xact",     "logrotate",    "promote",     "recovery.done"};
+    constexpr std::array prefixes{"autoprewarm.",     "backup_label", "backup_manifest",
+                                  "current_logfiles", "pg_upgrade_",  "postgresql.auto.",
+                                  "postmaster.",      "repld.",       "repld-",
+                                  "tablespace_map"};
+    return name.ends_with(".signal") ||
+           std::find(names.begin(), names.end(), name) != names.end() ||
+           std::any_of(prefixes.begin(), prefixes.end(),
+                       [&](const char* prefix) { return name.starts_with(prefix); });
+}
+
+// The entry and everything below it, parents first. False: it is too large, or cannot be read.
+bool list_small_tree(const fs::path& path, std::vector<fs::path>& found, std::uintmax_t& bytes) {
+    std::error_code failed;
+    const auto type = fs::symlink_status(path, failed).type();
+    if (type == fs::file_type::regular) {
+        bytes += fs::file_size(path, failed);
+        if (failed || bytes > other_bytes_max || ::access(path.c_str(), R_OK) != 0) return false;
+    } else if (type != fs::file_type::directory && type != fs::file_type::symlink) {
+        return true;
+    }
+    found.push_back(path);
+    if (found.size() > other_files_max) return false;
+    if (type != fs::file_type::directory) return true;
+    for (fs::directory_iterator it(path, failed), end; !failed && it != end; it.increment(failed))
+        if (!list_small_tree(it->path(), found, bytes)) return false;
+    return !failed;
+}
+
+// pg_upgrade syncs them with the rest of the new data directory.
+result<void> carry_other_files(const fs::path& old, const fs::path& place,
+                               std::vector<std::string>* left_behind) {
+    std::error_code failed;
+    for (fs::directory_iterator it(old, failed), end; !failed && it != end; it.increment(failed)) {
+        const std::string name = it->path().filename().string();
+        if (belongs_to_cluster(name)) continue;
+        std::vector<fs::path> tree;
+        std::uintmax_t bytes = 0;
+        const bool whole = list_small_tree(it->path(), tree, bytes);
+        if (!whole && left_behind != nullptr) left_behind->push_back(name);
+        if (auto gone = remove_folder(place / name); !gone) return gone;
+        for (const fs::path& from : tree) {
+            const fs::path to = place / from.lexically_relative(old);
+            const auto type = fs::symlink_status(from, failed).type();
+            // Even if its files stay behind: it may be log_directory.
+            if (type == fs::file_type::directory) fs::create_directory(to, from, failed);
+            if (whole && type == fs::file_type::symlink) fs::copy_symlink(from, to, failed);
+            if (whole && type == fs::file_type::regular) fs::copy_file(from, to, failed);
+            if (failed && failed != std::errc::no_such_file_or_directory)
+                return platform::path_error("copy", from, failed);
+        }
+    }
+    if (failed) return platform::path_error("read directory", old, failed);
+    return {};
 }
 
 }  // namespace
@@ -63,7 +132,9 @@ std::string start_options(const fs::path& data_directory) {
         .value_or(std::string());
 }
 
-result<void> carry_configuration(const fs::path& old, const fs::path& place) {
+result<void> carry_configuration(const fs::path& old, const fs::path& place,
+                                 std::vector<std::string>* left_behind) {
+    if (auto carried = carry_other_files(old, place, left_behind); !carried) return carried;
     const fs::path saved = place.string() + "-config";
     if (auto gone = remove_folder(saved); !gone) return gone;
     auto done = save_local_files(old, saved);
@@ -117,10 +188,11 @@ result<void> drop_new_data(const fs::path& old, const fs::path& place, int versi
 result<void> make_new_data_ready(const fs::path& place, timeline_id timeline,
                                  const std::string& options, const mark_owner& owner) {
     const fs::path wal = place / "pg_wal";
+    const std::string first_history = std::string(upgrade_history_line) + "\n";
     for (timeline_id number = 2; number <= timeline; ++number) {
-        auto put = platform::write_file_durably(wal / history_name(number),
-                                                number == timeline ? first_history : placeholder,
-                                                file_mode_in(wal));
+        auto put = platform::write_file_durably(
+            wal / history_name(number),
+            number == timeline ? std::string_view(first_history) : placeholder, file_mode_in(wal));
         if (!put) return put;
     }
     for (const char* name :

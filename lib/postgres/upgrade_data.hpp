@@ -5,6 +5,7 @@
 
 #include <filesystem>
 #include <string>
+#include <vector>
 
 #include "core/result.hpp"
 #include "core/types.hpp"
@@ -26,9 +27,12 @@ inline constexpr const char* upgrade_hba = "repld-upgrade.hba";
 // The text of postmaster.opts, which pg_upgrade's own starts write over; empty: there is none.
 [[nodiscard]] std::string start_options(const std::filesystem::path& data_directory);
 
-// The configuration of the old data counts for the new ones too. Errors: io.
+// Copies the configuration to the new data directory, and with it everything else that is not
+// PostgreSQL's own: certificates, user lists, scripts. Entries that are large or unreadable are not
+// copied, and are added to `left_behind`. Errors: io.
 [[nodiscard]] result<void> carry_configuration(const std::filesystem::path& old,
-                                               const std::filesystem::path& place);
+                                               const std::filesystem::path& place,
+                                               std::vector<std::string>* left_behind = nullptr);
 
 // Sends SIGKILL to all processes in the folder: a pg_upgrade that has outlived its daemon, and its
 // servers. Returns their number; call it until there are none. Errors: io.

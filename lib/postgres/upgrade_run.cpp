@@ -1,13 +1,18 @@
 #include "postgres/upgrade_run.hpp"
 
 #include <algorithm>
+#include <memory>
+#include <sstream>
 #include <thread>
 
 #include "logging/redact.hpp"
 #include "platform/boottime.hpp"
+#include "platform/os_error.hpp"
 #include "postgres/connection.hpp"
 #include "postgres/controldata.hpp"
 #include "postgres/upgrade_data.hpp"
+#include "postgres/upgrade_logs.hpp"
+#include "postgres/upgrade_server.hpp"
 #include "postgres/wal_file.hpp"
 #include "process/runner.hpp"
 
@@ -45,22 +50,81 @@ task<result<void>> run_plainly(process::command what, std::string purpose, durat
     co_return e;
 }
 
-// The file may name the folder in which the data will serve, or have served.
-std::string configured_by(const server_home& home) {
-    if (home.configuration.empty()) return {};
-    return " -c config_file=" + (home.configuration / "postgresql.conf").string() +
-           " -c data_directory=" + home.data.string();
+task<result<upgrade_notices>> report_pg_upgrade(const upgrade_request& r,
+                                                result<process::command_outcome> outcome,
+                                                std::string purpose) {
+    if (!outcome) co_return process::require_success(std::move(outcome), purpose).error();
+    const auto report = std::make_shared<pg_upgrade_report>();
+    std::function<result<void>()> keep = [report, data = r.fresh.data, to = r.logs,
+                                          output = outcome->output]() -> result<void> {
+        auto kept = keep_upgrade_logs(data, to, output);
+        if (!kept) return kept.error();
+        *report = std::move(*kept);
+        return {};
+    };
+    const auto kept = co_await r.disk(std::move(keep), small_program_limit);
+    std::string logs = "The logs of pg_upgrade are in \"" + r.logs.string() + "\".";
+    if (kept)
+        outcome->output = report->output;
+    else
+        logs = "The logs of pg_upgrade could not be kept: " + kept.error().message + ".";
+    upgrade_notices warnings = upgrade_warnings(outcome->output);
+    if (!kept) warnings.push_back(logs);
+    const auto done = process::require_success(std::move(outcome), purpose);
+    if (done) co_return warnings;
+    error why = done.error();
+    if (kept && !report->cause.empty()) why.detail += "\nCause: " + report->cause;
+    why.detail = logging::redact(why.detail) + "\n" + logs;
+    co_return why;
 }
 
-task<result<void>> run_pg_upgrade(upgrade_request r, std::vector<std::string> more,
-                                  std::string purpose) {
-    const fs::path hba = r.fresh.data / upgrade_hba;
-    // Neither server may archive: the new one's WAL is in no history yet. The old server runs
-    // beside the new one in a check, and from another folder than its configuration may name.
-    const std::string common =
-        "-c archive_mode=off -c synchronous_commit=local -c shared_buffers=128MB "
-        "-c huge_pages=off -c ssl=off -c external_pid_file= -c hba_file=" +
-        hba.string();
+// The lines of pg_controldata that change with every transaction that writes or locks a row.
+task<result<std::string>> transaction_counters(fs::path programs, fs::path data) {
+    process::command what = plain_command({(programs / "pg_controldata").string(), data.string()});
+    auto outcome = co_await process::run_command(std::move(what), small_program_limit);
+    const auto done = process::require_success(std::move(outcome), "read the old control file");
+    if (!done) co_return done.error();
+    std::string counters;
+    std::istringstream lines(done->output);
+    for (std::string line; std::getline(lines, line);)
+        for (const std::string name : {"NextXID", "NextMultiXactId"})
+            if (line.starts_with("Latest checkpoint's " + name + ":"))
+                counters += (counters.empty() ? "" : ", ") + name + line.substr(line.rfind(' '));
+    if (counters.empty())
+        co_return error{errc::protocol, "output of pg_controldata is not understood",
+                        "The line \"Latest checkpoint's NextXID\" is missing."};
+    co_return counters;
+}
+
+// pg_upgrade has renamed the old control file, so pg_controldata reads it through a link.
+task<result<std::string>> counters_after_link(const upgrade_request& r) {
+    const fs::path view = r.fresh.data / "repld-old-control";
+    std::function<result<void>()> link = [view, old = r.old.data]() -> result<void> {
+        std::error_code failed;
+        fs::create_directories(view / "global", failed);
+        if (!failed) fs::create_symlink(old / "PG_VERSION", view / "PG_VERSION", failed);
+        if (!failed)
+            fs::create_symlink(old / "global/pg_control.old", view / "global/pg_control", failed);
+        if (failed) return platform::path_error("create directory", view, failed);
+        return {};
+    };
+    auto done = co_await r.disk(std::move(link), small_program_limit);
+    if (!done) co_return done.error();
+    auto counters = co_await transaction_counters(r.old_programs, view);
+    std::function<result<void>()> unlink = [view]() -> result<void> {
+        std::error_code failed;
+        fs::remove_all(view, failed);
+        if (failed) return platform::path_error("remove directory", view, failed);
+        return {};
+    };
+    done = co_await r.disk(std::move(unlink), small_program_limit);
+    if (!done) co_return done.error();
+    co_return counters;
+}
+
+task<result<upgrade_notices>> run_pg_upgrade(const upgrade_request& r, std::string mode,
+                                             std::string purpose) {
+    const std::string common = " -c ssl=off -c hba_file=" + (r.fresh.data / upgrade_hba).string();
     const unsigned jobs = std::clamp(std::thread::hardware_concurrency(), 1U, jobs_max);
     std::vector<std::string> words{(r.new_programs / "pg_upgrade").string(),
                                    "--old-bindir=" + r.old_programs.string(),
@@ -69,16 +133,19 @@ task<result<void>> run_pg_upgrade(upgrade_request r, std::vector<std::string> mo
                                    "--new-datadir=" + r.fresh.data.string(),
                                    "--socketdir=" + r.sockets.string(),
                                    "--username=" + r.owner,
-                                   "--old-options=" + common + configured_by(r.old),
-                                   "--new-options=" + common + configured_by(r.fresh),
-                                   "--jobs=" + std::to_string(jobs)};
-    words.insert(words.end(), more.begin(), more.end());
+                                   "--old-options=" + isolation_options(r.old) + common,
+                                   "--new-options=" + isolation_options(r.fresh) + common,
+                                   "--jobs=" + std::to_string(jobs),
+                                   "--retain",
+                                   std::move(mode)};
     process::command what = plain_command(std::move(words));
     what.working_dir = r.fresh.data;
+    what.extra_env["PGOPTIONS"] = upgrade_session_options(r.old_version);
     what.on_line = [say = r.on_step](std::string_view line) {
         if (std::string step = upgrade_step_of(line); say && !step.empty()) say(std::move(step));
     };
-    co_return co_await run_plainly(std::move(what), std::move(purpose), r.limit);
+    auto outcome = co_await process::run_command(std::move(what), r.limit);
+    co_return co_await report_pg_upgrade(r, std::move(outcome), std::move(purpose));
 }
 
 }  // namespace
@@ -138,15 +205,25 @@ task<result<void>> make_new_data(fs::path new_programs, std::vector<std::string>
     co_return co_await run_plainly(std::move(what), "make the new data directory", limit);
 }
 
-task<result<void>> check_upgrade(upgrade_request request) {
-    std::vector<std::string> more{"--check"};
-    co_return co_await run_pg_upgrade(std::move(request), std::move(more),
+task<result<upgrade_notices>> check_upgrade(upgrade_request request) {
+    co_return co_await run_pg_upgrade(request, "--check",
                                       "upgrade PostgreSQL: pg_upgrade --check refuses");
 }
 
-task<result<void>> run_upgrade(upgrade_request request) {
-    std::vector<std::string> more{"--link"};
-    co_return co_await run_pg_upgrade(std::move(request), std::move(more), "upgrade PostgreSQL");
+// pg_upgrade reads the counters before it starts the old server, and gives them to the new one.
+task<result<upgrade_notices>> run_upgrade(upgrade_request request) {
+    const auto before = co_await transaction_counters(request.old_programs, request.old.data);
+    if (!before) co_return before.error();
+    auto notices = co_await run_pg_upgrade(request, "--link", "upgrade PostgreSQL");
+    if (!notices) co_return notices;
+    const auto after = co_await counters_after_link(request);
+    if (!after) co_return after.error();
+    if (*before == *after) co_return notices;
+    co_return error{
+        errc::corrupt, "the old server was written to while pg_upgrade ran",
+        "The new data would be corrupt. Before: " + *before + ". After: " + *after + ".",
+        "Stop whatever connects to the socket in \"" + request.sockets.string() +
+            "\", then run the upgrade again."};
 }
 
 std::string upgrade_step_of(std::string_view line) {

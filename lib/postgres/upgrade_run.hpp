@@ -13,6 +13,7 @@
 #include "core/result.hpp"
 #include "core/time.hpp"
 #include "core/types.hpp"
+#include "postgres/clone.hpp"
 #include "postgres/upgrade_home.hpp"
 
 namespace repld::postgres {
@@ -46,15 +47,21 @@ struct upgrade_request {
     std::string owner{};
     std::function<void(std::string step)> on_step{};  // in pg_upgrade's words
     duration limit{};
+    int old_version = 0;
+    std::filesystem::path logs{};  // where pg_upgrade's logs are kept
+    disk_runner disk{};
 };
+
+using upgrade_notices = std::vector<std::string>;  // pg_upgrade's warnings
 
 // Errors of all: io (with the program's last words), timed_out.
 [[nodiscard]] task<result<void>> make_new_data(std::filesystem::path new_programs,
                                                std::vector<std::string> arguments, duration limit);
 // pg_upgrade --check. The old server may run, and lets the owner in by its pg_hba.conf then.
-[[nodiscard]] task<result<void>> check_upgrade(upgrade_request request);
-// Links the files. Precondition: neither server runs.
-[[nodiscard]] task<result<void>> run_upgrade(upgrade_request request);
+[[nodiscard]] task<result<upgrade_notices>> check_upgrade(upgrade_request request);
+// Links the files. Precondition: neither server runs. Errors: also corrupt, if a transaction wrote
+// to the old server while pg_upgrade had it running; the old data is intact, the new data is not.
+[[nodiscard]] task<result<upgrade_notices>> run_upgrade(upgrade_request request);
 
 // "Checking for prepared transactions                            ok" -> its first words; empty: no
 // step. Pure.

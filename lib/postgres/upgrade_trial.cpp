@@ -179,13 +179,12 @@ task<result<void>> make_both(const trial_request& r, old_properties properties,
     co_return co_await r.disk(std::move(fresh), trial_files_limit);
 }
 
-task<result<trial_outcome>> run_trial(const trial_request& r) {
+task<result<void>> run_trial(const trial_request& r, trial_outcome& out) {
     const boot_time deadline = platform::boot_now() + r.limit;
     const auto properties = co_await ask_properties(r.session, trial_question_limit);
     if (!properties) co_return properties.error();
     const auto made = co_await make_both(r, *properties, deadline);
     if (!made) co_return made.error();
-    trial_outcome out;
     boot_time begun = platform::boot_now();
     const auto lap = [&begun] {
         const boot_time now = platform::boot_now();
@@ -208,7 +207,12 @@ task<result<trial_outcome>> run_trial(const trial_request& r) {
         if (say) say("pg_upgrade on the copy: " + step);
     };
     request.limit = deadline - platform::boot_now();
-    auto done = co_await run_upgrade(std::move(request));
+    request.old_version = r.from;
+    request.logs = r.logs;
+    request.disk = r.disk;
+    const auto upgraded = co_await run_upgrade(std::move(request));
+    result<void> done;
+    if (!upgraded) done = upgraded.error();
     out.upgrade = lap();
     std::vector<std::string> start{"start"};
     if (done)
@@ -221,7 +225,7 @@ task<result<trial_outcome>> run_trial(const trial_request& r) {
     if (done)
         static_cast<void>(
             co_await order_trial_server(r.new_programs, r.place, r.place.fresh(), std::move(end)));
-    co_return out;
+    co_return result<void>();
 }
 
 }  // namespace
@@ -249,12 +253,20 @@ task<result<void>> end_trial(trial_place place, disk_runner disk) {
 }
 
 task<result<trial_outcome>> try_upgrade(trial_request request) {
+    trial_outcome outcome;
+    task<result<void>> work = run_trial(request, outcome);
+    const auto done = co_await in_trial_place(request, std::move(work));
+    if (!done) co_return done.error();
+    co_return outcome;
+}
+
+task<result<void>> in_trial_place(trial_request request, task<result<void>> work) {
     const auto swept = co_await end_trial(request.place, request.disk);
     if (!swept) co_return swept.error();
     const auto watch = std::make_shared<room_watch>();
     const auto executor = co_await asio::this_coro::executor;
     async::spawn(executor, watch_room(request.place, request.disk, watch));
-    auto tried = co_await run_trial(request);
+    auto tried = co_await std::move(work);
     watch->over = true;
     const auto ended = co_await end_trial(request.place, request.disk);
     if (ended && watch->full) co_return trial_fills_disk();

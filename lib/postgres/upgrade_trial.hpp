@@ -28,6 +28,8 @@ struct trial_request {
     disk_runner disk{};
     std::function<void(std::string step)> on_step{};  // for people
     duration limit{};
+    int from = 0;
+    std::filesystem::path logs{};  // where pg_upgrade's logs are kept
 };
 
 struct trial_outcome {
@@ -41,6 +43,10 @@ struct trial_outcome {
 // Nothing of it is left afterwards. Errors: refused (no room, or none any more), those of a base
 // backup, io, timed_out. If something could not be removed, the text says so.
 [[nodiscard]] task<result<trial_outcome>> try_upgrade(trial_request request);
+
+// Runs `work` in an empty place, and clears that afterwards, or as soon as the disk is nearly full.
+// Errors: refused (the disk was nearly full), those of `work`, io, timed_out.
+[[nodiscard]] task<result<void>> in_trial_place(trial_request request, task<result<void>> work);
 
 // Ends a trial, also that of an earlier daemon. Errors: io, timed_out.
 [[nodiscard]] task<result<void>> end_trial(trial_place place, disk_runner disk);

@@ -85,9 +85,9 @@ TEST_CASE("upgrade checks: the old server") {
     SECTION("versions") {
         v.to = 15;
         CHECK(v.verdict("version") == grade::refused);
+        v.to = 20;
+        CHECK(v.verdict("version") == grade::blocked);
         v.to = 19;
-        CHECK(v.verdict("version") == grade::refused);
-        v.to = 18;
         CHECK(v.verdict("version") == grade::good);
     }
     SECTION("prepared transactions") {
