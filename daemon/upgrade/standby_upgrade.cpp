@@ -22,6 +22,11 @@ constexpr duration clone_again_most = std::chrono::minutes(10);
 // A standby that cannot be cloned delays the next one for this long.
 constexpr duration earlier_ones_limit = std::chrono::minutes(10);
 
+activity getting_upgraded_data() {
+    return {"upgrade", "get the new data after the upgrade",
+            "Fix the cause; repld retries by itself.", true};
+}
+
 }  // namespace
 
 standby_upgrade::standby_upgrade(node_parts& here) : here_(here), timer_(here.loop) {}
@@ -75,6 +80,7 @@ task<void> standby_upgrade::run() {
         const bool old = co_await has_old_data();
         if (!old) {
             due_since_ = {};
+            here_.health.clear(getting_upgraded_data());
             continue;
         }
         if (due_since_ == boot_time{}) due_since_ = platform::boot_now();
@@ -97,6 +103,7 @@ task<void> standby_upgrade::clone() {
     const json reply = co_await api_clone(here_, std::move(call));
     if (reply.value("exit_code", 1) == 0) {
         failures_ = 0;
+        here_.health.clear(getting_upgraded_data());
         co_return;
     }
     const json none = json::object();
@@ -105,9 +112,11 @@ task<void> standby_upgrade::clone() {
         std::min<duration>(clone_again_most, clone_again_least * (1U << std::min(failures_, 7U)));
     ++failures_;
     not_before_ = platform::boot_now() + again;
-    here_.log.warning("could not get the new data after the upgrade: " +
-                      why.value("message", std::string("no reason was given")) + ". " +
-                      why.value("detail", std::string()));
+    const error failure{errc::io, why.value("message", std::string("no reason was given")),
+                        why.value("detail", std::string()), why.value("hint", std::string())};
+    here_.health.failed(getting_upgraded_data(), failure);
+    here_.log.warning("could not get the new data after the upgrade: " + failure.message + ". " +
+                      failure.detail);
 }
 
 }  // namespace repld

@@ -137,13 +137,11 @@ private:
                                          "--dbname=" + server_.conninfo("template1"),
                                          "--file=" + dump_file_};
         const std::string what = "the roles";
-        co_return co_await copy(what, request_.session, std::move(dump), std::move(restore));
+        const std::string any_database = "template1";
+        co_return co_await copy(what, any_database, std::move(dump), std::move(restore));
     }
 
     task<bool> database(std::string name) {
-        auto source = conninfo::parse(request_.session);
-        if (!source) co_return false;
-        source->set("dbname", name);
         const std::string other = server_.conninfo(name == "template1" ? "postgres" : "template1");
         const bool built_in = name == "template1" || name == "postgres";
         std::vector<std::string> dump{"pg_dump", "--schema-only", "--format=custom",
@@ -152,8 +150,7 @@ private:
                                          "--exit-on-error", "--dbname=" + other, dump_file_};
         if (built_in) restore.insert(restore.begin() + 1, "--clean");
         const std::string what = "database \"" + name + "\"";
-        const bool passed =
-            co_await copy(what, source->to_string(), std::move(dump), std::move(restore));
+        const bool passed = co_await copy(what, name, std::move(dump), std::move(restore));
         if (!passed || built_in) co_return passed;
         // Only to save disk space, so a failure does not matter.
         auto opened = co_await connection::open(other, rehearsal_query_limit);
@@ -163,9 +160,13 @@ private:
         co_return true;
     }
 
-    task<bool> copy(std::string what, std::string source, std::vector<std::string> dump,
+    task<bool> copy(std::string what, std::string name, std::vector<std::string> dump,
                     std::vector<std::string> restore) {
-        const auto login = for_program(source);
+        // Like pg_upgrade: in a dump by another role, the owner is created a second time.
+        auto as_owner = conninfo::parse(request_.session);
+        if (as_owner) as_owner->set("user", server_.owner);
+        if (as_owner) as_owner->set("dbname", name);
+        const auto login = for_program(as_owner ? as_owner->to_string() : request_.session);
         if (!login) {
             outcome_.schema_untested = login.error();
             co_return false;

@@ -26,7 +26,8 @@ SELECT format('INSERT INTO pg_subscription_rel (srsubid, srrelid, srsubstate, sr
     srrelid::regclass, srsubstate, srsublsn, successor) AS statement
   FROM own JOIN pg_subscription_rel ON srsubid = own.oid
 UNION ALL
-SELECT format('SELECT pg_replication_origin_advance(''pg_'' || s.oid, %L) %s', remote_lsn, successor)
+SELECT format('SELECT pg_replication_origin_advance(''pg_'' || s.oid, %L) %s',
+    remote_lsn, successor)
   FROM own JOIN pg_replication_origin_status ON external_id = 'pg_' || own.oid
   WHERE remote_lsn <> '0/0'
 UNION ALL
