@@ -173,6 +173,7 @@ add_library(repld_daemon STATIC
   upgrade/upgrade_ends.cpp
   upgrade/upgrade_facts.cpp
   upgrade/upgrade_journal.cpp
+  upgrade/upgrade_link.cpp
   upgrade/upgrade_standbys.cpp
   commands/poolers.cpp
   poolers/hold_clients.cpp

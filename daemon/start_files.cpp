@@ -37,6 +37,10 @@ bool is_member(const config::host_config& c) {
 
 result<void> load_secrets(host_secrets& secrets, const config::host_config& c,
                           logging::logger& log) {
+    // Earlier releases gave a witness the replication password, which it never uses.
+    std::error_code ignored;
+    if (c.node.role == config::node_role::witness)
+        std::filesystem::remove(c.paths.state / "pgpass", ignored);
     auto loaded = secrets.load();
     if (loaded && secrets.key()) return {};
     if (!is_member(c)) return loaded;

@@ -174,7 +174,9 @@ task<json> join_begin(node_parts& here, command_call call) {
         const auto slots = co_await here.slots.make_for(asking->id, asking->identity);
         if (!slots) co_return refuse(slots.error());
     }
-    if (const auto password = here.proofs.secrets().password(); password && !dry_run) {
+    // A witness never connects to PostgreSQL.
+    const auto password = here.proofs.secrets().password();
+    if (password && !dry_run && asking->role == node_role::data) {
         result["password"] = *password;
         result["role"] = here.conninfo.remote_role();
     }

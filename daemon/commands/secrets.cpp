@@ -102,7 +102,10 @@ task<json> api_node_secrets(node_parts& here, command_call call) {
 }
 
 // A node that was away asks for the present password.
-task<json> api_cluster_secrets(node_parts& here, command_call) {
+task<json> api_cluster_secrets(node_parts& here, command_call call) {
+    const member* asking = here.state()->find(call.from);
+    if (asking != nullptr && asking->role != node_role::data)
+        co_return refuse({errc::refused, "a witness does not get the replication password"});
     if (!here.leads() || !here.proofs.secrets().password())
         co_return refuse({errc::refused, "this node keeps no password for others"});
     co_return answer(

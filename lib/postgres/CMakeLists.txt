@@ -111,6 +111,10 @@ add_library(repld_postgres STATIC
   silence.cpp
   trial_place.cpp
   unborn_timeline.cpp
+  upgrade_logs.cpp
+  upgrade_rehearsal.cpp
+  upgrade_server.cpp
+  upgrade_subscriptions.cpp
   upgrade_trial.cpp
   upstream_wal.cpp
   wal_file.cpp

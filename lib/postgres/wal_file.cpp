@@ -118,7 +118,8 @@ result<std::vector<timeline_switch>> parse_history(std::string_view text, timeli
         text.remove_prefix(std::min(content.size() + 1, text.size()));
         if (content.ends_with('\r')) content.remove_suffix(1);
         content.remove_prefix(std::min(content.find_first_not_of(" \t"), content.size()));
-        if (content.empty() || content.starts_with('#')) continue;
+        if (content.empty() || content.starts_with('#') || content == upgrade_history_line)
+            continue;
 
         auto entry = parse_line(content, line);
         if (!entry) return std::move(entry).error();

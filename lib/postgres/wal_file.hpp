@@ -61,4 +61,8 @@ struct timeline_switch {
 [[nodiscard]] std::string ancestor_history(std::string_view descendant, timeline_id ancestor);
 [[nodiscard]] std::string print_history(const std::vector<timeline_switch>& history);
 
+// The first timeline after a major upgrade has no parent, but Barman rejects a history file without
+// an entry (decode_history_file() in xlog.py). parse_history() skips this line.
+inline constexpr std::string_view upgrade_history_line = "1\t0/0\tmade by pg_upgrade";
+
 }  // namespace repld::postgres
