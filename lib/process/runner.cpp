@@ -7,11 +7,14 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <fstream>
+#include <initializer_list>
 #include <memory>
 
 #include "platform/os_error.hpp"
 #include "process/child.hpp"
 #include "process/line_splitter.hpp"
+#include "process/proc_table.hpp"
 #include "process/spawner.hpp"
 
 namespace repld::process {
@@ -25,6 +28,30 @@ constexpr duration kill_patience = std::chrono::seconds(1);
 constexpr std::size_t drain_bytes_max = 1024 * 1024;
 constexpr duration limit_max = std::chrono::hours(24 * 365);
 
+constexpr int progress_checks_per_limit = 10;
+
+// The sum of the named counters in /proc/<pid>/<file>.
+std::uint64_t sum_counters(pid_t pid, const char* file,
+                           std::initializer_list<std::string_view> names) {
+    std::ifstream in("/proc/" + std::to_string(pid) + "/" + file);
+    std::uint64_t sum = 0;
+    for (std::string word; in >> word;)
+        if (std::uint64_t value = 0;
+            std::find(names.begin(), names.end(), word) != names.end() && in >> value)
+            sum += value;
+    return sum;
+}
+
+// A number that changes while the process works.
+std::uint64_t work_counter(pid_t pid, command::watch what) {
+    std::uint64_t sum = sum_counters(pid, "io", {"rchar:", "wchar:"});
+    if (what == command::watch::process)
+        return sum + sum_counters(pid, "status", {"voluntary_ctxt_switches:"});
+    for (const process_info& each : children_of(pid).value_or(std::vector<process_info>()))
+        sum += work_counter(each.pid, what);
+    return sum;
+}
+
 // One command under way. The event loop's handlers share it with the coroutine, and do nothing
 // after stop().
 class running : public std::enable_shared_from_this<running> {
@@ -36,10 +63,12 @@ public:
           timer_(executor),
           lines_(watch_lines(what)),
           output_limit_(what.output_limit),
-          kill_grace_(what.kill_grace) {}
+          kill_grace_(what.kill_grace),
+          progress_of_(what.progress_of),
+          other_progress_(std::move(what.other_progress)) {}
 
     // Error io: the event loop cannot watch the descriptors.
-    result<void> start(duration limit) {
+    result<void> start(duration limit, duration left) {
         boost::system::error_code failed;
         auto output = child_.take_output();
         auto pidfd = child_.take_pidfd();
@@ -51,7 +80,11 @@ public:
         if (failed) return platform::os_error("could not watch a child process", failed.value());
         static_cast<void>(pidfd.release());
         wait_for_output();
-        arm(limit, &running::limit_passed);
+        limit_ = limit;
+        if (progress_of_ == command::watch::nothing)
+            arm(left, &running::limit_passed);
+        else
+            check_progress();
         return {};
     }
 
@@ -65,6 +98,7 @@ public:
         lines_.flush();
         command_outcome outcome;
         outcome.timed_out = timed_out_;
+        if (timed_out_ && progress_of_ != command::watch::nothing) outcome.stalled_for = limit_;
         // Before the reaping, after which the group's number may be used again.
         if (timed_out_) child_.kill_group(SIGKILL);
         if (const auto status = child_.reap()) {
@@ -105,6 +139,14 @@ private:
         timer_.async_wait([self = shared_from_this(), then](boost::system::error_code failed) {
             if (!failed && !self->stopped_) ((*self).*then)();
         });
+    }
+
+    void check_progress() {
+        const std::uint64_t now =
+            work_counter(child_.pid(), progress_of_) + (other_progress_ ? other_progress_() : 0);
+        idle_checks_ = std::exchange(work_done_, now) == now ? idle_checks_ + 1 : 0;
+        if (idle_checks_ >= progress_checks_per_limit) return limit_passed();
+        arm(limit_ / progress_checks_per_limit, &running::check_progress);
     }
 
     void limit_passed() {
@@ -166,6 +208,11 @@ private:
     std::string tail_{};
     std::size_t output_limit_ = 0;
     duration kill_grace_{};
+    command::watch progress_of_;
+    std::function<std::uint64_t()> other_progress_;
+    duration limit_{};
+    std::uint64_t work_done_ = 0;
+    int idle_checks_ = 0;
     bool timed_out_ = false;
     bool gave_up_ = false;
     bool stopped_ = false;
@@ -206,7 +253,7 @@ task<result<command_outcome>> run_command(command what, duration limit) {
     const auto state = std::make_shared<running>(executor, std::move(*started), what);
     const stop_at_exit guard(state);
     const duration left = limit - (std::chrono::steady_clock::now() - begin);
-    if (auto watching = state->start(left); !watching) co_return std::move(watching).error();
+    if (auto watching = state->start(limit, left); !watching) co_return std::move(watching).error();
 
     auto [failed] = co_await state->exit().async_wait(descriptor::wait_read, as_result);
     if (failed && !state->gave_up()) {
@@ -222,6 +269,11 @@ command shell_command(std::string line) {
 }
 
 std::string describe(const command_outcome& outcome) {
+    if (outcome.stalled_for > duration::zero())
+        return "made no progress for " +
+               std::to_string(
+                   std::chrono::ceil<std::chrono::seconds>(outcome.stalled_for).count()) +
+               " s";
     if (outcome.timed_out) return "did not end in time";
     if (outcome.signal != 0) return "was killed by signal " + std::to_string(outcome.signal);
     return "exited with status " + std::to_string(outcome.exit_code);

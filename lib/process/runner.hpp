@@ -10,6 +10,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <filesystem>
 #include <functional>
 #include <map>
@@ -39,6 +40,14 @@ struct command {
     // Time between SIGTERM, which the group gets when the limit passes, and SIGKILL. 0: SIGKILL at
     // once.
     duration kill_grace = std::chrono::seconds(1);
+    // Unless this is `nothing`, the limit starts again whenever the program makes progress.
+    enum class watch {
+        nothing,
+        process,       // it reads, writes, or wakes up from a wait such as fsync
+        process_tree,  // it or a descendant reads or writes
+    } progress_of = watch::nothing;
+    // With `progress_of`: a change of this value is progress too. Must not block or throw.
+    std::function<std::uint64_t()> other_progress{};
 };
 
 struct command_outcome {
@@ -46,6 +55,7 @@ struct command_outcome {
     int signal = 0;     // that ended the child; 0: it exited
     bool timed_out = false;
     std::string output{};
+    duration stalled_for{};  // the limit, if it passed without progress
 
     [[nodiscard]] bool succeeded() const noexcept {
         return exit_code == 0 && signal == 0 && !timed_out;
