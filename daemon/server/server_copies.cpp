@@ -2,13 +2,15 @@
 
 #include "platform/boottime.hpp"
 #include "postgres/conninfo.hpp"
+#include "postgres/rewind.hpp"
 #include "postgres/seeded_copy.hpp"
 
 namespace repld {
 
 namespace {
 
-constexpr duration clone_limit = std::chrono::hours(48);
+// Longer than the checkpoint that the source writes before it sends anything.
+constexpr duration clone_stall_limit = std::chrono::minutes(15);
 constexpr duration copy_stop_limit = std::chrono::seconds(60);
 constexpr duration judge_replay_limit = std::chrono::seconds(5);
 constexpr duration sweep_again = std::chrono::seconds(2);
@@ -50,7 +52,7 @@ postgres::clone_options server_copies::options_for(const clone_wish& wish) {
     options.command = wish.command;
     options.history = context_.why_not_history;
     if (wish.by_links) options.seed = context_.upgrade_seed;
-    options.limit = clone_limit;
+    options.limit = clone_stall_limit;
     options.on_warning = [log = context_.log](const std::string& text) {
         if (log != nullptr) log->warning(text);
     };
@@ -79,6 +81,8 @@ task<result<void>> server_copies::make(clone_wish wish) {
     const timeline_id timeline = context_.last_timeline();
     auto made = co_await copy_with(wish);
     if (!made) co_return std::move(made).error();
+    if (!made->warning.empty() && context_.log != nullptr) context_.log->warning(made->warning);
+    warning_ = made->warning;
     const server_copy state{timeline, platform::boot_now()};
     copy_.emplace(prepared_copy{std::move(*made), std::move(wish), state});
     co_return result<void>{};
@@ -178,6 +182,20 @@ task<result<void>> server_copies::use() {
 
 task<result<void>> server_copies::place() {
     const raised_flag busy(placing_);
+    // The clone keeps the configuration that it finds, and pg_rewind may have left the source's.
+    std::function<result<void>()> own_files = [data = server_.settings().data_directory,
+                                               state = context_.state_directory] {
+        std::error_code failed;
+        if (!postgres::rewind_interrupted(state) ||
+            !std::filesystem::exists(data / "PG_VERSION", failed))
+            return result<void>();
+        return postgres::restore_host_files(data, state);
+    };
+    const auto restored = co_await disk_.run(std::move(own_files), copy_stop_limit);
+    if (!restored && context_.log != nullptr)
+        context_.log->warning(
+            "could not restore the configuration that was saved before the interrupted rewind: " +
+            restored.error().message);
     if (!copy_) co_return was_given_up();
     if (copy_->made.seeded) {
         const auto linked = co_await link_files();

@@ -57,6 +57,8 @@ public:
     [[nodiscard]] const clone_wish* wish() const { return copy_ ? &copy_->wish : nullptr; }
     // The last copy that was put in place has the server's earlier files.
     [[nodiscard]] bool linked() const { return linked_; }
+    // What the operator should know about the configuration of the last copy; may be empty.
+    [[nodiscard]] const std::string& warning() const { return warning_; }
     // Stops the server and puts the copy in its place; nothing is started. The server is down from
     // here on, for as long as it takes to stop it and to rename folders. Precondition: make() has
     // succeeded. Errors: refused (another copy was begun since; its own files cannot be linked, and
@@ -102,6 +104,7 @@ private:
     std::shared_ptr<copy_progress> copied_ = std::make_shared<copy_progress>();
     std::shared_ptr<postgres::wal_reservation> kept_wal_;  // until the copy streams
     boot_time kept_since_{};
+    std::string warning_;
     bool under_way_ = false;
     bool placing_ = false;
     bool no_links_ = false;  // until a copy is in place

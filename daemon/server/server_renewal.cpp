@@ -10,7 +10,7 @@ namespace {
 constexpr duration cut_off_limit = std::chrono::seconds(2);
 constexpr duration lost_wal_limit = std::chrono::seconds(60);
 constexpr duration stop_for_copy_limit = std::chrono::seconds(60);
-constexpr duration rejoin_limit = std::chrono::minutes(60);
+constexpr duration rewind_step_limit = std::chrono::minutes(60);
 // A rewind keeps the WAL that is not archived after this time. It is archived afterwards.
 constexpr duration archive_before_rewind = std::chrono::seconds(3);
 constexpr duration archive_before_clone = std::chrono::seconds(20);
@@ -105,6 +105,7 @@ task<result<std::string>> server_renewal::renew(rejoin_server t) {
               "Set \"rejoin\" to clone, or clone this node again, and switch wal_log_hints on for "
               "the next time."};
     if (t.clone_only) why = {errc::refused, why_clone(last_.core)};
+    bool may_clone = t.allowed == rejoin_policy::clone;
     if (rewindable && !t.clone_only) {
         if (auto marked = co_await marks_.note_rewound(true); !marked) co_return marked.error();
         postgres::rewind_request request;
@@ -114,7 +115,7 @@ task<result<std::string>> server_renewal::renew(rejoin_server t) {
         request.fork = t.fork;
         request.aside_directory = context_.state_directory / "divergent";
         request.state_directory = context_.state_directory;
-        request.limit = rejoin_limit;
+        request.limit = rewind_step_limit;
         request.waits_for = [this](const std::string& what) { progress_.waits_for = what; };
         auto report = co_await postgres::rewind(server_, std::move(request));
         if (report) {
@@ -124,10 +125,12 @@ task<result<std::string>> server_renewal::renew(rejoin_server t) {
         why = report.error();
         // Refused before anything was changed: it can be started as it was.
         const auto marks = co_await marks_.find();
+        // Half-rewound data is of no use to anybody, so "rejoin" has nothing left to protect.
+        if (marks && marks->interrupted && postgres::cannot_be_finished(why)) may_clone = true;
         if (marks && !marks->interrupted)
             if (auto gone = co_await marks_.note_rewound(false); !gone) co_return gone.error();
     }
-    if (t.allowed != rejoin_policy::clone) co_return why;
+    if (!may_clone) co_return why;
     if (context_.log) context_.log->warning("cannot rewind, clones instead: " + why.message);
     co_return co_await clone_again(source, why.message, t);
 }

@@ -25,6 +25,8 @@ using namespace std::chrono_literals;
 constexpr duration programs_limit = 10s;
 // The limit for renames and small files. Only a disk that hangs uses it up.
 constexpr duration finish_limit = 10min;
+// For steps inside this process that move much data and do not report their progress.
+constexpr duration unobserved_limit = 48h;
 
 result<void> check_target(const fs::path& data_directory) {
     std::error_code failed;
@@ -87,7 +89,7 @@ result<copy_target> prepare_target(const fs::path& data_directory, const clone_s
 }
 
 task<result<void>> fill(clone_options options, std::string source_conninfo, clone_source source,
-                        copy_target to, boot_time deadline) {
+                        copy_target to) {
     if (!options.command.empty()) {
         if (options.on_progress) options.on_progress(0, 0, "restoring by the clone command");
         restore_request request;
@@ -96,20 +98,21 @@ task<result<void>> fill(clone_options options, std::string source_conninfo, clon
         request.command = options.command;
         request.system_identifier = source.system_identifier;
         request.history = options.history;
-        request.limit = until(deadline);
+        request.stall_limit = options.limit;
+        request.disk = options.disk;
         auto restored = co_await restore_by_command(std::move(request));
         if (!restored || to.wal.empty()) co_return restored;
         std::function<result<void>()> move = [place = to.place, wal = to.wal] {
             return move_wal_out(place, wal);
         };
-        co_return co_await options.disk(std::move(move), until(deadline));
+        co_return co_await options.disk(std::move(move), unobserved_limit);
     }
     const fs::path place = to.place;
-    const auto copied = co_await copy_by_backup(options, std::move(source_conninfo), std::move(to),
-                                                until(deadline));
+    const auto copied =
+        co_await copy_by_backup(options, std::move(source_conninfo), std::move(to), options.limit);
     if (!copied) co_return copied;
     std::function<result<void>()> tidy = [place] { return forget_foreign_copies(place); };
-    co_return co_await options.disk(std::move(tidy), until(deadline));
+    co_return co_await options.disk(std::move(tidy), finish_limit);
 }
 
 // The restored restore_command. The restore tool has put the folder into it in which it was
@@ -125,10 +128,37 @@ result<std::optional<std::string>> restored_command(const fs::path& place,
     return std::optional(text);
 }
 
-// Makes the copy this node's: its configuration and its role.
-result<void> finish(const fs::path& place, const fs::path& data_directory,
-                    const clone_options& options, const source_settings& source) {
+// Returns the changes that postgresql.auto.conf still needs.
+result<setting_changes> configure(const fs::path& place, const fs::path& data_directory,
+                                  const finished_copy& copy, const fs::path& saved) {
     std::error_code failed;
+    setting_changes changes{{"primary_conninfo", ""}, {"primary_slot_name", ""}};
+    const bool outside = conf_outside(data_directory).has_value();
+    if (!saved.empty()) {
+        const auto put = copy.replaces_unrelated ? merge_local_files(saved, place)
+                                                 : restore_local_files(saved, place);
+        if (!put) return put.error();
+        if (!copy.replaces_unrelated || outside || fs::exists(saved / "postgresql.conf", failed))
+            return changes;
+    }
+    if (outside) {
+        // The configuration outside says where this server listens. Values that ALTER SYSTEM has
+        // set at the source would override it.
+        for (const char* name : address_settings) changes[name] = std::nullopt;
+    } else if (fs::exists(place / "postgresql.conf", failed)) {
+        for (const auto& [name, value] : copy.addresses) {
+            const auto own = read_auto_setting(place, name);
+            if (saved.empty() || !own || !*own) changes[name] = value;
+        }
+    }
+    return changes;
+}
+
+// Makes the copy this node's: its configuration and its role. `saved`: the host's configuration;
+// empty if it has none.
+result<void> finish(const fs::path& place, const fs::path& data_directory,
+                    const clone_options& options, const finished_copy& copy,
+                    const fs::path& saved) {
     for (const char* name : {"recovery.signal", "promote"}) {
         if (auto gone = platform::remove_file_durably(place / name); !gone) return gone;
     }
@@ -136,26 +166,13 @@ result<void> finish(const fs::path& place, const fs::path& data_directory,
     const auto archive = options.command.empty() ? result<std::optional<std::string>>(std::nullopt)
                                                  : restored_command(place, data_directory);
     if (!archive) return archive.error();
-    const bool keep = options.keep_config_from &&
-                      fs::exists(*options.keep_config_from / "postgresql.auto.conf", failed);
-    setting_changes changes{{"primary_conninfo", ""}, {"primary_slot_name", ""}};
-    if (keep) {
-        if (auto put = restore_local_files(*options.keep_config_from, place); !put) return put;
-    } else if (conf_outside(data_directory)) {
-        // The configuration outside says where this server listens. Values that ALTER SYSTEM has
-        // set at the source would override it.
-        for (const char* name : {"port", "listen_addresses", "unix_socket_directories"})
-            changes[name] = std::nullopt;
-    } else if (fs::exists(place / "postgresql.conf", failed)) {
-        auto own = conninfo::parse(options.own_conninfo);
-        if (!own) return std::move(own).error();
-        auto local = conninfo::parse(options.local_conninfo);
-        if (!local) return std::move(local).error();
-        changes = adapt_settings(source, *own, *local);
-    }
+    auto configured = configure(place, data_directory, copy, saved);
+    if (!configured) return configured.error();
+    setting_changes changes = std::move(*configured);
     if (*archive) {
         const auto kept = read_auto_setting(place, "restore_command");
-        if (!keep || !kept || !*kept) changes["restore_command"] = **archive;
+        if (saved.empty() || copy.replaces_unrelated || !kept || !*kept)
+            changes["restore_command"] = **archive;
     }
     if (auto written = write_auto_settings(place, changes); !written) return written;
     // The copy has the mark of its source, or, if the configuration is kept, the mark of the
@@ -170,29 +187,60 @@ result<void> finish(const fs::path& place, const fs::path& data_directory,
     return put_standby_signal(place);
 }
 
+// A new disk may have a postgresql.auto.conf from the failed start of a server that is gone.
+bool has_configuration(const clone_options& options) {
+    std::error_code failed;
+    const auto& from = options.keep_config_from;
+    return from && fs::exists(*from / "PG_VERSION", failed) &&
+           fs::exists(*from / "postgresql.auto.conf", failed);
+}
+
+// What the copy's configuration depends on, determined while the old data is still in place.
+struct config_plan {
+    bool replaces_unrelated = false;
+    adapted_settings addresses{};
+};
+
+result<config_plan> plan_config(const fs::path& data_directory, const clone_source& source,
+                                const clone_options& options) {
+    config_plan plan;
+    plan.replaces_unrelated =
+        stored_system_identifier(data_directory) && !replaces_own(data_directory, source, options);
+    const auto own = conninfo::parse(options.own_conninfo);
+    if (!own) return own.error();
+    const auto local = conninfo::parse(options.local_conninfo);
+    if (!local) return local.error();
+    plan.addresses = adapt_settings(source.settings, *own, *local, local_interfaces());
+    const bool default_conf =
+        plan.replaces_unrelated && is_initdb_default(data_directory, "postgresql.conf");
+    if (conf_outside(data_directory) || (has_configuration(options) && !default_conf))
+        plan.addresses.warning.clear();
+    return plan;
+}
+
 result<void> saved_and_finished(const fs::path& data_directory, const clone_options& options,
                                 const finished_copy& copy) {
     if (auto free = check_target(data_directory); !free) return free;
     if (copy.seeded)
         if (auto same = check_unchanged(*copy.seeded, data_directory); !same) return same;
-    clone_options adjusted = options;
     const fs::path place = clone_place(data_directory);
-    fs::path saved = place;
-    saved += "-config";
+    const fs::path staging = place.string() + "-config";
     std::error_code failed;
-    fs::remove_all(saved, failed);
-    // A new disk may have the configuration of a server that could not be found.
-    if (options.keep_config_from && !fs::exists(*options.keep_config_from / "PG_VERSION", failed))
-        adjusted.keep_config_from.reset();
-    if (adjusted.keep_config_from) {
-        // Only the configuration: a restore needs a folder that is otherwise empty.
+    fs::remove_all(staging, failed);
+    fs::path saved;
+    if (has_configuration(options)) {
+        saved = staging;
         if (auto done = save_local_files(*options.keep_config_from, saved); !done) return done;
-        adjusted.keep_config_from = saved;
+        // Nobody chose initdb's defaults, and they would replace files that somebody did write.
+        for (const char* name : {"postgresql.conf", "pg_hba.conf", "pg_ident.conf"})
+            if (copy.replaces_unrelated && is_initdb_default(*options.keep_config_from, name) &&
+                fs::exists(place / name, failed))
+                fs::remove(saved / name, failed);
     }
     // First, so that files written into it later get the same mode.
     if (auto set = set_mode(place, mode_of_copy(place, data_directory)); !set) return set;
-    auto done = finish(place, data_directory, adjusted, copy.source);
-    fs::remove_all(saved, failed);
+    auto done = finish(place, data_directory, options, copy, saved);
+    fs::remove_all(staging, failed);
     if (!done) return done;
     if (auto aside = set_tablespaces_aside(copy.tablespaces, data_directory); !aside) return aside;
     if (auto put = put_tablespaces_in_place(copy.tablespaces, place); !put) return put;
@@ -233,7 +281,6 @@ task<std::shared_ptr<wal_reservation>> reserve(clone_options options, std::strin
 
 task<result<finished_copy>> copy_beside(std::string source_conninfo, fs::path data_directory,
                                         clone_options options) {
-    const boot_time deadline = platform::boot_now() + options.limit;
     source_conninfo = under_name(source_conninfo, copy_name);
     options.upstream_conninfo = under_name(options.upstream_conninfo, copy_name);
     auto source = co_await ask_clone_source(source_conninfo);
@@ -255,25 +302,36 @@ task<result<finished_copy>> copy_beside(std::string source_conninfo, fs::path da
     }
     if (options.seed) needs_no_room(*source);
     const auto to = std::make_shared<copy_target>();
-    std::function<result<void>()> work = [to, data_directory, options,
+    const auto plan = std::make_shared<config_plan>();
+    std::function<result<void>()> work = [to, plan, data_directory, options,
                                           source = *source]() -> result<void> {
+        auto planned = plan_config(data_directory, source, options);
+        if (!planned) return std::move(planned).error();
+        *plan = std::move(*planned);
         auto made = prepare_target(data_directory, source, options);
         if (!made) return std::move(made).error();
         *to = std::move(*made);
         return {};
     };
     auto done = co_await options.disk(std::move(work), finish_limit);
-    finished_copy copy{others, source->settings, to->tablespaces, nullptr, nullptr};
+    finished_copy copy;
+    copy.programs = others;
+    if (done) {
+        copy.tablespaces = to->tablespaces;
+        copy.replaces_unrelated = plan->replaces_unrelated;
+        copy.addresses = plan->addresses.changes;
+        copy.warning = plan->addresses.warning;
+    }
     if (done && options.seed) {
         auto seeded =
-            co_await unpack_seed(options, *to, source->system_identifier, until(deadline));
+            co_await unpack_seed(options, *to, source->system_identifier, unobserved_limit);
         if (seeded) copy.seeded = std::move(*seeded);
         if (!seeded) done = std::move(seeded).error();
     } else if (done) {
         copy.wal = co_await reserve(options, source_conninfo);
         // Nothing else keeps the WAL that the copy needs.
         if (copy.wal && to->without_slot) copy.wal->hold();
-        done = co_await fill(options, source_conninfo, std::move(*source), *to, deadline);
+        done = co_await fill(options, source_conninfo, std::move(*source), *to);
     }
     if (done) {
         if (copy.wal) copy.wal->hold();

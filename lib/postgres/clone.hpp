@@ -23,10 +23,6 @@
 
 namespace repld::postgres {
 
-// Does work that may block off the event loop. Waits for it no longer than the limit.
-using disk_runner =
-    std::function<task<result<void>>(std::function<result<void>()> work, duration limit)>;
-
 // Bytes of an upgraded primary's seed (upgrade_seed.hpp) from there on; empty: no more.
 using seed_source = std::function<task<result<std::string>>(std::uint64_t from)>;
 struct seeded_copy;
@@ -65,7 +61,7 @@ struct clone_options {
     // In place of a copy (seeded_copy.hpp): link_old_files() completes it when the server has
     // stopped.
     seed_source seed{};
-    duration limit{};
+    duration limit{};  // the copy fails when it has made no progress for this long
 };
 
 // A complete copy that is not in its place yet.
@@ -73,7 +69,10 @@ struct finished_copy {
     // The programs that made the copy, if the source has another major version; empty: the usual
     // ones.
     std::filesystem::path programs{};
-    source_settings source{};
+    // The data directory holds another cluster: see merge_local_files().
+    bool replaces_unrelated = false;
+    setting_changes addresses{};  // applied if the copy runs with the source's postgresql.conf
+    std::string warning{};        // about those addresses, for the operator; may be empty
     std::vector<tablespace_place> tablespaces{};
     std::shared_ptr<wal_reservation> wal{};
     std::shared_ptr<const seeded_copy> seeded{};  // null: the copy has all files of its own

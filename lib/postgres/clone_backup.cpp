@@ -1,7 +1,6 @@
 #include "postgres/clone_backup.hpp"
 
 #include "logging/redact.hpp"
-#include "platform/boottime.hpp"
 #include "postgres/program_conninfo.hpp"
 #include "process/runner.hpp"
 
@@ -52,6 +51,8 @@ task<result<void>> run_base_backup(clone_options options, program_conninfo sourc
         if (progress && options.on_progress)
             options.on_progress(progress->done, progress->total, "copying the data directory");
     };
+    // Its child streams WAL, and continues to do so when the copy itself hangs.
+    what.progress_of = process::command::watch::process;
     auto outcome = co_await process::run_command(std::move(what), limit);
     auto done = process::require_success(std::move(outcome), "copy the data directory");
     if (done) co_return result<void>{};
@@ -64,6 +65,7 @@ task<result<void>> verify(clone_options options, fs::path place, duration limit)
     if (options.on_progress) options.on_progress(0, 0, "reading the copy again to verify it");
     process::command what({(options.bin_directory / "pg_verifybackup").string(), place.string()});
     what.extra_env = {{"LC_ALL", "C"}};
+    what.progress_of = process::command::watch::process_tree;
     auto outcome = co_await process::run_command(std::move(what), limit);
     const auto done = process::require_success(std::move(outcome), "verify the copy");
     if (done) co_return result<void>{};
@@ -74,13 +76,11 @@ task<result<void>> verify(clone_options options, fs::path place, duration limit)
 
 task<result<void>> copy_by_backup(clone_options options, std::string source_conninfo,
                                   copy_target to, duration limit) {
-    const boot_time deadline = platform::boot_now() + limit;
     auto program = for_program(source_conninfo);
     if (!program) co_return std::move(program).error();
     const fs::path place = to.place;
     auto copied = co_await run_base_backup(options, std::move(*program), std::move(to), limit);
-    if (copied && options.verify)
-        copied = co_await verify(options, place, deadline - platform::boot_now());
+    if (copied && options.verify) copied = co_await verify(options, place, limit);
     co_return copied;
 }
 

@@ -21,8 +21,8 @@ struct copy_target {
     bool without_slot = false;
 };
 
-// With options.verify every file is read again. Errors: usage (the conninfo cannot be handed to a
-// program), io, timed_out.
+// `limit`: the longest time without progress. With options.verify every file is read again. Errors:
+// usage (the conninfo cannot be handed to a program), io, timed_out.
 [[nodiscard]] task<result<void>> copy_by_backup(clone_options options, std::string source_conninfo,
                                                 copy_target to, duration limit);
 

@@ -2,6 +2,8 @@
 // pg_basebackup bring the source's. Every function blocks on the disk.
 #pragma once
 
+#include <array>
+#include <cstdint>
 #include <filesystem>
 #include <vector>
 
@@ -9,19 +11,38 @@
 
 namespace repld::postgres {
 
-// Relative paths of the files to keep: *.conf (also postgresql.auto.conf), certificates, keys,
-// passfiles and the files of repld at the top level, and everything in folders named conf.d or
-// *.conf.d. Errors: io.
+// Relative paths of the files to keep: everything that the configuration refers to
+// (clone_paths.hpp). Also files that it may refer to later: *.conf, certificates, keys, passfiles
+// and the files of repld at the top level, and directories named conf.d or *.conf.d. Errors: io.
 [[nodiscard]] result<std::vector<std::filesystem::path>> local_files(
     const std::filesystem::path& data_directory);
 
 // Copies them durably to `to`, which is created. Modes stay, and links stay links. Errors: io.
 [[nodiscard]] result<void> save_local_files(const std::filesystem::path& data_directory,
                                             const std::filesystem::path& to);
-// Puts every file below `from` into the data directory. Removes files of the kinds above that are
-// not in `from`: they are the source's. May be called again. Errors: io.
+// Puts every file below `from` into the data directory. Removes the source's configuration
+// files, and any other file that the saved configuration would read. May be called again. Errors:
+// io.
 [[nodiscard]] result<void> restore_local_files(const std::filesystem::path& from,
                                                const std::filesystem::path& data_directory);
+
+// The same for files that were saved from an unrelated cluster, such as the one that a package
+// creates. They cannot know this cluster's settings, so they are merged with the source's:
+// - The host's files replace the source's, but the source's other files stay.
+// - postgresql.auto.conf is the source's, plus the host's entries for addresses and for settings
+//   that the source has no entry for.
+// - Settings that only the source's postgresql.conf has are added to the host's.
+// Errors: io, refused (see write_auto_settings).
+[[nodiscard]] result<void> merge_local_files(const std::filesystem::path& from,
+                                             const std::filesystem::path& data_directory);
+// True if initdb wrote this file of the data directory and nobody has changed it since.
+[[nodiscard]] bool is_initdb_default(const std::filesystem::path& data_directory, const char* name);
+
+// Settings that say where a server listens.
+inline constexpr std::array address_settings{"port", "listen_addresses", "unix_socket_directories"};
+
+// The disk space that the files below a directory take up; 0 if it cannot be read.
+[[nodiscard]] std::uint64_t directory_size(const std::filesystem::path& directory);
 
 // Copies one file with its mode and fsyncs it. Errors: io.
 [[nodiscard]] result<void> copy_file_durably(const std::filesystem::path& from,

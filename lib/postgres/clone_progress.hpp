@@ -6,7 +6,9 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
+#include "postgres/clone_network.hpp"
 #include "postgres/conninfo.hpp"
 #include "postgres/settings_file.hpp"
 
@@ -23,9 +25,17 @@ struct source_settings {
     std::string port{};
     std::string listen_addresses{};
     std::string unix_socket_directories{};
+    std::vector<std::string> reached_at{};  // the name and address by which the clone connects
 };
-// Settings for postgresql.auto.conf: the address of this node instead of the source's, no upstream.
-[[nodiscard]] setting_changes adapt_settings(const source_settings& source, const conninfo& own,
-                                             const conninfo& local);
+
+struct adapted_settings {
+    setting_changes changes{};  // for postgresql.auto.conf
+    std::string warning{};      // names the source's addresses that have no counterpart here
+};
+// Replaces the source's port, socket directory and addresses with this node's. For each network
+// that the source listens on, the copy listens on this host's address in the same subnet.
+[[nodiscard]] adapted_settings adapt_settings(const source_settings& source, const conninfo& own,
+                                              const conninfo& local,
+                                              const std::vector<interface_address>& interfaces);
 
 }  // namespace repld::postgres

@@ -1,7 +1,12 @@
 #include "postgres/clone_restore.hpp"
 
+#include <memory>
+
+#include "async/spawn.hpp"
 #include "logging/redact.hpp"
+#include "postgres/clone_config.hpp"
 #include "postgres/controldata.hpp"
+#include "postgres/server_base.hpp"
 #include "process/runner.hpp"
 
 namespace repld::postgres {
@@ -18,6 +23,22 @@ std::string quoted_for_shell(const std::string& text) {
 error not_ours(std::string detail) {
     return {errc::refused, "what the clone command has restored is not of this cluster",
             std::move(detail), "Check its stanza or backup, and that it restores to %d."};
+}
+
+// Updates `bytes` for as long as somebody else holds it.
+task<void> track_size(disk_runner disk, std::filesystem::path directory, duration interval,
+                      std::weak_ptr<std::uint64_t> bytes) {
+    for (;;) {
+        co_await pause_for(interval);
+        if (bytes.expired()) co_return;
+        const auto total = std::make_shared<std::uint64_t>(0);
+        std::function<result<void>()> measure = [directory, total] {
+            *total = directory_size(directory);
+            return result<void>();
+        };
+        const auto measured = co_await disk(std::move(measure), interval);
+        if (const auto to = bytes.lock(); to && measured) *to = *total;
+    }
 }
 
 }  // namespace
@@ -52,7 +73,14 @@ task<result<void>> restore_by_command(restore_request request) {
     process::command what = process::shell_command(*line);
     // If this daemon ends first, the process is found by its working directory.
     what.working_dir = request.folder;
-    auto outcome = co_await process::run_command(std::move(what), request.limit);
+    what.progress_of = process::command::watch::process_tree;
+    // Barman pushes the files through sshd, which is no descendant of the command.
+    const auto restored = std::make_shared<std::uint64_t>(0);
+    what.other_progress = [restored] { return *restored; };
+    const auto executor = co_await asio::this_coro::executor;
+    async::spawn(executor,
+                 track_size(request.disk, request.folder, request.stall_limit / 4, restored));
+    auto outcome = co_await process::run_command(std::move(what), request.stall_limit);
     const auto done = process::require_success(std::move(outcome), "restore by the clone command");
     if (!done) {
         error e = done.error();

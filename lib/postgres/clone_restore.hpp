@@ -23,13 +23,18 @@ namespace repld::postgres {
 // Says why data with this last checkpoint are not part of the cluster's history; empty: they are.
 using history_check = std::function<std::string(const wal_position&)>;
 
+// Does work that may block off the event loop. Waits for it no longer than the limit.
+using disk_runner =
+    std::function<task<result<void>>(std::function<result<void>()> work, duration limit)>;
+
 struct restore_request {
     std::filesystem::path bin_directory{};
     std::filesystem::path folder{};  // exists; empty, or with files of an earlier attempt
     std::string command{};
     std::uint64_t system_identifier = 0;
     history_check history{};  // may be empty
-    duration limit{};
+    disk_runner disk{};
+    duration stall_limit{};  // the longest time without progress
 };
 
 // Runs the command and checks the restored data. Errors: configuration; io (the command failed; the

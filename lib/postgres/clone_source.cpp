@@ -19,6 +19,7 @@ constexpr duration size_limit = 20s;
 constexpr const char* facts_query = R"(
 SELECT current_setting('server_version_num') AS version, current_setting('port') AS port,
   current_setting('listen_addresses') AS listen,
+  pg_catalog.host(pg_catalog.inet_server_addr()) AS address,
   current_setting('unix_socket_directories') AS sockets,
   current_setting('synchronous_standby_names') LIKE '%*%' AS everybody,
   (SELECT system_identifier FROM pg_catalog.pg_control_system()) AS identifier)";
@@ -58,13 +59,18 @@ std::string rounded_size(std::uint64_t bytes) {
 
 task<result<clone_source>> ask_clone_source(std::string conninfo_text) {
     const boot_time deadline = platform::boot_now() + source_limit;
+    const auto parsed = conninfo::parse(conninfo_text);
     auto opened = co_await connection::open(std::move(conninfo_text), source_limit);
     if (!opened) co_return std::move(opened).error();
     auto rows = co_await (*opened)->query_simple(facts_query, deadline - platform::boot_now());
     if (!rows) co_return std::move(rows).error();
     clone_source out;
     out.major = static_cast<int>(rows->number(0, "version").value_or(0) / 10000);
-    out.settings = {rows->text(0, "port"), rows->text(0, "listen"), rows->text(0, "sockets")};
+    out.settings = {rows->text(0, "port"),
+                    rows->text(0, "listen"),
+                    rows->text(0, "sockets"),
+                    {rows->text(0, "address")}};
+    if (parsed) out.settings.reached_at.push_back(parsed->get("host").value_or(""));
     out.system_identifier = whole_number(*rows, 0, "identifier");
     out.counts_everybody = rows->flag(0, "everybody");
     rows = co_await (*opened)->query_simple(tablespaces_query, deadline - platform::boot_now());

@@ -26,53 +26,37 @@ fs::path beside(const fs::path& file, const std::string& named) {
     return path.is_absolute() ? path : file.parent_path() / path;
 }
 
-// In the server's order: *.conf without hidden files, sorted by bytes.
-std::vector<fs::path> files_of(const fs::path& folder) {
-    std::vector<fs::path> found;
-    std::error_code failed;
-    for (fs::directory_iterator it(folder, failed), end; !failed && it != end;
-         it.increment(failed)) {
-        const std::string name = it->path().filename().string();
-        if (name.front() != '.' && name.size() > 5 && name.ends_with(".conf"))
-            found.push_back(it->path());
-    }
-    std::sort(found.begin(), found.end());
-    return found;
-}
-
 enum class missing_file { is_error, is_empty };
 
-result<void> read_one(const fs::path& file, missing_file missing, int depth,
-                      const std::vector<std::string>& names, values& found) {
-    if (depth > depth_max)
-        return error{errc::corrupt, "configuration files include each other",
-                     "The last one is \"" + file.string() + "\"."};
+void scan_into(conf_contents& found, const fs::path& file, missing_file missing, int depth) {
+    // Stops for good: a file that includes itself n times would be read n^10 times.
+    if (found.failure && found.failure->code == errc::corrupt) return;
+    if (depth > depth_max) {
+        found.failure = error{errc::corrupt, "configuration files include each other",
+                              "The last one is \"" + file.string() + "\"."};
+        return;
+    }
+    found.paths.push_back(file);
     const auto text = platform::read_file(file, conf_bytes_max);
     if (!text) {
-        if (missing == missing_file::is_empty && text.error().code == errc::refused) return {};
-        return error{errc::io, text.error().message};
+        const bool optional =
+            missing == missing_file::is_empty && text.error().code == errc::refused;
+        if (!optional && !found.failure) found.failure = error{errc::io, text.error().message};
+        return;
     }
-    std::string_view rest = *text;
-    while (!rest.empty()) {
-        const auto end = rest.find('\n');
-        const std::string_view line = rest.substr(0, end);
-        rest.remove_prefix(end == std::string_view::npos ? rest.size() : end + 1);
-        for (const std::string& name : names)
-            if (const auto value = find_setting(line, name)) found[name] = *value;
-        result<void> included{};
-        if (const auto name = find_setting(line, "include"))
-            included =
-                read_one(beside(file, *name), missing_file::is_error, depth + 1, names, found);
-        if (const auto name = find_setting(line, "include_if_exists"))
-            included =
-                read_one(beside(file, *name), missing_file::is_empty, depth + 1, names, found);
-        if (const auto name = find_setting(line, "include_dir"))
-            for (const fs::path& each : files_of(beside(file, *name)))
-                if (included)
-                    included = read_one(each, missing_file::is_empty, depth + 1, names, found);
-        if (!included) return included;
+    for (auto& [name, value] : parse_settings(*text)) {
+        if (name == "include") {
+            scan_into(found, beside(file, value), missing_file::is_error, depth + 1);
+        } else if (name == "include_if_exists") {
+            scan_into(found, beside(file, value), missing_file::is_empty, depth + 1);
+        } else if (name == "include_dir") {
+            found.paths.push_back(beside(file, value));
+            for (const fs::path& each : included_files(beside(file, value)))
+                scan_into(found, each, missing_file::is_empty, depth + 1);
+        } else {
+            found.values[name] = std::move(value);
+        }
     }
-    return {};
 }
 
 // "-c" "config_file=/etc/..." as postmaster.opts quotes it. Also with --, and with a dash in the
@@ -153,10 +137,29 @@ std::optional<std::string> wanted_of_standby(const std::string& name, const std:
 
 }  // namespace
 
+// *.conf without hidden files, sorted by bytes.
+std::vector<fs::path> included_files(const fs::path& directory) {
+    std::vector<fs::path> found = folders_of(directory);
+    std::erase_if(found, [](const fs::path& path) {
+        const std::string name = path.filename().string();
+        return name.front() == '.' || !name.ends_with(".conf");
+    });
+    std::sort(found.begin(), found.end());
+    return found;
+}
+
+conf_contents scan_conf(const fs::path& file) {
+    conf_contents found;
+    scan_into(found, file, missing_file::is_error, 0);
+    return found;
+}
+
 result<values> read_conf(const fs::path& file, const std::vector<std::string>& names) {
+    const conf_contents all = scan_conf(file);
+    if (all.failure) return *all.failure;
     values found;
-    auto read = read_one(file, missing_file::is_error, 0, names, found);
-    if (!read) return std::move(read).error();
+    for (const std::string& name : names)
+        if (const auto set = all.values.find(name); set != all.values.end()) found.insert(*set);
     return found;
 }
 

@@ -12,6 +12,19 @@
 
 namespace repld::postgres {
 
+// A configuration file together with everything that it includes.
+struct conf_contents {
+    std::map<std::string, std::string> values{};  // the last value of each setting
+    // The file itself and the targets of its include directives, whether they exist or not.
+    std::vector<std::filesystem::path> paths{};
+    std::optional<error> failure{};  // the first one; the remaining files are still read
+};
+[[nodiscard]] conf_contents scan_conf(const std::filesystem::path& file);
+
+// The files that an include_dir directive reads, in the server's order.
+[[nodiscard]] std::vector<std::filesystem::path> included_files(
+    const std::filesystem::path& directory);
+
 // The last value that the file and its includes give to each of these names. A name that is set
 // nowhere is left out. Errors: io, corrupt (files include each other).
 [[nodiscard]] result<std::map<std::string, std::string>> read_conf(

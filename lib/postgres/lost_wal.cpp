@@ -24,6 +24,8 @@ std::string describe(const lost_wal& lost) {
                                  std::to_string(lost.bytes) + " bytes of WAL"
                            : "losing an unknown number of transactions";
     if (!lost.aside.empty()) text += "; the WAL is kept in \"" + lost.aside.string() + "\"";
+    for (const std::string& name : lost.pruned)
+        text += "; the older copy \"" + name + "\" was removed";
     return text;
 }
 
@@ -60,17 +62,6 @@ task<lost_wal> count_lost_wal(local_server& server, wal_fork fork, timeline_id l
     co_return lost;
 }
 
-fs::path aside_folder(const fs::path& directory, const wal_fork& fork) {
-    std::string name =
-        "timeline-" + std::to_string(fork.timeline) + "-from-" + to_string(fork.fork);
-    for (char& c : name) c = c == '/' ? '-' : c;
-    fs::path free = directory / name;
-    std::error_code failed;
-    for (int n = 2; fs::exists(free, failed) && n < 10000; ++n)
-        free = directory / (name + "." + std::to_string(n));
-    return free;
-}
-
 task<lost_wal> set_lost_wal_aside(local_server& server, lsn fork, wal_position own,
                                   fs::path directory, duration limit) {
     const boot_time deadline = platform::boot_now() + limit;
@@ -80,17 +71,13 @@ task<lost_wal> set_lost_wal_aside(local_server& server, lsn fork, wal_position o
     if (!control) co_return lost_wal{};
     const wal_fork where{own.timeline, fork, control->wal_segment_size};
     lost_wal lost = co_await count_lost_wal(server, where, own.timeline, deadline);
-    const auto kept = std::make_shared<fs::path>();
-    std::function<result<void>()> copy = [data, where, directory, kept]() -> result<void> {
-        const fs::path aside = aside_folder(directory, where);
-        auto copied = copy_divergent_wal(data, where, aside);
-        if (!copied) return std::move(copied).error();
-        if (*copied > 0) *kept = aside;
-        return {};
+    std::function<result<lost_wal>()> save = [data, where, directory, lost]() mutable {
+        lost.aside = save_divergent_wal(data, where, directory).value_or(fs::path());
+        if (!lost.aside.empty()) lost.pruned = prune_divergent_wal(lost.aside);
+        return result<lost_wal>(lost);
     };
-    if (const auto done = co_await server.on_disk(std::move(copy), until(deadline)); done)
-        lost.aside = *kept;
-    co_return lost;
+    const auto saved = co_await server.read_disk(std::move(save), until(deadline));
+    co_return saved.value_or(lost);
 }
 
 }  // namespace repld::postgres

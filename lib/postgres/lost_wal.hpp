@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <string>
+#include <vector>
 
 #include "async/asio.hpp"
 #include "core/time.hpp"
@@ -17,8 +18,9 @@ namespace repld::postgres {
 struct lost_wal {
     std::uint64_t transactions = 0;
     std::uint64_t bytes = 0;
-    bool counted = false;           // false: the two numbers are not known
-    std::filesystem::path aside{};  // the folder with the WAL; empty: none
+    bool counted = false;               // false: the two numbers are not known
+    std::filesystem::path aside{};      // the folder with the WAL; empty: none
+    std::vector<std::string> pruned{};  // older directories beside it that were removed
 };
 // "losing 3 transactions in 1200 bytes of WAL; the WAL is kept in ..."
 [[nodiscard]] std::string describe(const lost_wal& lost);
@@ -27,10 +29,6 @@ struct lost_wal {
 // own if it has a history file here.
 [[nodiscard]] task<lost_wal> count_lost_wal(local_server& server, wal_fork fork, timeline_id last,
                                             boot_time deadline);
-
-// A folder in `directory`, named after the fork, that does not exist yet. Blocks on the disk.
-[[nodiscard]] std::filesystem::path aside_folder(const std::filesystem::path& directory,
-                                                 const wal_fork& fork);
 
 // Counts the changes and sets their WAL aside, before a clone replaces the data directory. `fork`:
 // the position at which `own` was left. Failures are told in the result.

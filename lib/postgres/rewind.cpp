@@ -3,6 +3,8 @@
 // the copies are put back. The marker goes last.
 #include "postgres/rewind.hpp"
 
+#include <unistd.h>
+
 #include "platform/files.hpp"
 #include "postgres/archive_status.hpp"
 #include "postgres/clone_config.hpp"
@@ -46,11 +48,8 @@ result<void> set_aside(const rewind_plan& p) {
         if (auto done = save_local_files(p.data, config); !done) return done;
     }
     if (p.fork.timeline != 0) {
-        auto copied = copy_divergent_wal(p.data, p.fork, p.aside);
-        if (!copied) return std::move(copied).error();
         if (auto kept = keep_common_wal(p.data, p.fork); !kept) return kept;
-        undo_wish wish{p.data, p.request.state_directory, p.fork, p.redo, {p.checkpoint, {}}};
-        if (*copied > 0) wish.memory.aside = p.aside;
+        undo_wish wish{p.data, p.request.state_directory, p.fork, p.redo, {p.checkpoint, p.aside}};
         if (auto kept = keep_for_undo(wish); !kept) return kept;
     }
     if (!p.resumed)
@@ -60,15 +59,19 @@ result<void> set_aside(const rewind_plan& p) {
                                           "\" has begun: rewind it again or clone it, never start "
                                           "it as it is\n");
     if (!marked) return marked;
-    return set_logs_aside(p.data);
+    // pg_rewind stops half-way at a file that it cannot open for writing, such as a read-only key.
+    for (const fs::path& name : local_files(p.data).value_or(std::vector<fs::path>()))
+        if (fs::is_regular_file(fs::symlink_status(p.data / name, failed)) &&
+            ::access((p.data / name).c_str(), W_OK) != 0)
+            fs::remove(p.data / name, failed);
+    set_logs_aside(p.data);
+    return {};
 }
 
 // A directory that pg_rewind left unchanged still has all its WAL and needs no copy of it.
 result<void> put_back(const rewind_plan& p, bool rewound) {
     if (auto put = put_standby_signal(p.data); !put) return put;
-    if (auto back = bring_logs_back(p.data); !back) return back;
-    const fs::path config = rewind_config(p.request.state_directory);
-    if (auto restored = restore_local_files(config, p.data); !restored) return restored;
+    if (auto back = restore_host_files(p.data, p.request.state_directory); !back) return back;
     if (rewound)
         if (auto forgotten = forget_straying(p.data); !forgotten) return forgotten;
     if (p.fork.timeline != 0) {
@@ -91,11 +94,20 @@ result<void> tidy_up(const rewind_plan& p) {
 
 }  // namespace
 
+result<void> restore_host_files(const fs::path& data_directory, const fs::path& state_directory) {
+    if (auto back = bring_links_back(data_directory); !back) return back;
+    if (auto back = bring_logs_back(data_directory); !back) return back;
+    return restore_local_files(rewind_config(state_directory), data_directory);
+}
+
+bool cannot_be_finished(const error& why) {
+    return why.code == errc::refused || why.hint == clone_hint;
+}
+
 task<result<rewind_report>> rewind(local_server& server, rewind_request request) {
     rewind_plan p;
     p.data = server.settings().data_directory;
     p.bin = server.settings().bin_directory;
-    p.deadline = platform::boot_now() + request.limit;
     p.request = std::move(request);
     p.request.source_conninfo = under_name(p.request.source_conninfo, copy_name);
     p.resumed = rewind_interrupted(p.request.state_directory);
@@ -115,12 +127,16 @@ task<result<rewind_report>> rewind(local_server& server, rewind_request request)
         co_return report;
     }
     if (p.fork.timeline != 0) {
-        report.lost = co_await count_lost_wal(server, p.fork, p.own_timeline, p.deadline);
-        p.aside = p.earlier.aside.empty() ? aside_folder(p.request.aside_directory, p.fork)
-                                          : p.earlier.aside;
+        report.lost = co_await count_lost_wal(server, p.fork, p.own_timeline, p.step_deadline());
+        std::function<result<fs::path>()> save = [p] {
+            return save_divergent_wal(p.data, p.fork, p.request.aside_directory);
+        };
+        auto saved = co_await server.read_disk(std::move(save), p.request.limit);
+        if (!saved) co_return std::move(saved).error();
+        p.aside = std::move(*saved);
     }
     std::function<result<void>()> before = [p] { return set_aside(p); };
-    auto ready = co_await server.on_disk(std::move(before), until(p.deadline));
+    auto ready = co_await server.on_disk(std::move(before), p.request.limit);
     if (!ready) co_return std::move(ready).error();
 
     auto ran = co_await run_without_links(server, p, *source, rewind_run::in_earnest);
@@ -140,8 +156,14 @@ task<result<rewind_report>> rewind(local_server& server, rewind_request request)
                         "Nothing was changed. Clone this node if that cannot be mended."};
     }
     report.method = "pg_rewind";
-    std::error_code failed;
-    if (!p.aside.empty() && fs::exists(p.aside, failed)) report.lost.aside = p.aside;
+    report.lost.aside = p.aside;
+    if (!p.aside.empty()) {
+        std::function<result<std::vector<std::string>>()> prune = [aside = p.aside] {
+            return result<std::vector<std::string>>(prune_divergent_wal(aside));
+        };
+        const auto pruned = co_await server.read_disk(std::move(prune), put_back_limit);
+        if (pruned) report.lost.pruned = *pruned;
+    }
     report.text = "rewound to " + to_string(p.fork.fork) + " on timeline " +
                   std::to_string(p.fork.timeline) + ", " + describe(report.lost);
     co_return report;

@@ -23,7 +23,9 @@ struct rewind_request {
     lsn fork{};                       // where own_timeline was left; 0: not known
     std::filesystem::path aside_directory{};  // gets a folder of divergent WAL; made if missing
     std::filesystem::path state_directory{};  // gets the marker
-    duration limit{};                         // for the whole rewind
+    duration limit{};                         // for each step before and after pg_rewind
+    // pg_rewind itself may take any time, but is ended after this long without progress.
+    duration stall_limit = std::chrono::minutes(5);
     // Told the reason for waiting; "": it does not wait.
     std::function<void(const std::string&)> waits_for{};
 };
@@ -40,6 +42,13 @@ struct rewind_report {
 // server is stopped, and nothing else has changed), needs_person (pg_rewind failed; the marker
 // stays, and the directory may only be rewound again or cloned), timed_out, io.
 [[nodiscard]] task<result<rewind_report>> rewind(local_server& server, rewind_request request);
+
+// True if this error of a second attempt means that only a clone can replace the half-rewound data.
+[[nodiscard]] bool cannot_be_finished(const error& why);
+// Puts the host's configuration and logs back after pg_rewind has replaced them. Blocks on the
+// disk. Precondition: rewind_interrupted(). Errors: io.
+[[nodiscard]] result<void> restore_host_files(const std::filesystem::path& data_directory,
+                                              const std::filesystem::path& state_directory);
 
 // True if a rewind has begun and not ended. Such a data directory must not be started.
 [[nodiscard]] bool rewind_interrupted(const std::filesystem::path& state_directory);

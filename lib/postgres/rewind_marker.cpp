@@ -2,12 +2,14 @@
 
 #include <sys/stat.h>
 
-#include <array>
+#include <algorithm>
+#include <set>
 #include <system_error>
 
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/clone_config.hpp"
+#include "postgres/clone_paths.hpp"
 #include "postgres/clone_tablespaces.hpp"
 #include "postgres/rewind.hpp"
 #include "postgres/rewind_undo.hpp"
@@ -17,13 +19,49 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::array log_folders{"log", "pg_log"};
-
-fs::path aside_of(const fs::path& data_directory, const char* folder) {
+fs::path aside_of(const fs::path& data_directory, const std::string& suffix) {
     fs::path data = data_directory;
     if (!data.has_filename()) data = data.parent_path();
-    data += std::string(".repld-") + folder;
+    data += ".repld-" + suffix;
     return data;
+}
+
+// A path below the data directory as a single file name, and back.
+std::string flattened(const fs::path& path) {
+    std::string name = path.string();
+    std::replace(name.begin(), name.end(), '/', '\\');
+    return name;
+}
+fs::path unflattened(std::string name) {
+    std::replace(name.begin(), name.end(), '\\', '/');
+    return name;
+}
+
+// Moves what was set aside into the data directory, in place of what pg_rewind has put there.
+result<void> move_back(const fs::path& from, const fs::path& to) {
+    std::error_code failed;
+    fs::remove_all(to, failed);
+    if (!failed) fs::create_directories(to.parent_path(), failed);
+    // A link is created again, because the data directory may be a mount point.
+    if (!failed && fs::is_symlink(from, failed))
+        fs::create_symlink(fs::read_symlink(from, failed), to, failed);
+    else if (!failed)
+        fs::rename(from, to, failed);
+    if (failed) return platform::path_error("move back", from, failed);
+    return platform::sync_directory(to.parent_path());
+}
+
+result<void> move_all_back(const fs::path& aside, const fs::path& data_directory) {
+    std::error_code failed;
+    if (!fs::exists(aside, failed)) return {};
+    fs::directory_iterator it(aside, failed);
+    for (const fs::directory_iterator end; !failed && it != end; it.increment(failed)) {
+        const fs::path to = data_directory / unflattened(it->path().filename().string());
+        if (auto moved = move_back(it->path(), to); !moved) return moved;
+    }
+    if (failed) return platform::path_error("read directory", aside, failed);
+    fs::remove_all(aside, failed);
+    return {};
 }
 
 }  // namespace
@@ -58,33 +96,29 @@ result<void> clear_rewind_marker(const fs::path& state_directory) {
     return {};
 }
 
-result<void> set_logs_aside(const fs::path& data_directory) {
+void set_logs_aside(const fs::path& data_directory) {
+    std::set<fs::path> logs = find_configured_paths(data_directory).logs;
+    logs.insert({"log", "pg_log"});
+    const fs::path aside = aside_of(data_directory, "logs");
     std::error_code failed;
-    for (const char* folder : log_folders) {
-        const fs::path from = data_directory / folder;
-        const fs::path to = aside_of(data_directory, folder);
+    for (const fs::path& name : logs) {
+        const fs::path from = data_directory / name;
+        const fs::path to = aside / flattened(name);
         const bool real = fs::symlink_status(from, failed).type() == fs::file_type::directory;
         if (!real || fs::exists(to, failed)) continue;
-        fs::rename(from, to, failed);
-        // A log folder on a file system of its own stays, and pg_rewind may replace its logs.
-        if (failed && failed != std::errc::cross_device_link &&
-            failed != std::errc::device_or_resource_busy)
-            return platform::path_error("move directory", from, failed);
+        // Logs that cannot be moved stay, and pg_rewind may replace them.
+        fs::create_directory(aside, failed);
+        if (!failed) fs::rename(from, to, failed);
     }
-    return {};
 }
 
 result<void> bring_logs_back(const fs::path& data_directory) {
+    // Where an interrupted rewind of an earlier release has left them.
     std::error_code failed;
-    for (const char* folder : log_folders) {
-        const fs::path from = aside_of(data_directory, folder);
-        if (!fs::exists(from, failed)) continue;
-        const fs::path to = data_directory / folder;
-        fs::remove_all(to, failed);
-        fs::rename(from, to, failed);
-        if (failed) return platform::path_error("move directory", from, failed);
-    }
-    return platform::sync_directory(data_directory);
+    for (const char* name : {"log", "pg_log"})
+        if (const fs::path from = aside_of(data_directory, name); fs::exists(from, failed))
+            if (auto moved = move_back(from, data_directory / name); !moved) return moved;
+    return move_all_back(aside_of(data_directory, "logs"), data_directory);
 }
 
 result<void> set_links_aside(const fs::path& data_directory) {
@@ -94,11 +128,12 @@ result<void> set_links_aside(const fs::path& data_directory) {
     std::error_code failed;
     for (const fs::path& name : *own) {
         const fs::path link = data_directory / name;
-        if (name.has_parent_path() || !fs::is_symlink(link, failed)) continue;
+        if (!fs::is_symlink(link, failed)) continue;
         fs::create_directory(to, failed);
         // Without the folder the links stay, and pg_rewind reports them.
         if (failed) return {};
-        if (auto put = point_link(to / name, fs::read_symlink(link, failed)); !put) return put;
+        if (auto put = point_link(to / flattened(name), fs::read_symlink(link, failed)); !put)
+            return put;
         fs::remove(link, failed);
         if (failed) return platform::path_error("set aside link", link, failed);
     }
@@ -106,20 +141,7 @@ result<void> set_links_aside(const fs::path& data_directory) {
 }
 
 result<void> bring_links_back(const fs::path& data_directory) {
-    const fs::path from = aside_of(data_directory, "links");
-    std::error_code failed;
-    if (!fs::exists(from, failed)) return {};
-    fs::directory_iterator it(from, failed);
-    for (const fs::directory_iterator end; !failed && it != end; it.increment(failed)) {
-        const fs::path back = data_directory / it->path().filename();
-        // pg_rewind may have put the source's file or folder here.
-        fs::remove_all(back, failed);
-        if (!failed) fs::create_symlink(fs::read_symlink(it->path(), failed), back, failed);
-    }
-    if (failed) return platform::path_error("bring links back from", from, failed);
-    if (auto synced = platform::sync_directory(data_directory); !synced) return synced;
-    fs::remove_all(from, failed);
-    return {};
+    return move_all_back(aside_of(data_directory, "links"), data_directory);
 }
 
 }  // namespace repld::postgres

@@ -17,7 +17,7 @@ namespace repld::postgres {
 // Server logs below the data directory, which pg_rewind would replace with the source's. They are
 // moved beside it, and later back in place of the source's. Both functions may be called again
 // after a crash. Errors: io.
-[[nodiscard]] result<void> set_logs_aside(const std::filesystem::path& data_directory);
+void set_logs_aside(const std::filesystem::path& data_directory);
 [[nodiscard]] result<void> bring_logs_back(const std::filesystem::path& data_directory);
 
 // Configuration, certificates and logs that are links. pg_rewind refuses a link if its source has a

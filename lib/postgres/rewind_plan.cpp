@@ -31,17 +31,17 @@ bool cleanly_stopped(const control_data& c) {
 
 // Undoes an interrupted rewind first: otherwise pg_rewind finds no common ancestor.
 task<result<void>> back_to_before(local_server& server, rewind_plan& p) {
-    auto stopped = co_await server.stop(stop_mode::fast, until(p.deadline));
+    auto stopped = co_await server.stop(stop_mode::fast, p.request.limit);
     if (!stopped) co_return stopped;
     std::function<result<std::optional<rewind_memory>>()> undo =
         [data = p.data, state = p.request.state_directory] { return undo_rewind(data, state); };
-    auto undone = co_await server.read_disk(std::move(undo), until(p.deadline));
+    auto undone = co_await server.read_disk(std::move(undo), p.request.limit);
     if (!undone) co_return std::move(undone).error();
     if (!*undone) {
         co_return error{errc::needs_person, "cannot rewind: an earlier rewind was interrupted",
                         "The files that a second one needs were not kept: there was no room, or "
                         "it is not known where the histories part.",
-                        "Clone this node."};
+                        clone_hint};
     }
     p.earlier = std::move(**undone);
     co_return result<void>{};
@@ -54,19 +54,19 @@ task<result<void>> begin(local_server& server, rewind_plan& p) {
         if (auto forgotten = forget_undo(state); !forgotten) return forgotten;
         return drop_kept_wal(data);
     };
-    co_return co_await server.on_disk(std::move(clear), until(p.deadline));
+    co_return co_await server.on_disk(std::move(clear), p.request.limit);
 }
 
 // Stops the server cleanly and reads the control file. After a crash the server recovers as a
 // standby, which keeps its WAL.
 task<result<control_data>> stop_cleanly(local_server& server, const rewind_plan& p) {
-    auto stopped = co_await server.stop(stop_mode::fast, until(p.deadline));
+    auto stopped = co_await server.stop(stop_mode::fast, p.request.limit);
     if (!stopped) co_return std::move(stopped).error();
     auto control = co_await read_control_data(p.bin, p.data, program_limit);
     if (!control || cleanly_stopped(*control)) co_return control;
-    auto started = co_await server.start_as_standby(until(p.deadline));
+    auto started = co_await server.start_as_standby(p.request.limit);
     if (!started) co_return std::move(started).error();
-    stopped = co_await server.stop(stop_mode::fast, until(p.deadline));
+    stopped = co_await server.stop(stop_mode::fast, p.request.limit);
     if (!stopped) co_return std::move(stopped).error();
     control = co_await read_control_data(p.bin, p.data, program_limit);
     if (control && !cleanly_stopped(*control)) {
@@ -94,7 +94,7 @@ task<result<control_data>> on_own_timeline(local_server& server, const rewind_pl
     const auto version = co_await server.read_disk(std::move(read), file_limit);
     if (!version) co_return version.error();
     if (*version >= knows_both) co_return control;
-    auto written = co_await checkpoint_in_single_user_mode(server, until(p.deadline));
+    auto written = co_await checkpoint_in_single_user_mode(server, p.request.limit);
     if (!written) co_return std::move(written).error();
     co_return co_await read_control_data(p.bin, p.data, program_limit);
 }
@@ -115,7 +115,7 @@ task<result<std::vector<timeline_switch>>> own_history(local_server& server, con
         *found = std::move(*lines);
         return {};
     };
-    if (auto done = co_await server.on_disk(std::move(read), until(p.deadline)); !done)
+    if (auto done = co_await server.on_disk(std::move(read), p.request.limit); !done)
         co_return std::move(done).error();
     co_return std::move(*found);
 }
@@ -128,13 +128,13 @@ task<result<void>> find_where(local_server& server, rewind_plan& p) {
         p.request.waits_for("waits for the primary's first checkpoint on timeline " +
                             std::to_string(p.request.source_timeline));
     auto source_timeline = co_await wait_for_timeline(p.request.source_conninfo,
-                                                      p.request.source_timeline, p.deadline);
+                                                      p.request.source_timeline, p.step_deadline());
     if (p.request.waits_for) p.request.waits_for("");
     if (!source_timeline) co_return std::move(source_timeline).error();
     p.own.timeline = p.own_timeline;
     p.source.timeline = *source_timeline;
     auto theirs = co_await read_history(p.request.source_conninfo, *source_timeline,
-                                        std::min<duration>(until(p.deadline), 10s));
+                                        std::min<duration>(p.request.limit, 10s));
     auto ours = co_await own_history(server, p);
     if (theirs && ours) {
         p.own.earlier = std::move(*ours);
@@ -163,7 +163,7 @@ task<result<void>> check_branch(local_server& server, const rewind_plan& p) {
     question.fork = p.fork.fork;
     question.segment_size = p.fork.segment_size;
     co_return co_await check_same_branch(server, p.request.source_conninfo, std::move(question),
-                                         p.deadline);
+                                         p.step_deadline());
 }
 
 // pg_rewind stops at the first missing segment. Fetched WAL is also kept for the real run.
@@ -174,8 +174,8 @@ task<result<rewind_outcome>> rehearse(local_server& server, const rewind_plan& p
         if (!ran || ran->succeeded || fetched == fetched_max) co_return ran;
         const auto segment = missing_segment(ran->words, p.fork);
         if (!segment) co_return ran;
-        auto got =
-            co_await fetch_segment(server, p.request.source_conninfo, *segment, p.fork, p.deadline);
+        auto got = co_await fetch_segment(server, p.request.source_conninfo, *segment, p.fork,
+                                          p.step_deadline());
         if (!got) {
             ran->words +=
                 "\nThe missing WAL could not be fetched from the source: " + got.error().message;
@@ -195,7 +195,7 @@ result<void> check_earlier(const rewind_plan& p, const rewind_outcome& rehearsed
                      (rehearsed.needed ? "parts later, at " + to_string(p.fork.fork)
                                        : std::string("does not part from here")) +
                      ", so that not all of its blocks would be written again.",
-                 "Clone this node."};
+                 clone_hint};
 }
 
 // Runs the rehearsal and evaluates it. False: no rewind is required.
@@ -228,7 +228,7 @@ task<result<bool>> find_whether(local_server& server, rewind_plan& p, program_co
     if (!rehearsed->needed || p.fork.timeline == 0) co_return rehearsed->needed;
     p.checkpoint = rehearsed->checkpoint;
     auto redo = co_await redo_of(p.bin, p.data / "pg_wal", p.checkpoint, p.fork.segment_size,
-                                 std::min<duration>(until(p.deadline), program_limit));
+                                 std::min<duration>(p.request.limit, program_limit));
     if (!redo) co_return std::move(redo).error();
     p.redo = *redo;
     co_return true;
@@ -239,9 +239,9 @@ task<result<bool>> find_whether(local_server& server, rewind_plan& p, program_co
 task<result<rewind_outcome>> run_without_links(local_server& server, const rewind_plan& p,
                                                program_conninfo source, rewind_run how) {
     std::function<result<void>()> away = [data = p.data] { return set_links_aside(data); };
-    if (auto moved = co_await server.on_disk(std::move(away), until(p.deadline)); !moved)
+    if (auto moved = co_await server.on_disk(std::move(away), p.request.limit); !moved)
         co_return std::move(moved).error();
-    auto ran = co_await run_pg_rewind(p.bin, p.data, std::move(source), how, until(p.deadline));
+    auto ran = co_await run_pg_rewind(p.bin, p.data, std::move(source), how, p.request.stall_limit);
     std::function<result<void>()> back = [data = p.data] { return bring_links_back(data); };
     if (auto moved = co_await server.on_disk(std::move(back), links_limit); !moved)
         co_return std::move(moved).error();

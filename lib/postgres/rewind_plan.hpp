@@ -6,6 +6,7 @@
 #include "async/asio.hpp"
 #include "core/result.hpp"
 #include "core/time.hpp"
+#include "platform/boottime.hpp"
 #include "postgres/controldata.hpp"
 #include "postgres/program_conninfo.hpp"
 #include "postgres/rewind.hpp"
@@ -22,7 +23,6 @@ struct rewind_plan {
     std::filesystem::path data{};
     std::filesystem::path bin{};
     rewind_request request{};
-    boot_time deadline{};
     control_data control{};
     timeline_id own_timeline = 0;
     server_history own{};  // both are guesses if a history file is missing
@@ -33,10 +33,12 @@ struct rewind_plan {
     lsn redo{};                 // where its recovery begins
     bool resumed = false;       // the marker of an earlier attempt is there
     rewind_memory earlier{};    // of that attempt
+
+    [[nodiscard]] boot_time step_deadline() const { return platform::boot_now() + request.limit; }
 };
 
 // Stops the server, undoes an interrupted attempt, compares the histories, and runs the rehearsal
-// of pg_rewind. Precondition: the fields from `data` to `deadline`, and `resumed`, are set. It sets
+// of pg_rewind. Precondition: the fields from `data` to `request`, and `resumed`, are set. It sets
 // the others, except `aside`. False: no rewind is required. Errors: those of rewind().
 [[nodiscard]] task<result<bool>> plan_rewind(local_server& server, rewind_plan& p,
                                              program_conninfo source);

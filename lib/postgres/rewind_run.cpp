@@ -74,6 +74,7 @@ task<result<rewind_outcome>> run_pg_rewind(std::filesystem::path bin_directory,
     if (rehearsal) what.argv.insert(what.argv.end(), {"--dry-run", "--debug"});
     what.extra_env = {{"LC_ALL", "C"}};
     source.hand_secrets_to(what);
+    what.progress_of = process::command::watch::process;
     bool copying = false;
     bool not_needed = false;
     rewind_outcome out;

@@ -28,6 +28,7 @@ struct rewind_outcome {
     // Only after a rehearsal: a folder that a clone has set aside and that pg_rewind would delete.
     std::string deletes{};
 };
+// `limit`: the longest time without progress.
 [[nodiscard]] task<result<rewind_outcome>> run_pg_rewind(std::filesystem::path bin_directory,
                                                          std::filesystem::path data_directory,
                                                          program_conninfo source, rewind_run how,

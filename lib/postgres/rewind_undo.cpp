@@ -143,7 +143,7 @@ result<json> read_memory(const fs::path& state) {
                        memory.contains("lengths");
     if (whole) return memory;
     return error{errc::corrupt, "file \"" + memory_in(state).string() + "\" is damaged",
-                 "It tells how to go on with an interrupted rewind.", "Clone this node."};
+                 "It tells how to go on with an interrupted rewind.", clone_hint};
 }
 
 }  // namespace

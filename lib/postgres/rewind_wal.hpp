@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <string>
 #include <vector>
 
 #include "core/result.hpp"
@@ -17,11 +18,19 @@ struct wal_fork {
     std::uint64_t segment_size = 0;
 };
 
-// Copies the segments of the own timeline from the fork on, and those of later own timelines, to
-// `aside`, which is created. Returns the number of files; 0: there were none. Errors: io.
-[[nodiscard]] result<int> copy_divergent_wal(const std::filesystem::path& data_directory,
-                                             const wal_fork& where,
-                                             const std::filesystem::path& aside);
+// Copies the WAL of the own timeline from the fork's segment on, and that of later own timelines,
+// to a new subdirectory of `directory`, and returns it; empty: there is no such WAL. Segments are
+// sparse after the end of WAL. A copy from an earlier attempt is used again. If the WAL would take
+// more than half of the free space there, it goes to "<data directory>.repld-divergent" instead.
+// Errors: io; nothing is left behind then.
+[[nodiscard]] result<std::filesystem::path> save_divergent_wal(
+    const std::filesystem::path& data_directory, const wal_fork& where,
+    const std::filesystem::path& directory);
+
+// Removes the oldest copies beside `newest` until at most ten are left, which take at most 1 GB and
+// at most a quarter of their file system. `newest` always stays. Returns the names of those
+// removed.
+std::vector<std::string> prune_divergent_wal(const std::filesystem::path& newest);
 
 // The folder lies beside pg_wal on the same file system, so that hard links work, and outside the
 // data directory, where pg_rewind would remove it.

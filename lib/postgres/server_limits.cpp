@@ -5,15 +5,20 @@
 #include <optional>
 #include <vector>
 
+#include "platform/files.hpp"
 #include "postgres/conf_files.hpp"
 #include "postgres/controldata.hpp"
+#include "postgres/data_mode.hpp"
 #include "postgres/server_start.hpp"
 #include "postgres/server_starting.hpp"
+#include "postgres/server_state.hpp"
 
 namespace repld::postgres {
 namespace {
 
 namespace fs = std::filesystem;
+
+constexpr const char* replaced_limits_name = "repld.limits";
 
 // The defaults are the same in 13 to 18.
 const limit_values& defaults() {
@@ -28,12 +33,25 @@ const limit_values& defaults() {
 std::optional<std::int64_t> number_of(const std::string& text) {
     std::int64_t value = 0;
     const char* const end = text.data() + text.size();
-    const auto read = std::from_chars(text.data(), end, value);
+    const auto read = std::from_chars(text.data() + (text.starts_with('+') ? 1 : 0), end, value);
     if (read.ec != std::errc() || read.ptr != end) return std::nullopt;
     return value;
 }
 
-result<std::map<std::string, limit_range>> limits_in_files(const fs::path& data_directory) {
+// The operator's entries that repld's overrides have replaced, by the name of each override.
+setting_changes find_overrides(const fs::path& data_directory) {
+    setting_changes found;
+    for (const auto& [name, value] : scan_conf(data_directory / "postgresql.auto.conf").values) {
+        if (!defaults().contains(name) || !value.starts_with('+')) continue;
+        const auto replaced = scan_conf(data_directory / replaced_limits_name).values;
+        found[name] = replaced.contains(name) ? std::optional(replaced.at(name)) : std::nullopt;
+    }
+    return found;
+}
+
+// `instead`: entries to assume in postgresql.auto.conf.
+result<std::map<std::string, limit_range>> limits_in_files(const fs::path& data_directory,
+                                                           const setting_changes& instead) {
     std::vector<std::string> names;
     for (const auto& [name, value] : defaults()) names.push_back(name);
     std::map<std::string, limit_range> found;
@@ -55,7 +73,8 @@ result<std::map<std::string, limit_range>> limits_in_files(const fs::path& data_
     for (const std::string& name : names) {
         const auto set = read_auto_setting(data_directory, name);
         if (!set) return set.error();
-        const auto value = *set ? number_of(**set) : std::nullopt;
+        const auto& entry = instead.contains(name) ? instead.at(name) : *set;
+        const auto value = entry ? number_of(*entry) : std::nullopt;
         if (value) found[name] = {*value, *value};
     }
     return found;
@@ -78,16 +97,82 @@ setting_changes raise(const std::map<std::string, limit_range>& files, const lim
 }
 
 result<std::string> raise_limits(const fs::path& data_directory, const limit_values& wanted) {
-    const auto files = limits_in_files(data_directory);
+    const auto files = limits_in_files(data_directory, {});
     if (!files) return files.error();
-    const setting_changes changes = raise(*files, wanted);
+    setting_changes changes = raise(*files, wanted);
     if (changes.empty()) return std::string();
-    if (auto written = write_auto_settings(data_directory, changes); !written)
-        return std::move(written).error();
+    setting_changes replaced = find_overrides(data_directory);
     std::string text;
-    for (const auto& [name, value] : changes)
+    for (auto& [name, value] : changes) {
+        const auto entry = read_auto_setting(data_directory, name);
+        if (!entry) return entry.error();
+        replaced.try_emplace(name, *entry);
         text += (text.empty() ? "" : ", ") + name + " = " + value.value_or("");
+        value = "+" + value.value_or("");
+    }
+    auto written =
+        platform::write_file_durably(data_directory / replaced_limits_name,
+                                     change_settings("", replaced), file_mode_in(data_directory));
+    if (written) written = write_auto_settings(data_directory, changes);
+    if (!written) return std::move(written).error();
     return text;
+}
+
+result<setting_changes> unneeded_overrides(const fs::path& data_directory,
+                                           const limit_values& required) {
+    setting_changes overrides = find_overrides(data_directory);
+    if (overrides.empty()) return overrides;
+    const auto configured = limits_in_files(data_directory, overrides);
+    if (!configured) return configured.error();
+    for (const auto& [name, value] : raise(*configured, required)) overrides.erase(name);
+    return overrides;
+}
+
+namespace {
+
+// `standby`: the server has to replay WAL, so the limits in its control file apply.
+task<result<setting_changes>> overrides_to_drop(server_base& server, bool standby, duration limit) {
+    const fs::path data = server.settings.data_directory;
+    std::function<result<setting_changes>()> all = [data] { return unneeded_overrides(data, {}); };
+    auto found = co_await server.looking.run(std::move(all), limit);
+    if (!found || found->empty() || !standby) co_return found;
+    const auto control = co_await read_control_data(server.settings.bin_directory, data, limit);
+    if (!control) co_return control.error();
+    std::function<result<setting_changes>()> unneeded = [data, required = control->primary_limits] {
+        return unneeded_overrides(data, required);
+    };
+    co_return co_await server.looking.run(std::move(unneeded), limit);
+}
+
+void log_dropped(const server_base& server, const setting_changes& overrides) {
+    for (const auto& [name, value] : overrides)
+        server.note(note_level::info, "removed repld's override of " + name +
+                                          "; the configured value applies from the next start");
+}
+
+}  // namespace
+
+// A failure is no reason not to start: the override stays until the next attempt.
+task<void> server_starter::drop_limit_overrides(bool standby, duration limit) {
+    const auto changes = co_await overrides_to_drop(server_, standby, limit);
+    if (!changes || changes->empty()) co_return;
+    std::function<result<void>()> write = [data = server_.settings.data_directory,
+                                           drop = *changes] {
+        return write_auto_settings(data, drop);
+    };
+    const auto written = co_await server_.disk.run(std::move(write), limit);
+    if (written) log_dropped(server_, *changes);
+}
+
+task<result<void>> local_server::drop_limit_overrides(bool standby, duration limit) {
+    const auto held = state_;
+    const auto changes = co_await overrides_to_drop(*held, standby, limit);
+    if (!changes) co_return changes.error();
+    if (changes->empty()) co_return result<void>{};
+    const boot_time deadline = platform::boot_now() + limit;
+    auto stored = co_await held->running.change(*changes, deadline);
+    if (stored) log_dropped(*held, *changes);
+    co_return stored;
 }
 
 std::string too_low(const limit_values& own, const limit_values& wanted) {

@@ -24,11 +24,18 @@ struct limit_range {
 [[nodiscard]] setting_changes raise(const std::map<std::string, limit_range>& files,
                                     const limit_values& wanted);
 
-// Raises them in postgresql.auto.conf. Returns a text about the changes, for people; empty: there
-// were none. Precondition: no server runs on the data directory. Blocks on the disk. Errors: io,
-// corrupt, refused (see write_auto_settings).
+// Raises them in postgresql.auto.conf. Such an override is written with a plus sign, as in '+200',
+// which distinguishes it from the operator's entries and survives ALTER SYSTEM. An entry that it
+// replaces is saved in "repld.limits". Returns the changes as text; empty: there were none.
+// Precondition: no server runs on the data directory. Blocks on the disk. Errors: io, corrupt,
+// refused (see write_auto_settings).
 [[nodiscard]] result<std::string> raise_limits(const std::filesystem::path& data_directory,
                                                const limit_values& wanted);
+
+// The changes to postgresql.auto.conf that take back every override whose configured value is at
+// least the `required` one. Blocks on the disk. Errors: io, corrupt.
+[[nodiscard]] result<setting_changes> unneeded_overrides(
+    const std::filesystem::path& data_directory, const limit_values& required);
 
 // "max_connections 60 < 100": the running server's value and the required one; empty: all are high
 // enough.

@@ -155,6 +155,16 @@ std::optional<std::string> find_setting(std::string_view file, std::string_view 
     return found;
 }
 
+std::vector<std::pair<std::string, std::string>> parse_settings(std::string_view file) {
+    std::vector<std::pair<std::string, std::string>> found;
+    for_each_line(file, [&](std::string_view line) {
+        auto parsed = parse_line(line);
+        if (!parsed.name.empty())
+            found.emplace_back(std::move(parsed.name), std::move(parsed.value));
+    });
+    return found;
+}
+
 result<void> write_auto_settings(const fs::path& data_directory, const setting_changes& changes) {
     for (const auto& [name, value] : changes) {
         if (value && value->find_first_of(std::string_view("\n\r\0", 3)) != std::string::npos) {

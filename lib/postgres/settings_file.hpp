@@ -8,6 +8,8 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "core/result.hpp"
 
@@ -21,6 +23,9 @@ using setting_changes = std::map<std::string, std::optional<std::string>>;
 [[nodiscard]] std::string change_settings(std::string_view file, const setting_changes& changes);
 // Pure. The unquoted value in the last line of that name. Names are not case sensitive.
 [[nodiscard]] std::optional<std::string> find_setting(std::string_view file, std::string_view name);
+// Pure. Every assignment and include directive in order: lower-case name, unquoted value.
+[[nodiscard]] std::vector<std::pair<std::string, std::string>> parse_settings(
+    std::string_view file);
 // 'value' with quotes and backslashes doubled, as the server's configuration files need it.
 [[nodiscard]] std::string quote_setting(std::string_view value);
 

@@ -47,12 +47,14 @@ void see_waiting(lone_node& n, std::optional<wal_position> lacks) {
 }
 
 // Node 4 leads on timeline 3, which leaves that of node 1 at 6000.
-lone_node led_by_4(rejoin_policy allowed) {
+lone_node led_by_4(rejoin_policy allowed, bool rejoining = false) {
     cluster_state value = agreed(6, 4);
     value.settings.rejoin = allowed;
     value.timelines.push_back({2, 1, lsn{4000}, {1, 1}});
     value.timelines.push_back({3, 2, lsn{6000}, {5, 4}});
-    lone_node n(stored(2));
+    auto on_disk = stored(2);
+    on_disk.rejoining = rejoining;
+    lone_node n(on_disk);
     n.receive(4, lone_node::accept_of(4, 5, 1, value));
     n.task_done(true, at_lsn(5000));
     see_state(n, server_state::starting);
@@ -129,6 +131,18 @@ TEST_CASE("a rewound server whose source was lost is cloned, where that is allow
         CHECK(task->upstream == 4);
         CHECK(task->clone_only);
         CHECK(n.daemon.durable().voided != 0);  // R25
+    }
+    SECTION("not allowed, but repld's own rewind has discarded its WAL already") {
+        lone_node n = led_by_4(rejoin_policy::rewind, true);
+        see_waiting(n, at_lsn(7000, 2));
+        n.pass(20ms);
+        REQUIRE(n.last_task<fence_server>() != nullptr);
+        n.task_done();
+        n.pass(20ms);
+        const auto* task = n.last_task<rejoin_server>();
+        REQUIRE(task != nullptr);
+        CHECK(task->clone_only);
+        CHECK(task->allowed == rejoin_policy::clone);
     }
     SECTION("not allowed: nothing is deleted, and a person is told what helps") {
         lone_node n = led_by_4(rejoin_policy::rewind);

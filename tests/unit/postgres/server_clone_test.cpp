@@ -266,14 +266,21 @@ TEST_CASE("progress lines and adapted settings") {
     CHECK(progress->total == 67890U * 1024);
     CHECK_FALSE(postgres::parse_progress("waiting for checkpoint"));
 
-    const postgres::source_settings source{"5432", "localhost,10.0.0.1", "/run/a"};
+    const postgres::source_settings source{"5432", "localhost,10.0.0.1", "/run/a", {"10.0.0.1"}};
     const auto own = must(postgres::conninfo::parse("host=10.0.0.2 port=5433"));
     const auto local = must(postgres::conninfo::parse("host=/run/b"));
-    const auto adapted = postgres::adapt_settings(source, own, local);
+    const auto adapted = postgres::adapt_settings(source, own, local, {}).changes;
     CHECK(adapted.at("port") == "5433");
     CHECK(adapted.at("listen_addresses") == "localhost,10.0.0.2");
     CHECK(adapted.at("unix_socket_directories") == "/run/b");
-    CHECK(adapted.at("primary_conninfo") == "");
-    const auto same = postgres::adapt_settings({"5433", "*", "/run/b, /tmp"}, own, local);
-    CHECK(same.size() == 2);
+    const std::vector<postgres::interface_address> interfaces{
+        {"eth0", "10.0.0.2", 24}, {"eth1", "10.0.17.2", 20}, {"eth1", "fd00::2", 64}};
+    const auto networks = postgres::adapt_settings(
+        {"5433", "10.0.0.1, 10.0.31.1,fd00::1,10.0.32.1", "/run/b", {"10.0.0.1"}}, own, local,
+        interfaces);
+    CHECK(networks.changes.at("listen_addresses") == "localhost,10.0.0.2,10.0.17.2,fd00::2");
+    CHECK(networks.warning.find("listens on 10.0.32.1,") != std::string::npos);
+    const auto same =
+        postgres::adapt_settings({"5433", "*", "/run/b, /tmp"}, own, local, interfaces);
+    CHECK(same.changes.empty());
 }
