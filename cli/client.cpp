@@ -1,7 +1,12 @@
 #include "client.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <charconv>
 #include <chrono>
+#include <filesystem>
+#include <fstream>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -9,6 +14,7 @@
 #include "async/spawn.hpp"
 #include "net/control_client.hpp"
 #include "net/envelope.hpp"
+#include "process/proc_table.hpp"
 #include "text.hpp"
 
 namespace repld::cli {
@@ -47,6 +53,26 @@ void rest_for(duration span) {
     asio::steady_timer timer(alone, span);
     boost::system::error_code ignored;
     timer.wait(ignored);
+}
+
+// True if a repld process was started so recently that it may not have its socket yet.
+bool daemon_just_started() {
+    double uptime = 0;
+    std::ifstream("/proc/uptime") >> uptime;
+    const double since = (uptime - std::chrono::duration<double>(socket_patience).count()) *
+                         static_cast<double>(::sysconf(_SC_CLK_TCK));
+    std::error_code failed;
+    for (std::filesystem::directory_iterator it("/proc", failed), end; !failed && it != end;
+         it.increment(failed)) {
+        const std::string name = it->path().filename().string();
+        pid_t pid = 0;
+        std::from_chars(name.data(), name.data() + name.size(), pid);
+        const auto found = pid > 0 ? process::look_up(pid) : std::nullopt;
+        if (found && found->comm == "repld" && found->state == process::process_state::alive &&
+            static_cast<double>(found->start_ticks) >= since)
+            return true;
+    }
+    return false;
 }
 
 bool is_starting(const json& answer) {
@@ -171,6 +197,12 @@ result<response> ask_local(const host_settings& host, const request& question, c
     const auto begun = std::chrono::steady_clock::now();
     const duration most = wait.silence ? start_patience : std::min(start_patience, wait.overall);
     auto answer = call_daemon(host, body, wait, on_progress);
+    // A command that only reads does not wait for a daemon that is down.
+    if (!answer && answer.error().code == errc::unreachable && question.what != effect::changes &&
+        daemon_just_started()) {
+        net::await_control(host.control_socket, std::min(socket_patience, most / 2));
+        answer = call_daemon(host, body, wait, on_progress);
+    }
     while (answer && is_starting(*answer) && std::chrono::steady_clock::now() - begun < most) {
         rest_for(std::chrono::milliseconds(100));
         // Between the socket of its start and that of its work a daemon has none.

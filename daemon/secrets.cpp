@@ -252,8 +252,4 @@ result<void> host_secrets::exchange_passwords(const std::string& role) {
     return {};
 }
 
-std::string host_secrets::other_passfile() const {
-    return other_password_ ? other_pgpass_.string() : std::string();
-}
-
 }  // namespace repld

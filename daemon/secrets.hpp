@@ -63,7 +63,6 @@ public:
     [[nodiscard]] const std::optional<std::string>& other_password() const {
         return other_password_;
     }
-    [[nodiscard]] std::string other_passfile() const;
 
 private:
     result<void> keep_other_keys(std::vector<net::cluster_key> keys);

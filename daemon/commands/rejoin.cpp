@@ -5,6 +5,7 @@
 
 #include "checks/server_facts.hpp"
 #include "commands/clone.hpp"
+#include "commands/rejoin_wait.hpp"
 #include "core/units.hpp"
 #include "limits.hpp"
 #include "node_parts.hpp"
@@ -239,6 +240,7 @@ bool needs_permission(const node_parts& here) {
 // `patience` counts while nothing is done to the server: a copy takes as long as it takes.
 task<json> watch_rejoin(node_parts& here, json result, way_back way, rejoin_now wish,
                         duration patience, net::progress_sink progress) {
+    co_await await_outlook(here, wish, patience, progress);
     boot_time begun = platform::boot_now();
     const auto ordered = co_await here.core.request(wish, commit_limit);
     if (!ordered && wish.afresh) co_await here.server->copies().drop();
@@ -335,8 +337,15 @@ task<json> bring_back(node_parts& here, command_call call, way_back way) {
     if (!allow.empty() && !wish.allow)
         co_return refuse(
             {errc::usage, "--allow is \"rewind\" or \"clone\", not \"" + allow + "\""});
-    co_await here.server->look();
-    const rejoin_outlook found = here.core.core().outlook(wish);
+    const auto missing = co_await prepare_data_directory(here, wish, dry_run);
+    if (!missing) co_return refuse(missing.error());
+    rejoin_outlook found = here.core.core().outlook(wish);
+    if (!*missing)
+        found = co_await await_outlook(here, wish, std::chrono::seconds(wait), call.progress);
+    if (*missing && found.leader != 0) {
+        found.next = rung::clone;
+        found.reason = "its data directory does not exist";
+    }
     if (found.next == rung::refused) co_return refuse(why_refused(way, found));
     if (wish.afresh && !call.args.value("force", false))
         if (const auto why = commits_would_wait(here)) co_return refuse(*why);

@@ -1,12 +1,14 @@
 #include "loops/login.hpp"
 
 #include <algorithm>
+#include <set>
 
 #include "checks/reach.hpp"
 #include "checks/server_facts.hpp"
 #include "local_node.hpp"
 #include "loops/entry.hpp"
 #include "postgres/conninfo.hpp"
+#include "postgres/passfile.hpp"
 #include "secret_changes.hpp"
 
 namespace repld {
@@ -41,7 +43,10 @@ task<void> login_watch::run() {
             entry_trouble_ = std::move(entry);
             on_news_();
         }
-        const bool soon = failures == 1 || here_.leader() == 0;
+        // A changed password may be the reason why it does not stream or cannot be rewound.
+        const bool detached =
+            here_.server && !here_.leads() && !here_.server->last().core.streaming;
+        const bool soon = failures == 1 || here_.leader() == 0 || detached;
         const duration usual = here_.shared != nullptr ? shared_interval : relogin_interval;
         timer_.expires_after(soon ? look_again : usual);
         co_await timer_.async_wait(as_result);
@@ -70,12 +75,12 @@ task<std::string> login_watch::stand_back() {
         "another installation has taken the place of this one; its PostgreSQL follows nobody");
 }
 
-// With the passfile of this node, or another.
-task<tried> login_watch::try_login(node_id to, std::string passfile) {
+// With the password of this node, or another.
+task<tried> login_watch::try_login(node_id to, std::string password) {
     auto conninfo = postgres::conninfo::parse(here_.conninfo.upstream(to));
     if (!conninfo) co_return tried{false, conninfo.error().message};
     conninfo->set("application_name", trial_name);
-    if (!passfile.empty()) conninfo->set("passfile", passfile);
+    if (!password.empty()) conninfo->set("password", password);
     co_return co_await try_server(conninfo->to_string(), sql_kind::query,
                                   here_.state()->data_identifier(), relogin_limit);
 }
@@ -85,9 +90,10 @@ task<std::string> login_watch::look_at_login() {
     const auto seen = here_.server->last().core;
     const bool up = seen.state == server_state::primary || seen.state == server_state::standby;
     if (here_.state() == nullptr || here_.state()->find(here_.config.node.id) == nullptr ||
-        here_.joining.under_way() || !up || here_.state()->switchover || here_.leader() == 0)
+        here_.joining.under_way() || (!up && here_.leads()) || here_.state()->switchover ||
+        here_.leader() == 0)
         co_return std::string();
-    const bool follows = seen.upstream != 0 && seen.upstream != UINT32_MAX;
+    const bool follows = seen.streaming && seen.upstream != 0 && seen.upstream != UINT32_MAX;
     const node_id to = here_.leads() ? here_.config.node.id
                        : follows     ? seen.upstream
                                      : here_.leader();
@@ -95,22 +101,54 @@ task<std::string> login_watch::look_at_login() {
     // The leader does not need this connection, but it shows whether the password is still valid.
     if (one.ok || (here_.leads() && !one.password)) co_return std::string();
     bool works = false;
-    if (here_.proofs.secrets().other_password()) works = co_await take_other_password(to);
-    if (works) co_return std::string();
+    if (one.password) works = co_await take_operator_password(to);
+    if (!works) works = co_await take_other_password(to);
     bool another = false;
-    if (!here_.leads()) another = co_await ask_for_password();
+    if (!works && !here_.leads()) another = co_await ask_for_password();
     if (another) works = co_await take_other_password(to);
-    if (works) co_return std::string();
+    // A server that is down has a more important problem, which is reported elsewhere.
+    if (works || (!up && !one.password)) co_return std::string();
     co_return "could not log in to " + here_.quoted_name(to) + " anew: " + one.failure;
 }
 
 task<bool> login_watch::take_other_password(node_id to) {
-    const tried other = co_await try_login(to, here_.proofs.secrets().other_passfile());
-    if (!other.ok) co_return false;
-    std::function<result<void>(host_secrets&)> exchange =
-        [role = here_.conninfo.remote_role()](host_secrets& s) {
-            return s.exchange_passwords(role);
-        };
+    const auto other = here_.proofs.secrets().other_password();
+    if (!other) co_return false;
+    co_return co_await take_password(to, *other);
+}
+
+// repld's passfile hides the operator's, which a tool that rotates the password has updated. The
+// role has one password on all members, so the entry for any of them counts.
+task<bool> login_watch::take_operator_password(node_id to) {
+    const auto own = postgres::conninfo::parse(here_.config.postgres->conninfo);
+    if (!own || !here_.proofs.secrets().password()) co_return false;
+    std::function<result<std::string>()> read = [own = *own] {
+        return result<std::string>(postgres::read_passfile(own));
+    };
+    const auto file = co_await here_.disk.run(std::move(read), relogin_limit);
+    if (!file || here_.state() == nullptr) co_return false;
+    std::set<std::string> passwords;
+    for (const member& each : here_.state()->members)
+        if (const auto server = postgres::conninfo::parse(each.conninfo);
+            server && !each.conninfo.empty())
+            passwords.insert(postgres::find_password(*file, *server).value_or(""));
+    for (const std::string& password : passwords) {
+        if (!is_fit_password(password) || password == here_.proofs.secrets().password()) continue;
+        const bool taken = co_await take_password(to, password);
+        if (taken) co_return true;
+    }
+    co_return false;
+}
+
+// Keeps the password if it works.
+task<bool> login_watch::take_password(node_id to, std::string password) {
+    const tried login = co_await try_login(to, password);
+    if (!login.ok) co_return false;
+    std::function<result<void>(host_secrets&)> exchange = [role = here_.conninfo.remote_role(),
+                                                           password](host_secrets& s) {
+        const auto offered = s.offer_password(role, password);
+        return offered ? s.exchange_passwords(role) : offered;
+    };
     const auto taken = co_await secrets_.make(std::move(exchange));
     if (!taken) {
         here_.log.warning("could not keep the password that works: " + taken.error().message);

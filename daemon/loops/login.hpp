@@ -28,8 +28,10 @@ public:
 private:
     task<std::string> look_at_login();
     task<std::string> stand_back();
-    task<tried> try_login(node_id to, std::string passfile);
+    task<tried> try_login(node_id to, std::string password);
     task<bool> take_other_password(node_id to);
+    task<bool> take_operator_password(node_id to);
+    task<bool> take_password(node_id to, std::string password);
     task<bool> ask_for_password();
 
     local_node& here_;

@@ -186,6 +186,26 @@ task<result<void>> run_one(postgres::connection& on, const statement& one, time_
     co_return result<void>{};
 }
 
+task<result<void>> run_plan(postgres::connection& on, const cluster_objects& wanted,
+                            const full_plan& plan, time_budget budget) {
+    for (const auto& one : plan.work) {
+        if (one.where != place::any_database) continue;
+        const auto done = co_await run_one(on, one, budget);
+        if (!done) co_return done.error();
+    }
+    auto inside = co_await open_session(wanted.local_conninfo, wanted.database, budget);
+    if (!inside) co_return inside.error();
+    const std::unique_ptr<postgres::connection> metadata = std::move(*inside);
+    for (const auto& one : plan.work) {
+        if (one.where != place::metadata_database) continue;
+        const auto done = co_await run_one(*metadata, one, budget);
+        if (!done) co_return done.error();
+    }
+    const auto migrated = co_await migrate_schema(*metadata, all_migrations(), wanted.role, budget);
+    if (!migrated) co_return migrated.error();
+    co_return result<void>{};
+}
+
 }  // namespace
 
 const std::vector<std::string>& rewind_functions() {
@@ -215,22 +235,33 @@ task<result<objects_plan>> create_cluster_objects(cluster_objects wanted, durati
     const std::unique_ptr<postgres::connection> on = std::move(*opened);
     auto plan = co_await make_plan(*on, wanted, budget);
     if (!plan) co_return plan.error();
-    for (const auto& one : plan->work) {
-        if (one.where != place::any_database) continue;
-        const auto done = co_await run_one(*on, one, budget);
-        if (!done) co_return done.error();
-    }
-    auto inside = co_await open_session(wanted.local_conninfo, wanted.database, budget);
-    if (!inside) co_return inside.error();
-    const std::unique_ptr<postgres::connection> metadata = std::move(*inside);
-    for (const auto& one : plan->work) {
-        if (one.where != place::metadata_database) continue;
-        const auto done = co_await run_one(*metadata, one, budget);
-        if (!done) co_return done.error();
-    }
-    const auto migrated = co_await migrate_schema(*metadata, all_migrations(), wanted.role, budget);
-    if (!migrated) co_return migrated.error();
+    const auto done = co_await run_plan(*on, wanted, *plan, budget);
+    if (!done) co_return done.error();
     co_return std::move(plan->plan);
+}
+
+task<result<bool>> recreate_database(cluster_objects wanted, std::uint64_t system_identifier,
+                                     duration check_limit, duration limit) {
+    const time_budget check(check_limit);
+    auto opened = co_await open_session(wanted.local_conninfo, std::string(), check);
+    if (!opened) co_return opened.error();
+    const std::unique_ptr<postgres::connection> on = std::move(*opened);
+    const auto server = co_await on->query_simple(
+        "SELECT system_identifier::text AS id FROM pg_catalog.pg_control_system()", check.left());
+    if (!server) co_return server.error();
+    if (server->text(0, "id") != std::to_string(system_identifier)) co_return false;
+    auto plan = co_await make_plan(*on, wanted, check);
+    if (!plan) co_return plan.error();
+    if (plan->plan.schema_exists) co_return false;
+    std::erase_if(plan->work, [&plan](const statement& one) {
+        const bool of_role =
+            one.where == place::any_database && !one.sql.starts_with("CREATE DATABASE");
+        return of_role || (!plan->plan.role_exists && one.sql.starts_with("GRANT"));
+    });
+    const time_budget budget(limit);
+    const auto done = co_await run_plan(*on, wanted, *plan, budget);
+    if (!done) co_return done.error();
+    co_return true;
 }
 
 }  // namespace repld::schema

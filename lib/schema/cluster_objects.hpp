@@ -4,6 +4,7 @@
 // lines that it needs are printed (hba_lines.hpp).
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
@@ -45,6 +46,13 @@ struct objects_plan {
 // writes a checkpoint: allow 30 s.
 [[nodiscard]] task<result<objects_plan>> create_cluster_objects(cluster_objects wanted,
                                                                 duration limit);
+
+// Creates the database, its grants and its schema again if the schema is gone: pg_rewind and clones
+// connect to that database. Leaves the role alone, and any server with another system identifier.
+// True: something was created. `check_limit` applies if nothing is missing. Errors: as above.
+[[nodiscard]] task<result<bool>> recreate_database(cluster_objects wanted,
+                                                   std::uint64_t system_identifier,
+                                                   duration check_limit, duration limit);
 
 // The functions that pg_rewind calls on its source without superuser rights. They have the types of
 // their arguments, as GRANT and has_function_privilege take them.

@@ -261,6 +261,10 @@ task<result<void>> metadata_writer::write(node_id self, snapshot now, duration l
     co_return result<void>{};
 }
 
+bool metadata_writer::is_connected() const {
+    return state_->link && state_->link->usable();
+}
+
 void metadata_writer::add_event(event_row event) {
     if (state_->events.size() >= state_->options.events_max) {
         state_->events.pop_front();

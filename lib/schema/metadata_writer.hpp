@@ -55,6 +55,9 @@ public:
     // Counts from the next call on. 0: any server that answers there. Events stay queued.
     void reach(std::string conninfo, std::uint64_t system_identifier);
 
+    // False: the next write() opens a connection.
+    [[nodiscard]] bool is_connected() const;
+
     // Queued until a write() has succeeded.
     void add_event(event_row event);
 
