@@ -13,8 +13,19 @@ struct dsn_options {
     std::string user;
 };
 
-// From postgres.conninfo of each data node. Role, database and secrets in it are repld's own.
+// The nodes' addresses in the client network, by name. Empty if there is no such network, or if the
+// daemon is too old to know the request.
+json client_network(const session& s) {
+    const auto host = load_host_settings(s.config_file);
+    if (!host) return json::object();
+    const auto answer = ask_local(*host, {"cluster addresses"}, {reading_limit}, {});
+    return answer && answer->result.is_object() ? answer->result : json::object();
+}
+
+// From the client network, or else from postgres.conninfo of each data node. Role, database and
+// secrets in that are repld's own.
 std::vector<server_address> addresses_in(const session& s, const json& result) {
+    const json clients = client_network(s);
     std::vector<server_address> found;
     for (const auto& node : array_of(result, "nodes")) {
         const std::string text = text_of(node, "conninfo");
@@ -22,10 +33,15 @@ std::vector<server_address> addresses_in(const session& s, const json& result) {
         const auto theirs = postgres::conninfo::parse(text);
         std::string host;
         if (theirs) host = theirs->get("host").value_or(theirs->get("hostaddr").value_or(""));
+        const std::string name = text_of(node, "name");
+        if (clients.contains(name) && clients[name].is_string())
+            host = clients[name].get<std::string>();
+        else if (clients.contains(name))
+            s.out.warning("using the replication address of " + name +
+                          ": it does not answer, or does not listen on the client network");
         // A conninfo with a service, a socket or two hosts does not fit into a list of servers.
         if (host.empty() || host.find_first_of("/@,") != std::string::npos) {
-            s.out.warning("left out " + text_of(node, "name") +
-                          ": its postgres.conninfo does not name one host");
+            s.out.warning("left out " + name + ": its postgres.conninfo does not name one host");
             continue;
         }
         found.push_back({host, theirs->get("port").value_or("5432")});

@@ -43,13 +43,25 @@ task<void> login_watch::run() {
             entry_trouble_ = std::move(entry);
             on_news_();
         }
-        // A changed password may be the reason why it does not stream or cannot be rewound.
-        const bool detached =
-            here_.server && !here_.leads() && !here_.server->last().core.streaming;
-        const bool soon = failures == 1 || here_.leader() == 0 || detached;
+        const bool soon = failures == 1 || here_.leader() == 0;
         const duration usual = here_.shared != nullptr ? shared_interval : relogin_interval;
-        timer_.expires_after(soon ? look_again : usual);
-        co_await timer_.async_wait(as_result);
+        co_await wait_for_next_check(soon ? look_again : usual);
+    }
+}
+
+// A changed password may be the reason why a standby does not stream or cannot be rewound, so such
+// a node does not wait for long.
+task<void> login_watch::wait_for_next_check(duration limit) {
+    const boot_time due = platform::boot_now() + limit;
+    for (requested_ = false; !requested_ && !here_.stopped;) {
+        const duration left = due - platform::boot_now();
+        if (!here_.server || left <= look_again) {
+            timer_.expires_after(left);
+            co_await timer_.async_wait(as_result);
+            co_return;
+        }
+        co_await here_.beat.next(timer_, look_again);
+        if (!here_.leads() && !here_.server->last().core.streaming) co_return;
     }
 }
 

@@ -19,13 +19,17 @@ public:
     // `on_news`: called when the trouble of this node has changed.
     login_watch(local_node& here, secrets_writer& secrets, std::function<void()> on_news);
     task<void> run();
-    void soon() { timer_.cancel(); }
+    void soon() {
+        requested_ = true;
+        timer_.cancel();
+    }
     // Why a new connection to its upstream would fail.
     [[nodiscard]] const std::string& trouble() const { return trouble_; }
     // Why this node's new settings could not be entered in the list of members.
     [[nodiscard]] const std::string& entry_trouble() const { return entry_trouble_; }
 
 private:
+    task<void> wait_for_next_check(duration limit);
     task<std::string> look_at_login();
     task<std::string> stand_back();
     task<tried> try_login(node_id to, std::string password);
@@ -38,6 +42,7 @@ private:
     secrets_writer& secrets_;
     std::function<void()> on_news_;
     asio::steady_timer timer_;
+    bool requested_ = false;
     std::string trouble_;
     std::string entry_trouble_;
 };

@@ -261,7 +261,7 @@ result<void> restore_local_files(const fs::path& from, const fs::path& data_dire
 }
 
 result<void> merge_local_files(const fs::path& from, const fs::path& data_directory) {
-    constexpr const char* auto_conf = "postgresql.auto.conf";
+    static constexpr const char* auto_conf = "postgresql.auto.conf";
     auto saved = saved_files(from);
     if (!saved) return saved.error();
     // repld's own files describe entries of postgresql.auto.conf, so they stay with it.

@@ -195,13 +195,13 @@ task<result<bool>> server_starter::raise_limits_after_failure(duration limit) {
                                                  wanted = control->primary_limits] {
         return raise_limits(directory, wanted);
     };
-    const auto raised = co_await server_.disk.run(std::move(work), limit);
-    if (!raised) co_return raised.error();
-    if (raised->empty()) co_return false;
+    const auto changed = co_await server_.disk.run(std::move(work), limit);
+    if (!changed) co_return changed.error();
+    if (changed->empty()) co_return false;
     server_.note(note_level::warning,
                  "raised what a standby may not have less of than its primary, in "
                  "postgresql.auto.conf: " +
-                     *raised);
+                     *changed);
     co_return true;
 }
 

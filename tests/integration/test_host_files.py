@@ -181,12 +181,13 @@ def test_a_password_that_is_rotated_in_the_operators_passfiles(trio):
 def test_a_rewind_that_cannot_be_finished_ends_in_a_clone(trio):
     """The setting `rejoin` is `rewind`. pg_rewind has truncated the configuration, and nothing was kept to undo it."""
     standby = others(trio, trio.primary())[0]
+    put(standby, "postgresql.conf", read(standby, "postgresql.conf").replace("include_dir 'empty'", ""))
     before = read(standby, "postgresql.conf")
     standby.power_off()
     saved = os.path.join(standby.dir, "state", "rewind-config")
     os.mkdir(saved, 0o700)
     sandbox.give(saved)
-    standby.run("sh", "-c", f"cd {standby.data} && cp -r *.conf site empty {saved}; : > postgresql.conf")
+    standby.run("sh", "-c", f"cd {standby.data} && cp -r *.conf site rules {saved}; : > postgresql.conf")
     settings.write_file(os.path.join(standby.dir, "state", "rewind-under-way"), "")
     trio.start_daemon(standby)
     trio.wait_healthy(90)
@@ -195,10 +196,7 @@ def test_a_rewind_that_cannot_be_finished_ends_in_a_clone(trio):
 
 
 def test_clone_of_a_missing_data_directory_right_after_the_daemon_starts(trio):
-    primary = trio.primary()
-    standby = others(trio, primary)[0]
-    # The next copy gets the primary's files, and this host cannot follow their absolute paths.
-    put(primary, "postgresql.conf", read(primary, "postgresql.conf").replace(f"{primary.data}/site", "site"))
+    standby = others(trio, trio.primary())[0]
     standby.power_off()
     shutil.rmtree(standby.data)
     standby.start_daemon()
