@@ -77,6 +77,7 @@ add_library(repld_daemon STATIC
   commands/planned.cpp
   commands/register.cpp
   commands/rejoin.cpp
+  commands/rejoin_wait.cpp
   commands/remedies.cpp
   commands/replay.cpp
   commands/request_rights.cpp
@@ -106,7 +107,9 @@ add_library(repld_daemon STATIC
   hooks/hook_lane.cpp
   hooks/promotion_hook.cpp
   loops/due_trials.cpp
+  loops/client_network.cpp
   loops/entry.cpp
+  loops/limit_overrides.cpp
   loops/files.cpp
   loops/foreign_slots.cpp
   loops/listen.cpp

@@ -55,6 +55,8 @@ void node_parts::start_loops() {
     run(upstream.run());
     run(planned.run());
     run(trials.run());
+    run(clients.run());
+    run(limit_overrides.run());
     run(poolers.run());
     run(inquiry.run());
     run(upgrade.finish());
@@ -71,6 +73,8 @@ void node_parts::stop_loops() {
     after_upgrade.stop();
     late_pauses.stop();
     trials.stop();
+    clients.stop();
+    limit_overrides.stop();
     files.soon();
     login.soon();
     http.stop();

@@ -8,8 +8,10 @@
 #include "async/disk_worker.hpp"
 #include "host_files.hpp"
 #include "local_node.hpp"
+#include "loops/client_network.hpp"
 #include "loops/files.hpp"
 #include "loops/foreign_slots.hpp"
+#include "loops/limit_overrides.hpp"
 #include "loops/listen.hpp"
 #include "loops/login.hpp"
 #include "loops/metadata.hpp"
@@ -61,6 +63,8 @@ public:
     planned_watch planned;
     asked_switchovers asked;
     follow_trials trials;
+    client_network_watch clients{*this};
+    limit_override_watch limit_overrides{*this};
     pooler_keeper poolers;
     const std::unique_ptr<restore_host> restores;
     http_host http;

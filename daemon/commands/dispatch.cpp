@@ -16,6 +16,7 @@ namespace repld {
 namespace {
 
 constexpr duration name_limit = std::chrono::seconds(1);
+constexpr duration first_check_patience = std::chrono::seconds(3);
 constexpr duration start_patience = std::chrono::seconds(10);
 
 // No argument needs more, except a certificate chain. One limit here keeps every command's parsing,
@@ -91,6 +92,14 @@ task<void> wait_for_leader_after_start(local_node& here) {
     co_await here.changes.until(known, here.process.started + start_patience);
 }
 
+// The socket opens before the core runs and before the first check of the server has ended.
+task<void> wait_for_first_check(local_node& here) {
+    const auto checked = [&here] {
+        return !here.server || here.server->last().core.state != server_state::none || here.stopped;
+    };
+    co_await here.changes.until(checked, here.process.started + first_check_patience);
+}
+
 // Completes a person's request: it gets the name of its author, and is refused if this node may not
 // pass it on. Reading a setting needs neither.
 task<std::optional<error>> prepare_typed(node_parts& here, const command& row, std::uint32_t user,
@@ -159,6 +168,10 @@ task<json> answer_request(node_parts& here, json request, net::request_origin or
     }
     if (row == nullptr || !may_ask(origin, *row, here.state()))
         co_return refuse(forbidden(name, origin, here.state()));
+    // A starting server and a second daemon ask these two, and need the answer at once.
+    if (origin.from == net::request_origin::channel::local && name != "node start-check" &&
+        name != "daemon status")
+        co_await wait_for_first_check(here);
     std::string wrong;
     try {
         co_return co_await run_command(here, *row, std::move(args), std::move(origin),

@@ -268,6 +268,8 @@ task<json> join_as(node_parts& here, command_call call, node_role role) {
         result["text"] = result["text"].get<std::string>() + "; as soon as " +
                          here.quoted_name(own_now.upstream) + " serves, from that";
     json reply = answer(std::move(result));
+    if (here.server && !step.uses_data && !here.server->copies().warning().empty())
+        reply["notices"].push_back(here.server->copies().warning());
     if (here.server && step.left.empty()) co_await tell_of_address(here, reply);
     co_return reply;
 }

@@ -1,6 +1,7 @@
 // A row for each command, as `command` in table.hpp has its members. table.cpp reads the rows twice.
 COMMAND("cluster abort",        api_abort,            people,           led,        here)
 COMMAND("cluster acknowledge",  api_acknowledge,      people,           in_cluster, here)
+COMMAND("cluster addresses",    api_cluster_addresses, person,          in_cluster, here)
 COMMAND("cluster cleanup",      api_cleanup,          people,           led,        leader, 70s)
 COMMAND("cluster create",       api_create,           person,           none,       here)
 COMMAND("cluster crosscheck",   api_crosscheck,       person,           admitted,   here)
@@ -25,6 +26,7 @@ COMMAND("doctor",               api_doctor,           person,           admitted
 COMMAND("join.begin",           join_begin,           anybody | trying, in_cluster, leader)
 COMMAND("join.cancel",          join_cancel,          anybody,          in_cluster, leader)
 COMMAND("join.finish",          join_finish,          anybody,          in_cluster, leader)
+COMMAND("node addresses",       api_node_addresses,   member,           in_cluster, here)
 COMMAND("node adopt",           api_adopt,            person,           in_cluster, here)
 COMMAND("node check",           api_node_check,       person,           in_cluster, here)
 COMMAND("node clock",           api_node_clock,       people,           in_cluster, here)

@@ -6,6 +6,7 @@
 #include "postgres/conninfo.hpp"
 #include "postgres/rewind_slot.hpp"
 #include "postgres/upstream_wal.hpp"
+#include "schema/cluster_objects.hpp"
 #include "status/told_event.hpp"
 
 namespace repld {
@@ -17,9 +18,13 @@ namespace {
 constexpr duration history_interval_least = std::chrono::seconds(1);
 // After a promotion: clients connect again at that moment.
 constexpr duration clients_first = std::chrono::milliseconds(300);
-const activity metadata_writing{
-    "metadata", "write the metadata schema",
-    "Dashboards and \"replctl cluster event\" are stale until this is fixed."};
+const activity metadata_writing{"metadata", "write the metadata schema",
+                                "Dashboards and \"replctl cluster event\" are stale until this is "
+                                "fixed. Rewinds and clones also need its database."};
+
+constexpr duration database_check_limit = std::chrono::seconds(2);
+// Before PostgreSQL 15, CREATE DATABASE writes a checkpoint.
+constexpr duration create_database_limit = std::chrono::minutes(5);
 
 schema::writer_options options_for(const config::host_config& config) {
     schema::writer_options writer;
@@ -60,7 +65,31 @@ task<void> metadata_keeper::run() {
     }
 }
 
+task<result<void>> metadata_keeper::recreate_database() {
+    schema::cluster_objects objects;
+    objects.local_conninfo = here_.conninfo.own_session();
+    objects.role = here_.conninfo.remote_role();
+    if (const auto own = postgres::conninfo::parse(here_.config.postgres->conninfo))
+        objects.database = own->get("dbname").value_or(objects.database);
+    const auto made = co_await schema::recreate_database(
+        objects, here_.state()->data_identifier(), database_check_limit, create_database_limit);
+    if (!made) co_return made.error();
+    if (*made)
+        here_.tell(
+            {severity::warning,
+             "",
+             "repld's schema in database \"" + objects.database +
+                 "\" was missing and has been created again; earlier events and history are lost",
+             {}});
+    co_return result<void>{};
+}
+
 task<void> metadata_keeper::write() {
+    // Before the writer connects, which would create the schema without pg_rewind's grants.
+    result<void> recreated;
+    if (!writer_.is_connected() && !here_.server->last().by_files)
+        recreated = co_await recreate_database();
+    if (here_.state() == nullptr) co_return;
     auto& events = here_.notes.events();
     while (!events.empty()) {
         writer_.add_event(std::move(events.front()));
@@ -80,7 +109,7 @@ task<void> metadata_keeper::write() {
         co_await writer_.write(here_.config.node.id, std::move(rows),
                                std::max<duration>(2 * here_.interval(), std::chrono::seconds(2)));
     failed_ = !written;
-    here_.health.report(metadata_writing, written);
+    here_.health.report(metadata_writing, written || recreated ? written : recreated);
 }
 
 // Events of this node reach the schema through the leader.

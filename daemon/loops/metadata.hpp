@@ -22,6 +22,7 @@ public:
 
 private:
     task<void> write();
+    task<result<void>> recreate_database();
 
     local_node& here_;
     schema::metadata_writer writer_;

@@ -6,6 +6,8 @@ add_library(repld_postgres STATIC
   clone.cpp
   clone_backup.cpp
   clone_config.cpp
+  clone_network.cpp
+  clone_paths.cpp
   clone_place.cpp
   clone_progress.cpp
   clone_restore.cpp
@@ -122,6 +124,7 @@ add_library(repld_postgres STATIC
   wal_scan.cpp
   wal_reservation.cpp
   old_data.cpp
+  passfile.cpp
   pgbouncer.cpp
 )
 target_link_libraries(repld_postgres

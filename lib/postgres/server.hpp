@@ -218,6 +218,10 @@ public:
     // above.
     [[nodiscard]] task<result<std::string>> query_value(std::string sql, duration limit);
 
+    // Takes back limits such as max_connections that repld raised for a start (server_limits.hpp),
+    // unless a standby still needs them. Errors: those of a statement, io, corrupt.
+    [[nodiscard]] task<result<void>> drop_limit_overrides(bool standby, duration limit);
+
     // Does work on the data directory that may block, off the event loop. The work must own
     // everything that it uses, and must not throw. It continues when the limit passes. Errors: its
     // own; timed_out.

@@ -297,6 +297,7 @@ task<result<void>> server_starter::try_standby(std::function<result<void>()> pre
 
 task<result<void>> server_starter::start_standby(std::function<result<void>()> prepare_files,
                                                  duration limit) {
+    co_await drop_limit_overrides(true, limits_limit);
     const auto shun = co_await why_without_archive(limits_limit);
     auto started = co_await try_standby(prepare_files, shun, limit);
     if (started || started.error().code != errc::io) co_return started;
@@ -341,6 +342,7 @@ task<result<void>> local_server::start_as_primary(duration limit) {
             if (auto marked = mark_as_primary(directory, *owner); !marked) return marked;
         return platform::remove_file_durably(directory / "standby.signal");
     };
+    co_await held->starter.drop_limit_overrides(false, limits_limit);
     co_return co_await held->starter.start(std::move(work), limit);
 }
 

@@ -30,6 +30,8 @@ public:
     // segment. Half a file there, of a primary that died while it archived, is fatal only then.
     void promotion_ended() { promotion_ended_ = true; }
     task<void> learn_versions();
+    // Before a start (server_limits.cpp): see local_server::drop_limit_overrides().
+    task<void> drop_limit_overrides(bool standby, duration limit);
 
 private:
     // The reason for a start without the archive.

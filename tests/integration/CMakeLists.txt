@@ -76,6 +76,7 @@ foreach(topic
     logical_slots
     verbs
     clone
+    host_files
     archive
     dead_ends
     archive_tools

@@ -334,7 +334,9 @@ void keeper::follow_leader() {
 // Precondition: there is a leader to follow, and its newest value has been accepted.
 void keeper::clone_only(const cluster_state& known, const std::string& why) {
     if (keeps_old_era_data("replctl standby clone")) return;
-    if (known.settings.rejoin != rejoin_policy::clone) {
+    // A rewind has discarded this server's own WAL already, so the setting has nothing to protect.
+    const bool nothing_to_lose = durable_.rejoining && lacks_for_good();
+    if (known.settings.rejoin != rejoin_policy::clone && !nothing_to_lose) {
         postgres_.explain(
             why +
             "; it has to be cloned, which setting \"rejoin\" does not allow by itself: "
@@ -346,7 +348,7 @@ void keeper::clone_only(const cluster_state& known, const std::string& why) {
     rejoin_server task;
     task.upstream = followed_->leader;
     task.own.timeline = postgres_.strayed() ? server_.strayed : 0;
-    task.allowed = known.settings.rejoin;
+    task.allowed = rejoin_policy::clone;
     task.clone_only = true;
     rejoin_.begin(std::move(task));
 }

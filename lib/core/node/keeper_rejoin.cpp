@@ -96,6 +96,7 @@ rejoin_outlook keeper::outlook(const rejoin_now& wish) const {
             return refused(std::move(found), "its PostgreSQL has to be stopped first");
         case server_state::stopped:
             if (const auto lacks = lacks_for_good()) {
+                if (durable_.rejoining) found.allowed = rejoin_policy::clone;  // see clone_only()
                 if (found.allowed != rejoin_policy::clone)
                     return refused(std::move(found), *lacks + "; it has to be cloned");
                 return climb(std::move(found), rung::clone, *lacks);
