@@ -47,7 +47,7 @@ def expect_no_problem(lab):
 
 def wait_synchronous(lab, host):
     """An election could choose `host`."""
-    wait_for(lambda: metric(host, "repld_synchronous")[0].endswith(" 1") and
+    wait_for(lambda: any(line.endswith(" 1") for line in metric(host, "repld_synchronous")) and
              host.name in lab.primary().value("show synchronous_standby_names") and
              host.replctl("standby", "switchover", "--dry-run", check=False).code == 0, 40, f"{host.name} is synchronous")
 
@@ -142,6 +142,7 @@ def test_failover_despite_invalid_lines(synchronous_trio):
     with appended(first, "work_mem = 7MB\n"):
         first.sql("select pg_reload_conf()")
         wait_for(lambda: first.value("show work_mem") == "7MB", 10, "the good line is in force")
+        first.replctl("node", "check", check=False)  # an idle session, such as the daemon's, reads the file at its next statement
     with appended(first, "wrok_mem = 8MB\ninclude 'missing.conf'\n"), appended(second, "log_connections"):
         wait_for(lambda: "syntax error" in str(lab.glance(old)["warnings"]), 30, "the line is reported")
         old.power_off()
