@@ -186,6 +186,7 @@ private:
         bool right = true;
         for (const host_trouble& t : *told.troubles) {
             if (ended && t.check == "certificate") continue;
+            if (!told.state_writable && t.check == "state directory") continue;  // see disk()
             add(m.id, t.check.empty() ? "configuration" : t.check, verdict::problem, t.text,
                 t.hint);
             right = right && !t.check.empty();

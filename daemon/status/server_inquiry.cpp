@@ -121,7 +121,8 @@ task<void> server_inquiry::look() {
 task<void> server_inquiry::check_health() {
     // The statements of a freeze or a promotion use the same session, and clients wait for them.
     const cluster_state* s = here_.state();
-    if (!here_.server || (s != nullptr && s->switchover) || !here_.server->doing().empty())
+    if (!here_.server || (s != nullptr && s->switchover) || !here_.server->doing().empty() ||
+        here_.upgrading.under_way)
         co_return;
     co_await check_configuration();
     co_await check_subscriptions();
@@ -142,7 +143,8 @@ task<void> server_inquiry::check_configuration() {
     std::function<result<lines>()> scan = [files] {
         return result<lines>(postgres::find_disabled_lines(files));
     };
-    const auto disabled = co_await here_.server->server().read_disk(std::move(scan), inquiry_limit);
+    const auto disabled =
+        co_await here_.server->server().read_disk(std::move(scan), shared_link_limit);
     if (!disabled || here_.state() == nullptr) co_return;
     faulty_files_.clear();
     for (const auto& line : *disabled) faulty_files_.insert(line.file);

@@ -7,6 +7,18 @@
 
 namespace repld {
 
+namespace {
+
+std::string reason_with_problems(const node_status& s) {
+    std::string all = s.reason;
+    const auto add = [&all](const std::string& text) { all += (all.empty() ? "" : "; ") + text; };
+    for (const host_trouble& problem : s.troubles) add(problem.text);
+    if (!s.guard.empty() && s.guard != "off") add(s.guard);
+    return all;
+}
+
+}  // namespace
+
 duration status_board::silence_limit(const cluster_state& state) {
     return std::max<duration>(3 * state.settings.heartbeat_interval, std::chrono::seconds(2));
 }
@@ -126,9 +138,7 @@ schema::snapshot status_board::snapshot(const cluster_state& state, node_id lead
         told.term = s.term;
         if (known) told.last_seen_age = silence;
         told.reason = s.reason;
-        if (reachable)
-            for (const host_trouble& problem : s.troubles)
-                told.reason += (told.reason.empty() ? "" : "; ") + problem.text;
+        if (reachable) told.reason = reason_with_problems(s);
         all.nodes.push_back(std::move(n));
         all.status.push_back(std::move(told));
     }

@@ -57,6 +57,15 @@ TEST_CASE("node check: a whole primary and a whole standby") {
     f.all_good();
 }
 
+TEST_CASE("node check: only this node's problems make its health critical") {
+    node_check_fixture f;
+    f.view.warnings = json::array({{{"node", "n2"}, {"text", "could not rejoin"}},
+                                   {{"node", "n1"}, {"text", "no guard"}, {"advisory", true}}});
+    f.all_good();
+    f.as_standby();
+    CHECK(f.of("health") == level::critical);
+}
+
 TEST_CASE("node check: what is wrong with a primary") {
     node_check_fixture f;
     f.view.writable = false;
