@@ -176,8 +176,12 @@ void node_daemon::core_changed(const node_view& now) {
                             std::to_string(node_.server->last().core.upstream) + "t" +
                             std::to_string(node_.server->last().timeline)
                       : "");
-    if (key != last_published_ || news == peer_list::news::members) {
+    if (key != last_published_) node_.upstream.forget_failure();
+    const std::size_t problems = node_.health.problems().size();
+    if (key != last_published_ || problems != published_problems_ ||
+        news == peer_list::news::members) {
         last_published_ = key;
+        published_problems_ = problems;
         // Nobody shall take this node for the primary any longer than it is, or miss its last word.
         const node_status* told = node_.board.find(node_.id());
         tell_change(now.writable || (told != nullptr && told->writable) || node_.leaving ||

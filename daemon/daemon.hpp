@@ -41,6 +41,7 @@ private:
     asio::steady_timer change_timer_;
     bool change_waits_ = false;
     std::string last_published_;
+    std::size_t published_problems_ = 0;
     bool state_disk_full_ = false;
 };
 

@@ -119,6 +119,9 @@ std::vector<host_trouble> node_parts::host_troubles() const {
              "then restore with recovery_target_timeline = " +
                  std::to_string(foreign - 1) + ".",
              "archive"});
+    if (!core.core().view().state_written)
+        all.push_back({"cannot write the state directory \"" + config.paths.state.string() + "\"",
+                       "This node does not vote until it can.", "state directory"});
     if (core.state_disk_is_full())
         all.push_back({"No space left on the disk of the state directory \"" +
                            config.paths.state.string() + "\"; repld goes on with a reserve",

@@ -20,6 +20,7 @@ constexpr duration slot_answer_limit = std::chrono::seconds(2);
 constexpr duration other_slots_interval = std::chrono::seconds(10);
 constexpr const char* other_slots_name = "other-slots";  // in the state directory
 constexpr std::size_t other_slots_bytes_max = 1024 * 1024;
+const activity other_slots_record{"slots", "record the replication slots of other tools"};
 
 // Finds the slots whose consumers now read from the primary.
 constexpr const char* used_on_primary =
@@ -49,6 +50,7 @@ task<bool> foreign_slot_keeper::remember() {
         };
         const auto text =
             co_await here_.server->server().read_disk(std::move(read), slot_answer_limit);
+        here_.health.report(other_slots_record, text);
         if (!text) co_return false;
         if (!kept_) {
             seen_ = decode_slot_memory(*text);
@@ -63,6 +65,7 @@ task<bool> foreign_slot_keeper::remember() {
     };
     const auto written =
         co_await here_.server->server().on_disk(std::move(write), slot_answer_limit);
+    here_.health.report(other_slots_record, written);
     if (written) kept_ = now;
     co_return written.has_value();
 }

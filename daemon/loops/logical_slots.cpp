@@ -65,6 +65,10 @@ task<void> upstream_probe::drop_replaced_slots(postgres::connection& upstream, n
             "AND slot_name = " +
                 postgres::quote_literal(name),
             logical_answer_limit);
+        const activity dropping{"logical slots", "drop logical slot \"" + name + "\"",
+                                "It is left from this server's time as primary, and keeps WAL.",
+                                true};
+        here_.health.report(dropping, gone);
         if (gone && *gone == "0") continue;
         note n{gone ? severity::info : severity::warning, "slot_dropped", "", {}};
         n.text = gone ? "dropped logical slot \"" + name +

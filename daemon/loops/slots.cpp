@@ -37,6 +37,8 @@ constexpr const char* release_sql =
 
 const activity slot_upkeep{"slots", "keep the replication slots",
                            "Without its slot a standby may lose WAL that it needs."};
+const activity synchronized_slots_upkeep{"slots", "update synchronized_standby_slots",
+                                         "Logical subscribers may wait for a former member."};
 const activity standby_settings{"settings", "apply the standby settings of repld.yaml"};
 
 }  // namespace
@@ -62,6 +64,7 @@ task<void> slot_keeper::run() {
             here_.health.report(slot_upkeep, dropped);
         } else {
             here_.health.clear(slot_upkeep);
+            here_.health.clear(synchronized_slots_upkeep);
             here_.health.clear(standby_settings);
         }
         const bool waits = failed_ || (s != nullptr && !up);
@@ -118,6 +121,7 @@ task<void> slot_keeper::forget_synchronized() {
     std::vector<std::string> known = wanted();
     known.push_back(postgres::slot_name(here_.config.node.id));
     const auto taken = co_await here_.server->server().forget_synchronized_slots(std::move(known));
+    here_.health.report(synchronized_slots_upkeep, taken);
     if (!taken || taken->empty()) co_return;
     std::string names;
     for (const std::string& name : *taken) names += (names.empty() ? "" : ", ") + name;
@@ -171,6 +175,9 @@ task<void> slot_keeper::give_up(std::uint64_t bytes) {
             "SELECT pg_catalog.pg_drop_replication_slot(" + postgres::quote_literal(slot.name) +
                 ")::text",
             std::chrono::seconds(5));
+        const activity dropping{"slots", "drop slot \"" + slot.name + "\" (slot_retention)",
+                                "Its WAL may fill the disk.", true};
+        here_.health.report(dropping, gone);
         note n{gone ? severity::warning : severity::error, "slot_dropped", "", {}};
         const bool own = slot.name == postgres::rewind_slot;
         n.text = gone ? "dropped slot \"" + slot.name +

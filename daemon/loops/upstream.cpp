@@ -19,6 +19,10 @@ const activity upstream_queries{"upstream", "query the upstream server",
 upstream_probe::upstream_probe(local_node& here, foreign_slot_keeper& foreign_slots)
     : here_(here), foreign_slots_(foreign_slots), timer_(here.loop) {}
 
+void upstream_probe::forget_failure() {
+    here_.health.clear(upstream_queries);
+}
+
 // A standby that does not stream may need WAL that is gone. An archive may still have it.
 task<void> upstream_probe::look_for_needed_wal(postgres::connection& upstream, node_id id) {
     const postgres::observation seen = here_.server->last();

@@ -18,6 +18,8 @@ public:
     upstream_probe(local_node& here, foreign_slot_keeper& foreign_slots);
     task<void> run();
     void soon() { timer_.cancel(); }
+    // The standby has another upstream or state now, of which earlier probes say nothing.
+    void forget_failure();
     [[nodiscard]] bool answers() const { return answers_; }
 
 private:
