@@ -85,6 +85,11 @@ result<std::string> read_password(const password_options& options) {
                      "the first line of the input has no password",
                      {},
                      "Give it by --file or standard input, or use --generate."};
+    // The request is JSON, which would replace such bytes and so set another password.
+    const json value = text;
+    if (value.dump(-1, ' ', false, json::error_handler_t::ignore) !=
+        value.dump(-1, ' ', false, json::error_handler_t::replace))
+        return error{errc::usage, "the password is not valid UTF-8", {}, "Save the file as UTF-8."};
     return text;
 }
 

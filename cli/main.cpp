@@ -39,6 +39,9 @@ colours colours_for(int descriptor, bool no_colour) {
 }
 
 exit_code run(std::vector<std::string> arguments) {
+    // A script with Windows line ends leaves an invisible one on the last argument.
+    for (std::string& argument : arguments)
+        if (argument.ends_with('\r')) argument.pop_back();
     // Also where the rest cannot be understood.
     const bool no_colour =
         std::find(arguments.begin(), arguments.end(), "--no-color") != arguments.end();

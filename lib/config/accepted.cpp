@@ -64,7 +64,8 @@ result<std::string> accept_location(const std::string& text) {
                std::string_view("_-. ,:/()").find(c) != std::string_view::npos;
     };
     if (text.size() <= 63 && std::all_of(text.begin(), text.end(), allowed)) return text;
-    return error{errc::configuration, "expected 1 to 63 letters, digits, blanks and \"_-.,:/()\""};
+    return error{errc::configuration,
+                 "expected 1 to 63 ASCII letters, digits, blanks and \"_-.,:/()\""};
 }
 
 result<node_role> accept_role(const std::string& text) {

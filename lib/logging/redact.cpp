@@ -4,6 +4,7 @@
 #include <array>
 #include <cstddef>
 #include <optional>
+#include <utility>
 
 namespace repld::logging {
 
@@ -221,15 +222,7 @@ std::optional<secret_span> key_material(std::string_view text, std::string_view 
                        digits + run_length(text.substr(digits), [](char c) { return c == '='; })};
 }
 
-}  // namespace
-
-bool names_secret(std::string_view name) {
-    for (const auto secret : secret_names)
-        if (ends_with_nocase(name, secret)) return true;
-    return false;
-}
-
-std::string redact(std::string_view text) {
+std::string redact_once(std::string_view text) {
     std::string shown;
     shown.reserve(text.size());
     const auto hide = [&](std::size_t from, secret_span span) {
@@ -263,6 +256,25 @@ std::string redact(std::string_view text) {
             shown.push_back(rest.front());
             ++at;
         }
+    }
+    return shown;
+}
+
+}  // namespace
+
+bool names_secret(std::string_view name) {
+    for (const auto secret : secret_names)
+        if (ends_with_nocase(name, secret)) return true;
+    return false;
+}
+
+std::string redact(std::string_view text) {
+    // A hidden part may have contained what seemed to end a URI.
+    constexpr int passes_max = 4;
+    std::string shown = redact_once(text);
+    for (int pass = 1; pass < passes_max && shown.find("://") != std::string::npos; ++pass) {
+        const std::string before = std::exchange(shown, redact_once(shown));
+        if (shown == before) break;
     }
     return shown;
 }

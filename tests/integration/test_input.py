@@ -96,6 +96,18 @@ def test_pasted_tokens(lab):
     assert "this one has 40" in lab["w"].replctl(*join, "--token", token[:-1], check=False).err
 
 
+def test_windows_line_ends_and_encodings(lab):
+    host = lab["n1"]
+    assert "32MB" in host.replctl("cluster", "settings", "--dry-run", "max_lag", "32MB\r").out
+    path = os.path.join(host.dir, "password")
+    for content, code in (("Secret-1\r\n".encode("utf-16"), 0), ("Gr\u00fc\u00dfe".encode("latin-1"), 1)):
+        settings.write_file(path, "")
+        with open(path, "wb") as file:
+            file.write(content)
+        assert host.replctl("cluster", "password", "--file", path, check=False).code == code
+        assert host.run("cat", os.path.join(host.dir, "state", "pgpass")).out.endswith(":Secret-1\n")
+
+
 def request(host, command, args):
     body = json.dumps({"v": 1, "t": "request", "id": 1, "b": {"command": command, "args": args}}).encode()
     with socket.socket(socket.AF_UNIX) as link:

@@ -285,3 +285,10 @@ TEST_CASE("the command for events comes along, with a shell where it needs one")
     CHECK(none.event.empty());
     CHECK(says(why, "left out"));
 }
+
+TEST_CASE("a log level that repmgr does not know keeps the default, with a warning") {
+    const auto plan = plan_move(conf_of("log_level=WARN\n"), {}, check);
+    REQUIRE(plan.has_value());
+    CHECK(plan->files[0].yaml.find("level:") == std::string::npos);
+    CHECK(says(plan->warnings, "repmgr has no level \"WARN\""));
+}
