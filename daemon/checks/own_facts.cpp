@@ -3,7 +3,9 @@
 #include "checks/doctor_facts.hpp"
 #include "checks/server_checks.hpp"
 #include "checks/server_facts.hpp"
+#include "gather.hpp"
 #include "local_node.hpp"
+#include "poolers/pooler_checks.hpp"
 #include "postgres/conninfo.hpp"
 #include "postgres/foreign_folders.hpp"
 #include "status/told_values.hpp"
@@ -14,10 +16,7 @@ namespace {
 
 constexpr duration own_facts_limit = std::chrono::seconds(3);
 
-}  // namespace
-
-task<json> own_facts(local_node& here) {
-    if (!here.server) co_return json::object();
+task<json> own_server_facts(local_node& here) {
     auto facts = co_await ask_server_facts(here.conninfo.own_session(), own_facts_limit);
     if (!facts)
         co_return json{{"failure", facts.error().message + " " + facts.error().detail},
@@ -38,10 +37,21 @@ task<json> own_facts(local_node& here) {
     };
     const auto looked = co_await here.server->server().on_disk(std::move(look), own_facts_limit);
     if (looked) facts->update(*found);
-    if (!here.config.poolers.empty()) (*facts)["poolers"] = here.config.poolers.size();
     // Measured apart from this, since it may take long (server/database_sizes.hpp).
     (*facts)["database_size"] = nullptr;
     co_return std::move(*facts);
+}
+
+}  // namespace
+
+task<json> own_facts(local_node& here) {
+    if (!here.server) co_return json::object();
+    std::vector<task<json>> parts;
+    parts.push_back(own_server_facts(here));
+    parts.push_back(pooler_facts(here.config.poolers));
+    auto found = co_await all_of(std::move(parts));
+    found.front().update(found.back());
+    co_return std::move(found.front());
 }
 
 task<json> own_configuration(local_node& here) {

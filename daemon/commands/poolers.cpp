@@ -9,7 +9,7 @@ namespace repld {
 task<json> api_prepare_poolers(node_parts& here, command_call call) {
     const auto ready = co_await here.poolers.prepare(call.args.at("operation").get<nonce>());
     if (!ready) co_return refuse(ready.error());
-    co_return answer({{"count", *ready}});
+    co_return answer({{"count", ready->count}, {"aborts", ready->aborts}});
 }
 
 task<json> api_pause_poolers(node_parts& here, command_call) {

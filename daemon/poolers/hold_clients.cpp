@@ -7,6 +7,7 @@
 #include "limits.hpp"
 #include "node_parts.hpp"
 #include "platform/boottime.hpp"
+#include "poolers/pooler_checks.hpp"
 
 namespace repld {
 
@@ -45,7 +46,7 @@ std::vector<node_id> data_nodes(const local_node& here) {
     return ids;
 }
 
-task<result<void>> hold_clients_of_all(local_node& here, nonce operation) {
+task<result<void>> hold_clients_of_all(local_node& here, nonce operation, bool forced) {
     const std::vector<node_id> nodes = data_nodes(here);
     json which = {{"operation", operation}};
     const auto ready =
@@ -54,6 +55,14 @@ task<result<void>> hold_clients_of_all(local_node& here, nonce operation) {
     for (std::size_t i = 0; i < ready.size(); ++i) {
         const json& told = member_of(ready[i], "result");
         if (told.is_object() && number_in(told, "count") > 0) with_poolers.push_back(nodes[i]);
+        std::string aborts = text_in(told, "aborts");
+        const member* const silent = told.is_object() ? nullptr : here.state()->find(nodes[i]);
+        if (const auto unreached =
+                silent != nullptr ? check_unreached_poolers(here, *silent) : std::nullopt) {
+            here.tell({severity::warning, "pooler_not_paused", unreached->text, {}});
+            if (unreached->is == finding::verdict::blocked) aborts = unreached->text;
+        }
+        if (!aborts.empty() && !forced) co_return error{errc::refused, aborts};
     }
     if (with_poolers.empty()) co_return result<void>();
     json none = json::object();
@@ -88,7 +97,7 @@ bool reaches_all(const local_node& here) {
 task<void> hold_for_switchover(node_parts& here) {
     const auto& plan = here.state()->switchover;
     if (!here.poolers.in_switchover() || !plan) co_return;
-    const auto held = co_await hold_clients_of_all(here, plan->id);
+    const auto held = co_await hold_clients_of_all(here, plan->id, here.poolers.is_forced());
     if (held) co_return;
     abort_switchover order;
     order.by = "when_busy (" + held.error().message + ")";
@@ -97,7 +106,7 @@ task<void> hold_for_switchover(node_parts& here) {
 }
 
 task<result<void>> hold_for_restart(local_node& here) {
-    return hold_clients_of_all(here, 0);
+    return hold_clients_of_all(here, 0, false);
 }
 
 task<void> release_clients_of_all(local_node& here) {

@@ -1,6 +1,8 @@
 #include "poolers/pooler.hpp"
 
 #include <algorithm>
+#include <map>
+#include <set>
 #include <string_view>
 
 #include "config/command_line.hpp"
@@ -14,6 +16,9 @@ namespace repld {
 namespace {
 
 constexpr duration console_limit = std::chrono::seconds(1);
+// The kernel spreads connections evenly over the processes on a port. This many per process miss
+// one of them with a probability of e^-12.
+constexpr std::size_t tries_per_process = 12;
 constexpr duration route_limit = std::chrono::seconds(5);
 
 bool is_plain_address(const std::string& text) {
@@ -43,21 +48,73 @@ result<std::string> route_line(const std::string& command, const primary_address
     });
 }
 
-std::string pooler::name() const {
-    const auto where = postgres::conninfo::parse(how_.console);
+std::string pooler_name(const config::pooler_section& how) {
+    const auto where = postgres::conninfo::parse(how.console);
     if (!where) return "a pooler";
     return "the pooler at " + where->get("host").value_or("the local socket") + " port " +
            where->get("port").value_or("5432");
 }
 
-task<result<postgres::connection*>> pooler::console() {
-    for (const session& each : sessions_)
-        if (each.console && each.console->usable()) co_return each.console.get();
+bool is_tcp_console(const config::pooler_section& how) {
+    const auto where = postgres::conninfo::parse(how.console);
+    if (!where) return false;
+    const std::string host = where->get("hostaddr").value_or(where->get("host").value_or(""));
+    return !host.empty() && host.front() != '/' && host.front() != '@';
+}
+
+task<result<postgres::pooler_settings>> probe_pooler(config::pooler_section how) {
+    const auto opened = co_await postgres::open_console(how.console, console_limit);
+    if (!opened) co_return opened.error();
+    co_return co_await postgres::read_pooler_settings(**opened, console_limit);
+}
+
+bool aborts_unpaused(const config::pooler_section& how, const error& why) {
+    return how.aborts_when_busy && why.code != errc::unreachable;
+}
+
+task<result<pooler::session>> pooler::open_session() {
     auto opened = co_await postgres::open_console(how_.console, console_limit);
     if (!opened) co_return opened.error();
-    sessions_.clear();
-    sessions_.push_back({{}, std::move(*opened)});
-    co_return sessions_.front().console.get();
+    session made{{}, {}, std::move(*opened)};
+    if (!is_tcp_console(how_)) co_return made;
+    auto settings = co_await postgres::read_pooler_settings(*made.console, console_limit);
+    if (!settings) co_return settings.error();
+    // Two processes cannot share a Unix socket or a pid file.
+    if ((*settings)["so_reuseport"] == "1")
+        for (const char* name : {"conffile", "unix_socket_dir", "pidfile", "peer_id"})
+            made.process += (*settings)[name] + "\n";
+    co_return made;
+}
+
+task<result<void>> pooler::find_processes() {
+    std::vector<session> found;
+    for (std::size_t left = 1; left > 0; --left) {
+        auto next = co_await open_session();
+        if (!next) co_return next.error();
+        const auto same = [&next](const session& known) { return known.process == next->process; };
+        if (std::any_of(found.begin(), found.end(), same)) continue;
+        if (!next->process.empty()) left = 1 + tries_per_process * (found.size() + 2);
+        found.push_back(std::move(*next));
+    }
+    sessions_ = std::move(found);
+    co_return result<void>();
+}
+
+task<result<std::vector<postgres::connection*>>> pooler::consoles() {
+    std::map<std::string, postgres::connection*> usable;
+    for (const session& each : sessions_) {
+        postgres::connection*& its = usable[each.process];
+        if (each.console && each.console->usable()) its = each.console.get();
+    }
+    std::vector<postgres::connection*> all;
+    all.reserve(usable.size());
+    for (const auto& each : usable) all.push_back(each.second);
+    if (!all.empty() && std::find(all.begin(), all.end(), nullptr) == all.end()) co_return all;
+    const auto found = co_await find_processes();
+    if (!found) co_return found.error();
+    all.clear();
+    for (const session& each : sessions_) all.push_back(each.console.get());
+    co_return all;
 }
 
 task<result<held_databases>> pooler::prepare(pooler_record before) {
@@ -68,24 +125,36 @@ task<result<held_databases>> pooler::prepare(pooler_record before) {
 }
 
 task<result<held_databases>> pooler::open_sessions(pooler_record before) {
-    const auto first = co_await console();
-    if (!first) co_return first.error();
-    const auto found = co_await postgres::pooled_databases(**first, console_limit);
-    if (!found) co_return found.error();
-    held_databases held{how_.console, {}};
-    for (const auto& [name, paused] : *found) {
-        const bool wanted =
-            how_.databases.empty() ||
-            std::find(how_.databases.begin(), how_.databases.end(), name) != how_.databases.end();
-        if (wanted && (!paused || before.has(how_.console, name))) held.names.push_back(name);
-    }
-    for (std::size_t i = 0; i < held.names.size(); ++i) {
-        if (i > 0) {
-            auto more = co_await postgres::open_console(how_.console, console_limit);
-            if (!more) co_return more.error();
-            sessions_.push_back({{}, std::move(*more)});
+    const auto connected = co_await find_processes();
+    if (!connected) co_return connected.error();
+    std::set<std::string> names;
+    std::set<std::string> left_alone;
+    for (const session& each : sessions_) {
+        const auto found = co_await postgres::pooled_databases(*each.console, console_limit);
+        if (!found) co_return found.error();
+        for (const auto& [name, paused] : *found) {
+            const bool wanted = how_.databases.empty() ||
+                                std::find(how_.databases.begin(), how_.databases.end(), name) !=
+                                    how_.databases.end();
+            (wanted && (!paused || before.has(how_.console, name)) ? names : left_alone)
+                .insert(name);
         }
-        sessions_[i].database = held.names[i];
+    }
+    held_databases held{how_.console, {}};
+    for (const std::string& name : names)
+        if (!left_alone.contains(name)) held.names.push_back(name);
+    if (held.names.empty()) co_return held;
+    std::map<std::string, std::size_t> assigned;  // databases, by process
+    for (session& each : sessions_) each.database = held.names[assigned[each.process]++];
+    const std::size_t needed = assigned.size() * held.names.size();
+    for (std::size_t left = tries_per_process * needed; sessions_.size() < needed; --left) {
+        if (left == 0) co_return error{errc::refused, "the processes on its port keep changing"};
+        auto more = co_await open_session();
+        if (!more) co_return more.error();
+        const auto its = assigned.find(more->process);
+        if (its == assigned.end() || its->second == held.names.size()) continue;
+        more->database = held.names[its->second++];
+        sessions_.push_back(std::move(*more));
     }
     co_return held;
 }
@@ -102,7 +171,8 @@ task<result<void>> pooler::pause() {
     std::vector<task<result<void>>> all;
     for (session& each : sessions_) {
         if (each.database.empty()) continue;
-        names.push_back(each.database);
+        if (std::find(names.begin(), names.end(), each.database) == names.end())
+            names.push_back(each.database);
         all.push_back(pause_one(each));
     }
     const auto outcomes = co_await all_of(std::move(all));
@@ -120,13 +190,14 @@ task<result<void>> pooler::pause() {
 }
 
 task<result<void>> pooler::resume(std::vector<std::string> names) {
-    const auto there = co_await console();
+    const auto there = co_await consoles();
     if (!there) co_return there.error();
     result<void> outcome;
-    for (std::string& each : names) {
-        auto done = co_await postgres::resume_database(**there, std::move(each), console_limit);
-        if (!done) outcome = std::move(done);
-    }
+    for (postgres::connection* console : *there)
+        for (const std::string& each : names) {
+            auto done = co_await postgres::resume_database(*console, each, console_limit);
+            if (!done) outcome = std::move(done);
+        }
     sessions_.clear();
     co_return outcome;
 }
@@ -150,9 +221,13 @@ task<result<void>> pooler::write_route(primary_address to, logging::logger& log)
     const auto judged = process::require_success(std::move(ran), purpose);
     if (!judged) co_return judged.error();
     const bool holds = !sessions_.empty();
-    const auto there = co_await console();
+    const auto there = co_await consoles();
     if (!there) co_return not_led(purpose, there.error());
-    auto reloaded = co_await postgres::reload_pooler(**there, console_limit);
+    result<void> reloaded;
+    for (postgres::connection* console : *there) {
+        auto done = co_await postgres::reload_pooler(*console, console_limit);
+        if (!done) reloaded = std::move(done);
+    }
     if (!holds) sessions_.clear();
     if (!reloaded) co_return not_led(purpose, reloaded.error());
     co_return reloaded;

@@ -1,4 +1,5 @@
-// One PgBouncer: paused and resumed database by database. Event loop only; one call at a time.
+// One PgBouncer, or all that share its TCP port: paused and resumed database by database. Event
+// loop only; one call at a time.
 #pragma once
 
 #include <memory>
@@ -11,7 +12,7 @@
 #include "core/result.hpp"
 #include "logging/log.hpp"
 #include "poolers/pooler_record.hpp"
-#include "postgres/connection.hpp"
+#include "postgres/pgbouncer.hpp"
 
 namespace repld {
 
@@ -22,6 +23,14 @@ struct primary_address {
     std::string name;
     bool operator==(const primary_address&) const = default;
 };
+
+[[nodiscard]] std::string pooler_name(const config::pooler_section& how);
+[[nodiscard]] bool is_tcp_console(const config::pooler_section& how);
+// Reads the settings in a session of its own.
+[[nodiscard]] task<result<postgres::pooler_settings>> probe_pooler(config::pooler_section how);
+// Whether `when_busy` cancels an operation when the console fails that way. A PgBouncer that is not
+// running has no clients to protect.
+[[nodiscard]] bool aborts_unpaused(const config::pooler_section& how, const error& why);
 
 class pooler {
 public:
@@ -46,20 +55,25 @@ public:
     // Its console answered prepare().
     [[nodiscard]] bool is_ready() const { return !sessions_.empty(); }
     [[nodiscard]] const config::pooler_section& how() const { return how_; }
-    [[nodiscard]] std::string name() const;
+    [[nodiscard]] std::string name() const { return pooler_name(how_); }
 
 private:
     struct session {
+        std::string
+            process;  // identifies it among those on the port; empty: the console has only one
         std::string database;
         std::unique_ptr<postgres::connection> console;
     };
+    task<result<session>> open_session();
     task<result<held_databases>> open_sessions(pooler_record before);
     task<result<void>> pause_one(session& which);
-    task<result<postgres::connection*>> console();
+    // One usable session for each process.
+    task<result<std::vector<postgres::connection*>>> consoles();
+    task<result<void>> find_processes();
     task<result<void>> write_route(primary_address to, logging::logger& log);
 
     config::pooler_section how_;
-    std::vector<session> sessions_;  // one for each database: a PAUSE occupies it
+    std::vector<session> sessions_;  // one for each process and database: a PAUSE occupies it
     std::optional<primary_address> leads_to_;
 };
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "async/spawn.hpp"
 #include "gather.hpp"
 #include "local_node.hpp"
 #include "platform/boottime.hpp"
@@ -22,6 +23,9 @@ constexpr duration turn_limit = std::chrono::seconds(1);
 constexpr duration held_interval = std::chrono::milliseconds(10);  // clients wait
 constexpr duration look_interval = std::chrono::seconds(1);
 constexpr duration idle_interval = std::chrono::seconds(10);  // nobody waits
+// PgBouncer logs every login. A session that stayed open would hold up its graceful shutdown.
+constexpr duration probe_interval = std::chrono::seconds(10);
+constexpr duration failed_probe_interval = std::chrono::seconds(3);
 // After this time a switchover or a restart is over, or this node has heard of it.
 constexpr duration held_at_most = std::chrono::minutes(1);
 // A node that is cut off does not hear of the end, but its PgBouncer may reach the new primary.
@@ -33,6 +37,16 @@ constexpr duration end_release_limit = std::chrono::seconds(1);
 // Entries of one console may have commands of their own.
 std::string route_of(const config::pooler_section& how) {
     return how.console + ": " + how.route_command;
+}
+
+activity routing_of(const pooler& which) {
+    return {"pooler", "route " + which.name() + " to the primary",
+            "Check poolers.route_command in repld.yaml and the log of PgBouncer.", true};
+}
+
+activity resuming_of(const pooler& which) {
+    return {"pooler", "resume " + which.name(),
+            "Its clients wait. Run RESUME for each paused database on its console.", true};
 }
 
 }  // namespace
@@ -54,12 +68,25 @@ pooler_keeper::pooler_keeper(local_node& here) : here_(here) {
 }
 
 task<void> pooler_keeper::run() {
+    for (const pooler& each : poolers_) async::spawn(here_.loop.get_executor(), watch(each.how()));
     co_await load();
     while (!here_.stopped && (record_ || !poolers_.empty())) {
         if (!in_use_) co_await look();
         // A change during the look does not end the next wait, so that wait is short.
         const duration pause = record_ ? held_interval : look_interval;
         co_await here_.changes.next(platform::boot_now() + pause);
+    }
+}
+
+task<void> pooler_keeper::watch(config::pooler_section how) {
+    const activity probing{"pooler", "connect to the console of " + pooler_name(how),
+                           "Start PgBouncer, or correct poolers.console in repld.yaml."};
+    asio::steady_timer pause(here_.loop);
+    while (!here_.stopped) {
+        const auto probed = co_await probe_pooler(how);
+        here_.health.report(probing, probed);
+        pause.expires_after(probed ? probe_interval : failed_probe_interval);
+        co_await pause.async_wait(as_result);
     }
 }
 
@@ -160,27 +187,28 @@ task<void> pooler_keeper::route(primary_address to) {
     seen.waiting = record_.has_value();
     seen.late = now >= until_;
     seen.ending = ending_;
-    std::vector<std::string> routes;
-    routes.reserve(poolers_.size());
+    std::vector<const pooler*> routed;
+    routed.reserve(poolers_.size());
     std::vector<task<result<void>>> all;
     all.reserve(poolers_.size());
     for (pooler& each : poolers_) {
         seen.ready = each.is_ready() || (record_ && record_->names(each.how().console));
         if (!may_route(seen) || each.leads_to() == to) continue;
-        std::string its = route_of(each.how());
-        if (!failures_.may_try(pooler_step::route, its, now)) continue;
-        routes.push_back(std::move(its));
+        if (!failures_.may_try(pooler_step::route, route_of(each.how()), now)) continue;
+        routed.push_back(&each);
         all.push_back(each.route(to, here_.log));
     }
     if (all.empty()) co_return;
     const auto outcomes = co_await all_of(std::move(all));
     for (std::size_t i = 0; i < outcomes.size(); ++i) {
+        const std::string its = route_of(routed[i]->how());
+        here_.health.report(routing_of(*routed[i]), outcomes[i]);
         if (outcomes[i]) {
-            failures_.end(pooler_step::route, routes[i]);
+            failures_.end(pooler_step::route, its);
             continue;
         }
         const error& why = outcomes[i].error();
-        fail(pooler_step::route, routes[i],
+        fail(pooler_step::route, its,
              {severity::error, "pooler_not_routed", why.message + ": " + why.detail, {}});
     }
 }
@@ -227,6 +255,7 @@ task<void> pooler_keeper::release(std::vector<held_databases> over) {
     pooler_record left = *record_;
     for (std::size_t i = 0; i < outcomes.size(); ++i) {
         const std::string& console = over[i].console;
+        here_.health.report(resuming_of(*whose[i]), outcomes[i]);
         if (!outcomes[i]) {
             fail(pooler_step::resume, console,
                  {severity::error,
@@ -247,8 +276,10 @@ task<void> pooler_keeper::release(std::vector<held_databases> over) {
     here_.changes.notify();
 }
 
-task<result<std::size_t>> pooler_keeper::prepare(nonce operation) {
-    if (poolers_.empty() || ending_) co_return std::size_t{0};
+task<result<pooler_keeper::prepare_outcome>> pooler_keeper::prepare(nonce operation) {
+    prepare_outcome outcome;
+    if (poolers_.empty()) co_return outcome;
+    if (ending_) co_return error{errc::refused, "its daemon is about to end"};
     if (!co_await wait_for_turn())
         co_return error{errc::timed_out, "its poolers are busy with an earlier request"};
     const turn mine(in_use_);
@@ -259,13 +290,13 @@ task<result<std::size_t>> pooler_keeper::prepare(nonce operation) {
     pooler_record now{operation, {}};
     for (std::size_t i = 0; i < found.size(); ++i) {
         if (found[i] && !found[i]->names.empty()) now.add(*found[i]);
-        if (!found[i])
-            here_.tell({severity::warning,
-                        "pooler_not_paused",
-                        poolers_[i].name() + " does not answer: " + found[i].error().message,
-                        {}});
+        if (found[i]) continue;
+        const std::string why =
+            poolers_[i].name() + " does not answer: " + found[i].error().message;
+        here_.tell({severity::warning, "pooler_not_paused", why, {}});
+        if (aborts_unpaused(poolers_[i].how(), found[i].error())) outcome.aborts = why;
     }
-    const std::size_t count = now.held.size();
+    outcome.count = now.held.size();
     // Still paused from before: their console does not answer, or repld.yaml names them no more.
     for (const held_databases& h : before.held) now.add(h);
     const auto written = co_await write(now);
@@ -277,7 +308,7 @@ task<result<std::size_t>> pooler_keeper::prepare(nonce operation) {
     told_ = operation != 0 && here_.state() != nullptr && here_.state()->switchover;
     until_ = platform::boot_now() + held_at_most;
     failures_ = {};
-    co_return count;
+    co_return outcome;
 }
 
 task<pooler_keeper::pause_outcome> pooler_keeper::pause() {

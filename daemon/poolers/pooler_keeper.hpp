@@ -24,9 +24,13 @@ public:
     explicit pooler_keeper(local_node& here);
     task<void> run();
 
-    // The number of poolers that pause() will pause. Their names are on disk before this returns. A
-    // pooler that does not answer is reported and left out. Error: the record could not be written.
-    task<result<std::size_t>> prepare(nonce operation);
+    struct prepare_outcome {
+        std::size_t count = 0;  // of the poolers that pause() will pause
+        std::string aborts{};   // why `when_busy` cancels the operation; empty: it does not
+    };
+    // Their names are on disk before this returns. A pooler that does not answer is reported and
+    // left out. Error: the record could not be written.
+    task<result<prepare_outcome>> prepare(nonce operation);
     struct pause_outcome {
         std::size_t paused = 0;
         std::string given_up{};  // the reason of those that are not paused; empty: all are
@@ -36,7 +40,12 @@ public:
     task<pause_outcome> pause();
     // Whether the switchover that begins waits for poolers: some data node has them, and there is
     // time.
-    void expect_switchover(bool with_poolers) { in_switchover_ = with_poolers; }
+    // `forced`: poolers that cannot be reached do not cancel it.
+    void expect_switchover(bool with_poolers, bool forced = false) {
+        in_switchover_ = with_poolers;
+        forced_ = forced;
+    }
+    [[nodiscard]] bool is_forced() const { return forced_; }
     [[nodiscard]] bool in_switchover() const { return in_switchover_; }
     // A restart in place is over, one way or the other.
     void end_restart() { told_ = told_ || (record_ && record_->operation == 0); }
@@ -51,6 +60,7 @@ private:
     task<void> load();
     [[nodiscard]] task<result<void>> write(pooler_record record);
     void keep(pooler_record now);
+    task<void> watch(config::pooler_section how);
     task<void> look();
     task<void> route(primary_address to);
     [[nodiscard]] std::vector<held_databases> to_release();
@@ -65,6 +75,7 @@ private:
     std::optional<pooler_record> record_;
     bool in_use_ = false;
     bool in_switchover_ = false;
+    bool forced_ = false;
     bool told_ = false;  // as in release_view
     bool ending_ = false;
     boot_time until_{};  // then it is late

@@ -26,6 +26,15 @@ task<result<std::unique_ptr<connection>>> open_console(std::string conninfo_text
     co_return co_await connection::open(std::move(text), limit);
 }
 
+task<result<pooler_settings>> read_pooler_settings(connection& console, duration limit) {
+    const auto answer = co_await console.query_simple("SHOW CONFIG", limit);
+    if (!answer) co_return answer.error();
+    pooler_settings settings;
+    for (std::size_t i = 0; i < answer->size(); ++i)
+        settings[answer->text(i, "key")] = answer->text(i, "value");
+    co_return settings;
+}
+
 std::vector<pooled_database> read_pooled(const row_set& answer) {
     std::vector<pooled_database> all;
     for (std::size_t i = 0; i < answer.size(); ++i) {

@@ -6,6 +6,7 @@
 // on another.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -19,6 +20,11 @@ namespace repld::postgres {
 // Errors: as connection::open().
 [[nodiscard]] task<result<std::unique_ptr<connection>>> open_console(std::string conninfo_text,
                                                                      duration limit);
+
+// SHOW CONFIG.
+using pooler_settings = std::map<std::string, std::string>;
+[[nodiscard]] task<result<pooler_settings>> read_pooler_settings(connection& console,
+                                                                 duration limit);
 
 struct pooled_database {
     std::string name;

@@ -5,10 +5,11 @@ import signal
 import subprocess
 
 from lab.lab import wait_for
-from lab.pooler import Load, Pooler, fill, known_to_repld, named_by
+from lab.pooler import PORT, Load, Pooler, fill, known_to_repld, named_by
 from lab.proxy import Proxy
+from lab.sql import Connection
 
-FAILED_AND_UNDONE = 5
+REFUSED, FAILED_AND_UNDONE = 2, 5
 
 
 def places(lab):
@@ -55,6 +56,45 @@ def test_a_pooler_that_is_down_holds_up_no_other(trio):
             new.replctl("standby", "switchover")
             wait_for(lambda: pooler.paused() == [], 10, "the one that runs is resumed")
         assert load.failed == 0, load.output
+
+
+def test_a_pooler_that_cannot_be_paused_is_reported(trio):
+    """By `doctor`, the dry run and `cluster show`; with `when_busy: abort` it blocks the switchover while it has clients."""
+    old, new, host = places(trio)
+
+    def checked():
+        done = new.replctl("standby", "switchover", "--dry-run", check=False, form="json")
+        return done.code, [row["verdict"] for row in done.json["checks"] if row["check"] == "poolers"]
+    with known_to_repld(trio, host, "when_busy: abort") as pooler:
+        wait_for(lambda: checked() == (0, ["ok"]), 30, "the switchover is possible")
+        assert "tcp_user_timeout" in old.replctl("doctor", check=False).out
+        assert host.stop_daemon() == 0
+        assert checked() == (REFUSED, ["blocked"])
+        trio.start_daemon(host)
+        wait_for(lambda: checked() == (0, ["ok"]), 30, "its daemon is back")
+        pooler.signal(signal.SIGSTOP)
+        assert checked() == (REFUSED, ["blocked"])
+        pooler.signal(signal.SIGKILL)
+        wait_for(lambda: checked() == (0, ["warning"]), 30, "a dead pooler blocks nothing")
+        wait_for(lambda: "console of the pooler" in str(old.replctl("cluster", "show", check=False)), 40, "it is shown")
+
+
+def test_processes_that_share_a_port(trio):
+    """The console is that port, and each connection reaches any of them."""
+    fill(trio)
+    old, new, host = places(trio)
+    with contextlib.ExitStack() as stack:
+        poolers = [stack.enter_context(Pooler(host, old, more="so_reuseport = 1\n")) for _ in range(3)]
+        route = "; ".join(each.route for each in poolers)
+        stack.enter_context(named_by(trio, host, f'{poolers[0].section_elsewhere}    route_command: "{route}"\n'))
+        with Load(trio, poolers[0]) as load:
+            new.replctl("standby", "switchover")
+        assert load.failed == 0, load.output
+        wait_for(lambda: not any(each.paused() for each in poolers), 10, "all of them are resumed")
+        for each in poolers:
+            link = Connection(f"host={each.dir} port={PORT} user=postgres dbname=postgres")
+            assert link.execute("select host(inet_server_addr())") == [(new.address,)]
+            link.close()
 
 
 def test_switchover_through_haproxy_and_pgbouncer(trio):

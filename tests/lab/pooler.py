@@ -21,9 +21,10 @@ PROGRAM = shutil.which("pgbouncer", path=os.environ.get("PATH", "") + ":/usr/sbi
 
 
 class Pooler:
-    """PgBouncer on `host`, that leads to the server of `primary`; `route` is the command with which repld changes that."""
+    """PgBouncer on `host`, that leads to the server of `primary`; `route` is the command with which repld changes that.
+    `more`: further lines of pgbouncer.ini."""
 
-    def __init__(self, host, primary, pool_size=20):
+    def __init__(self, host, primary, pool_size=20, more=""):
         if PROGRAM is None:
             raise Skipped("PgBouncer is not installed")
         self.host = host
@@ -48,7 +49,7 @@ server_login_retry = 0.1
 ignore_startup_parameters = extra_float_digits
 default_pool_size = {pool_size}
 logfile = {self.log}
-""")
+{more}""")
         self.lead_to(primary)
         self._process = None
 
@@ -87,6 +88,9 @@ logfile = {self.log}
     def __exit__(self, *_):
         self._process.kill()
         self._process.wait()
+
+    def signal(self, number):
+        self._process.send_signal(number)
 
     def ask(self, command, deadline=5.0):
         """As its administrator, in words that are not repld's."""
