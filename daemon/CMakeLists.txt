@@ -181,6 +181,7 @@ add_library(repld_daemon STATIC
   commands/poolers.cpp
   poolers/hold_clients.cpp
   poolers/pooler.cpp
+  poolers/pooler_checks.cpp
   poolers/pooler_keeper.cpp
   poolers/pooler_record.cpp
   status/patroni_answers.cpp

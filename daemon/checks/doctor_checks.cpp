@@ -9,6 +9,7 @@
 #include "checks/server_facts.hpp"
 #include "config/endpoint.hpp"
 #include "core/units.hpp"
+#include "poolers/pooler_checks.hpp"
 #include "postgres/conninfo.hpp"
 #include "schema/hba_lines.hpp"
 
@@ -175,6 +176,8 @@ private:
         tablespaces(m, told->second);
         services(m, told->second);
         programs(m, told->second);
+        for (doctor_finding& f : examine_poolers(m, told->second.server))
+            found_.push_back(std::move(f));
         for (doctor_finding& f : examine_server(v_, m, told->second))
             found_.push_back(std::move(f));
     }

@@ -12,6 +12,7 @@
 #include "limits.hpp"
 #include "node_parts.hpp"
 #include "platform/boottime.hpp"
+#include "poolers/pooler_checks.hpp"
 #include "postgres/foreign_folders.hpp"
 #include "status/node_status.hpp"
 #include "status/status_exchange.hpp"
@@ -366,7 +367,8 @@ task<json> api_switchover(node_parts& here, command_call call) {
     // From here on to the order nothing is awaited.
     if (!view) co_return refuse(view.error());
     const auto& facts = view->facts;
-    const auto findings = check_switchover(*view);
+    auto findings = check_switchover(*view);
+    check_poolers(here, facts, findings);
     const error why = refused_by(findings, to, force);
     json result = {{"from", here.config.node.name},
                    {"to", to},
@@ -392,9 +394,8 @@ task<json> api_switchover(node_parts& here, command_call call) {
          {}});
     here.notes.begin_switchover();
     switch_over order{id, std::chrono::seconds(stop), call.args.value("planned", nonce{0})};
-    here.poolers.expect_switchover(std::any_of(facts.begin(), facts.end(), [](const auto& of_node) {
-        return of_node.second.contains("poolers");
-    }));
+    const auto has_poolers = [](const auto& of_node) { return of_node.second.contains("poolers"); };
+    here.poolers.expect_switchover(std::any_of(facts.begin(), facts.end(), has_poolers), force);
     const auto begun = co_await here.core.request(order, commit_limit);
     asked.reset();
     here.changes.notify();

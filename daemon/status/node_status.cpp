@@ -4,6 +4,7 @@
 
 #include "node_parts.hpp"
 #include "platform/boottime.hpp"
+#include "poolers/pooler_checks.hpp"
 #include "status/told_values.hpp"
 
 namespace repld {
@@ -38,6 +39,7 @@ node_status own_status(const node_parts& here) {
     s.troubles = here.troubles();
     s.shutting_down = here.host_shuts_down;
     s.few_rounds = here.shared != nullptr;
+    s.poolers = pooler_policy(here.config.poolers);
     if (here.proofs.certificate()) {
         s.certificate = here.proofs.certificate()->shown.fingerprint();
         s.certificate_begin = here.proofs.certificate()->shown.begin_time();

@@ -38,6 +38,7 @@ void each_field(Status& s, Codec& codec) {
     codec.optional("certificate", s.certificate);
     codec.optional("certificate_begin", s.certificate_begin);
     codec.optional("few_rounds", s.few_rounds);
+    codec.optional("poolers", s.poolers);
 }
 
 struct status_writer {

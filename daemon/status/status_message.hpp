@@ -43,6 +43,7 @@ struct node_status {
     std::int64_t certificate_begin = 0;  // in seconds since 1970
     bool few_rounds = false;             // node_config::wants_few_rounds
     bool shutting_down = false;          // its host is, so commits need not wait for it (R21)
+    std::string poolers;                 // pooler_policy()
     // The next members are those of the leader.
     bool leads = false;
     bool has_quorum = false;
