@@ -20,7 +20,7 @@ namespace {
 constexpr duration member_facts_limit = std::chrono::seconds(30);
 constexpr duration upgrade_report_interval = std::chrono::seconds(1);
 
-constexpr duration member_rehearsal_limit = std::chrono::minutes(15);
+constexpr duration member_rehearsal_limit = std::chrono::minutes(2);
 
 std::string failure_text(const error& why) {
     return why.detail.empty() ? why.message : why.message + ": " + why.detail;
@@ -55,13 +55,10 @@ task<json> facts_of(node_parts& here, node_id of, json args) {
     co_return std::move(*told);
 }
 
-task<void> ask_members(node_parts& here, upgrade_view& view, json args) {
-    std::vector<node_id> ids;
+task<void> ask_members(node_parts& here, upgrade_view& view, std::vector<node_id> ids, json args) {
     std::vector<task<json>> all;
-    for (const member& m : here.state()->members) {
-        ids.push_back(m.id);
-        all.push_back(facts_of(here, m.id, args));
-    }
+    all.reserve(ids.size());
+    for (const node_id id : ids) all.push_back(facts_of(here, id, args));
     const auto told = co_await all_of(std::move(all));
     for (std::size_t i = 0; i < told.size(); ++i) {
         if (told[i].contains("result")) {
@@ -111,7 +108,7 @@ task<result<void>> watch_upgrade(node_parts& here, task<result<void>> work,
     while (!*outcome) {
         const std::string text = step.empty() ? here.upgrade.doing() : step;
         if (progress && !text.empty()) progress({{"step", "upgrade"}, {"text", text}});
-        if (here.upgrade.aborted()) co_await here.trial.call_off();
+        if (here.upgrade.under_way() && here.upgrade.aborted()) co_await here.trial.call_off();
         if (*outcome) break;
         co_await here.changes.next(platform::boot_now() + upgrade_report_interval);
     }
@@ -145,28 +142,38 @@ task<finding> ask_pg_upgrade(node_parts& here, const upgrade_view& view, const j
     co_return told;
 }
 
-task<result<void>> ask_for_rehearsals(node_parts& here, json args,
+task<result<void>> ask_for_rehearsals(node_parts& here, std::vector<node_id> ids, json args,
                                       std::shared_ptr<upgrade_view> view) {
     args["rehearse"] = true;
-    co_await ask_members(here, *view, std::move(args));
+    co_await ask_members(here, *view, std::move(ids), std::move(args));
     co_return result<void>();
 }
 
-task<std::vector<finding>> rehearse_everywhere(node_parts& here, json args,
-                                               net::progress_sink progress) {
-    const auto view = std::make_shared<upgrade_view>();
-    view->primary = here.id();
-    view->to = args.at("version").get<int>();
-    task<result<void>> work = ask_for_rehearsals(here, std::move(args), view);
-    static_cast<void>(co_await watch_upgrade(here, std::move(work), std::move(progress),
-                                             "tests the new version on every node"));
-    view->state = here.state();
-    // `cluster abort` has killed the rehearsal, so its failure means nothing.
-    if (here.upgrade.aborted()) {
-        const finding cancelled{"operation", finding::verdict::refused, "the upgrade was aborted"};
-        co_return std::vector<finding>(1, cancelled);
-    }
-    co_return check_rehearsal(*view);
+// Adds the findings of pg_upgrade's checks and of the rehearsals. True: the upgrade is prepared.
+// The standbys come first, so that a prepared upgrade waits for no other node. The primary's
+// rehearsal may take long and comes last, where `cluster abort` ends it.
+task<bool> prepare_and_rehearse(node_parts& here, const upgrade_view& view, command_call call,
+                                json request, std::vector<finding>& findings) {
+    const auto answers = std::make_shared<upgrade_view>();
+    answers->primary = here.id();
+    answers->to = view.to;
+    std::vector<node_id> standbys;
+    for (const member& m : here.state()->members)
+        if (m.role == node_role::data && m.id != here.id()) standbys.push_back(m.id);
+    task<result<void>> others = ask_for_rehearsals(here, std::move(standbys), request, answers);
+    static_cast<void>(co_await watch_upgrade(here, std::move(others), call.progress,
+                                             "tests the new version on the standbys"));
+    findings.push_back(co_await ask_pg_upgrade(here, view, call.args, call.progress));
+    if (findings.back().is == finding::verdict::refused) co_return false;
+    task<result<void>> own = ask_for_rehearsals(here, {here.id()}, request, answers);
+    static_cast<void>(co_await watch_upgrade(here, std::move(own), call.progress,
+                                             "tests the new version on the primary"));
+    answers->state = here.state();
+    if (here.upgrade.aborted())
+        findings.push_back({"operation", finding::verdict::refused, "the upgrade was aborted"});
+    else
+        for (finding& each : check_rehearsal(*answers)) findings.push_back(std::move(each));
+    co_return true;
 }
 
 // What every node is told about the request.
@@ -234,23 +241,22 @@ task<json> api_upgrade(node_parts& here, command_call call) {
     json question = request;
     for (const char* key : {"extensions", "extension_versions"})
         if (old) question[key] = (*old)[key];
-    co_await ask_members(here, view, std::move(question));
+    std::vector<node_id> members;
+    for (const member& m : here.state()->members) members.push_back(m.id);
+    co_await ask_members(here, view, std::move(members), std::move(question));
     const node_view core = here.core.core().view();
     view.state = here.state();
     view.writable = core.writable && here.leads();
     view.voters_reached = core.reached;
     auto findings = check_major_upgrade(view);
     // pg_upgrade's checks take the longest, and need the programs that the others have found.
+    bool prepared = false;
     if (!stands_in_the_way(findings, force))
-        findings.push_back(co_await ask_pg_upgrade(here, view, call.args, call.progress));
+        prepared = co_await prepare_and_rehearse(here, view, call, request, findings);
     std::string left;
-    if (!stands_in_the_way(findings, force)) {
-        const auto rehearsed = co_await rehearse_everywhere(here, request, call.progress);
-        findings.insert(findings.end(), rehearsed.begin(), rehearsed.end());
-        if (dry_run || stands_in_the_way(findings, force)) {
-            co_await here.upgrade.forget();
-            left = here.upgrade.doing();
-        }
+    if (prepared && (dry_run || stands_in_the_way(findings, force))) {
+        co_await here.upgrade.forget();
+        left = here.upgrade.doing();
     }
     json measured;
     if (dry_run && call.args.value("measure", false) && !stands_in_the_way(findings, force)) {
