@@ -92,6 +92,7 @@ void node_daemon::stop() {
 task<void> node_daemon::tell_statuses() {
     while (!node_.stopped) {
         tell_status(node_);
+        if (node_.server) node_.peers.check_refusals();
         const duration pause = node_.rounds.pause(node_.interval(), node_.shared != nullptr);
         co_await node_.beat.next(status_timer_, pause);
     }

@@ -245,9 +245,14 @@ net::hello local_node::own_hello() const {
     return h;
 }
 
-// A host that joins knows only the node that has admitted it.
+// Those that may link to this node. A host that joins knows only the node that has admitted it.
 std::vector<member> local_node::known_members() const {
-    if (state() != nullptr) return state()->members;
+    if (state() != nullptr) {
+        std::vector<member> known = state()->members;
+        if (const auto& era = state()->forced)  // R41: they have to learn of it
+            known.insert(known.end(), era->lost.begin(), era->lost.end());
+        return known;
+    }
     if (!joining.admitted_by()) return {};
     return {*joining.admitted_by()};
 }
@@ -282,12 +287,15 @@ result<void> local_node::admit(const net::hello& caller, const net::link_origin&
     const cluster_state* s = state();
     if (s == nullptr) return {};  // about to be told the members
     const member* m = s->find(caller.node);
+    const auto is_caller = [&](const member& gone) { return gone.identity == caller.identity; };
+    const bool lost =
+        s->forced && std::any_of(s->forced->lost.begin(), s->forced->lost.end(), is_caller);
     if (m != nullptr && m->identity != caller.identity)
         return error{errc::refused,
                      "node id " + std::to_string(caller.node) + " belongs to another installation",
                      "Node \"" + m->name + "\" at " + m->address + " has it.",
                      {},
-                     error_kind::another_installation};
+                     lost ? error_kind::declared_lost : error_kind::another_installation};
     // A stranger may be a new member that this node has not heard of yet. The link does no harm:
     // the rules judge every value that comes over it.
     return {};

@@ -77,6 +77,12 @@ void peer_list::receive_addresses(const json& addresses) {
     }
 }
 
+void peer_list::check_refusals() {
+    for (const auto& link : here_.mesh.links())
+        if (!link.up && link.failure_kind == error_kind::declared_lost)
+            here_.core.feed(replaced_after_force{link.peer});
+}
+
 std::optional<host_trouble> peer_list::unrecorded_address() const {
     if (!here_.is_member() || here_.leader() != 0) return std::nullopt;
     const std::string advertised = config::to_string(here_.config.peer.advertise);

@@ -29,6 +29,8 @@ public:
     void also_dial(node_id id, const std::string& address);
     // A link has come up: passes on the advertised addresses that the list of members lacks.
     void share_addresses();
+    // R41: passes on to the core that a member refuses this node as lost and replaced.
+    void check_refusals();
     void receive_addresses(const nlohmann::json& addresses);
 
     // This node has a new address and no leader to record it. The hint has the commands.

@@ -82,7 +82,8 @@ task<json> api_force_quorum(node_parts& here, command_call call) {
                    {"consequences", consequences(names, here.quoted_name(here.state()->leader),
                                                  here.state()->sync.has_value())}};
     json notices = json::array();
-    for (const node_id id : found.outdated) {
+    for (const auto& [id, report] : found.reports) {
+        if (!report.outdated) continue;
         const std::string warning =
             here.quoted_name(id) +
             " runs an older release of repld, which may follow a lost host if that returns. Wipe "

@@ -99,7 +99,7 @@ task<json> api_promote(node_parts& here, command_call call) {
         co_return refuse({errc::refused, "this node is a witness", "",
                           "Run it on the data node that is to become the primary."});
     if (here.leads()) co_return refuse({errc::refused, "this node is the primary already"});
-    if (here.state()->paused)
+    if (here.state()->paused && !here.core.core().report().pause_overridden)
         co_return refuse({errc::refused, "cannot promote this node", "The cluster is paused.",
                           "Resume it first; where the paused primary's host is dead: \"replctl "
                           "cluster resume --force\"."});

@@ -119,8 +119,9 @@ task<json> resume_by_force(node_parts& here, json args) {
     if (!value.paused)
         co_return refuse({errc::refused, "the cluster is not paused, as far as this node knows", "",
                           "See \"replctl cluster show\"."});
-    const bool stranded = here.leads() && !here.core.core().view().has_quorum;
-    if (!stranded && (here.leads() || value.leader == here.config.node.id))
+    const bool stranded = here.leads() && !here.core.core().view().has_quorum &&
+                          !here.upgrading.under_way && !here.restores->replacing;
+    if (!stranded && here.state()->paused && (here.leads() || value.leader == here.config.node.id))
         co_return co_await resume_plainly(here, std::move(args));
     const std::string primary = quoted_name(&value, value.leader);
     if (here.leader() != 0 && !stranded)

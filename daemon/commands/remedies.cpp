@@ -51,11 +51,15 @@ std::string advice_for(const remedy& found, const node_reports& reports) {
                 "A quorum was forced without {0}, and the cluster continues with \"{1}\". To "
                 "return "
                 "to it, {2}. Writes that exist only here do not reach the cluster; copy them "
-                "first. "
-                "Only if that side is lost for good, run \"replctl cluster force-quorum\" here "
-                "instead.",
+                "first.",
                 at, other_era->leader, run);
-        case remedy_step::resume: return fmt::format("To have a primary elected, {}.", run);
+        case remedy_step::resume:
+            if (reports.at(found.at).leads_without_primary)
+                return fmt::format(
+                    "The primary is down. Start it with \"replctl node service --action start\"; "
+                    "or, to have one elected, {}.",
+                    run);
+            return fmt::format("To have a primary elected, {}.", run);
         case remedy_step::resume_by_force:
             return fmt::format("Make sure that PostgreSQL on {} is stopped, then {}.",
                                member_names(found, {found.newest->value.leader}), run);
@@ -69,6 +73,12 @@ std::string advice_for(const remedy& found, const node_reports& reports) {
                 run);
         case remedy_step::force_quorum: break;
     }
+    if (other_era && includes(other_era->era, found.newest->value.era()))
+        return fmt::format(
+            "A quorum was forced without {0}, and the side of \"{1}\" has the newer data but does "
+            "not "
+            "answer. Bring it back if you can. Only if it is lost for good, {2}.",
+            at, other_era->leader, run);
     if (other_era)
         return fmt::format(
             "A quorum was forced both here and on the side of \"{}\". To keep this side's data, "
@@ -99,9 +109,9 @@ task<survey> survey_members(local_node& here) {
     for (std::size_t i = 0; i < asked.size(); ++i) {
         if (!answers[i].is_object()) continue;
         auto report = protocol::decode_report(answers[i].value("report", json()));
-        if (!report) found.outdated.insert(asked[i]);
         node_report& kept = found.reports[asked[i]];
         if (report) kept = std::move(*report);
+        kept.outdated = !report;
         kept.lease_runs = kept.lease_runs || answers[i].value("leads", false);
         answers[i].erase("report");
         if (here.state()->find(asked[i]) != nullptr)
@@ -152,7 +162,7 @@ std::vector<std::string> describe_loss(const remedy& found) {
 std::vector<std::string> describe(const remedy& found, const node_reports& reports) {
     if (found.what == remedy_step::none) return {};
     std::vector<std::string> lines;
-    if (found.what >= remedy_step::accept_data_loss)
+    if (found.what >= remedy_step::accept_data_loss || found.what == remedy_step::no_usable_data)
         for (const auto& [id, why] : found.hindered)
             lines.push_back(
                 fmt::format("{} cannot take part in an election now: {}. Wait for it, "

@@ -17,7 +17,6 @@ class local_node;
 struct survey {
     std::map<node_id, json> explanations;  // of the other nodes that answer
     node_reports reports;                  // of those and this node
-    node_set outdated;                     // their release sends no report
 };
 
 // Asks all linked members at once.

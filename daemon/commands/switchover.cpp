@@ -5,6 +5,7 @@
 #include "checks/server_facts.hpp"
 #include "checks/switchover_checks.hpp"
 #include "commands/planned.hpp"
+#include "commands/remedies.hpp"
 #include "commands/switchover_target.hpp"
 #include "commands/table.hpp"
 #include "core/quorum.hpp"
@@ -259,7 +260,14 @@ task<json> watch_switchover(node_parts& here, node_id to, json result, wait_limi
         co_return refuse(why);
     }
     const auto has_vote = [&here] { return !single_vote_is_moving(*here.state()); };
-    if (!co_await here.changes.until(has_vote, limit.at()))
+    bool vote_stays = false;  // a primary of an older release does not move it
+    if (!has_vote()) {
+        const survey found = co_await survey_members(here);
+        vote_stays = found.reports.contains(to) && found.reports.at(to).outdated;
+    }
+    bool moved = vote_stays;
+    if (!moved) moved = co_await here.changes.until(has_vote, limit.at());
+    if (!moved)
         co_return refuse({errc::timed_out,
                           here.quoted_name(to) + " is the primary, but has no vote yet",
                           "It depends on this host until the only vote has moved.",
@@ -270,6 +278,9 @@ task<json> watch_switchover(node_parts& here, node_id to, json result, wait_limi
     result["text"] = here.quoted_name(to) + " is the primary; writes were interrupted for about " +
                      std::to_string(result["interrupted_ms"].get<std::int64_t>()) + " ms";
     json reply = answer(std::move(result));
+    if (vote_stays)
+        reply["notices"].push_back("the only vote stays on this node until repld on " +
+                                   here.quoted_name(to) + " is upgraded; keep this host running");
     for (const std::string& name : missing)
         reply["notices"].push_back(name + " does not stream from " + here.quoted_name(to) + " yet");
     co_return reply;

@@ -105,7 +105,7 @@ task<void> file_watch::take_proofs(files_found& found) {
     const std::string file = "\"" + here_.config.peer.key_file.string() + "\"";
     std::string need_it;
     for (const auto& link : here_.mesh.links())
-        if (!link.certified)
+        if (!link.certified && here_.state()->find(link.peer) != nullptr)
             need_it += (need_it.empty() ? "" : ", ") + here_.quoted_name(link.peer);
     if (!found.has_key && (!now || !need_it.empty())) {
         found.troubles.push_back(

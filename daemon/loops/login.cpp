@@ -72,7 +72,8 @@ task<void> login_watch::wait_for_next_check(duration limit) {
 task<std::string> login_watch::stand_back() {
     const auto links = here_.mesh.links();
     const auto told = std::count_if(links.begin(), links.end(), [](const net::link_status& link) {
-        return !link.up && link.failure_kind == error_kind::another_installation;
+        return !link.up && (link.failure_kind == error_kind::another_installation ||
+                            link.failure_kind == error_kind::declared_lost);
     });
     const auto let_in = std::count_if(links.begin(), links.end(),
                                       [](const net::link_status& link) { return link.up; });

@@ -114,6 +114,7 @@ struct upgraded_data {
 // R41: one random number for each forced quorum in the history of a value. An era is later than
 // another if it includes it. Two eras of which neither includes the other are rivals.
 using era_id = std::set<std::uint32_t>;
+inline constexpr std::uint32_t unknown_era = 0;  // stands for numbers that a node has not been sent
 [[nodiscard]] inline bool includes(const era_id& later, const era_id& earlier) {
     return std::includes(later.begin(), later.end(), earlier.begin(), earlier.end());
 }

@@ -80,8 +80,8 @@ struct durable_state {
     // set, the node serves no leader of its own era.
     std::optional<era_notice> other_era{};
     // R41: the data directory dates from an earlier era, so only an operator may rewind or replace
-    // it. Its timelines above this number are not the cluster's; 0: it knew of no such timeline.
-    std::optional<timeline_id> old_era_data{};
+    // it. The set holds the timelines that only that era has given out.
+    std::optional<std::set<timeline_id>> old_era_data{};
 
     bool operator==(const durable_state&) const = default;
 

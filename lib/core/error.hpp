@@ -29,6 +29,7 @@ enum class errc {
 enum class error_kind {
     other,
     another_installation,  // a new host has the id of the refused node
+    declared_lost,         // the same, after a quorum was forced without the refused node (R41)
     directory_locked,      // another process uses the state directory
     disk_full,             // of the file system, or by the user's quota
     missed_target          // a backup does not lead to the wished moment; another one may

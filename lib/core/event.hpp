@@ -30,6 +30,11 @@ struct disk_done {
     std::string reason;
 };
 
+// R41: that member refuses a link, because this node was declared lost and its id was taken.
+struct replaced_after_force {
+    node_id by = 0;
+};
+
 struct server_seen {
     server_observation seen;
 };
@@ -176,7 +181,8 @@ struct promotion_judged {
     std::string text;
 };
 
-using event = std::variant<tick, message_received, disk_done, server_seen, server_task_done,
-                           operator_request, guard_done, fence_command_done, promotion_judged>;
+using event =
+    std::variant<tick, message_received, disk_done, server_seen, server_task_done, operator_request,
+                 guard_done, fence_command_done, promotion_judged, replaced_after_force>;
 
 }  // namespace repld

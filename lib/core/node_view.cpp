@@ -63,6 +63,7 @@ node_report node::report() const {
     node_report r;
     r.accepted = durable().accepted;
     r.other_era = durable().other_era;
+    r.other_era_answers = others_.later_era_answers();
     r.written = durable().written;
     r.lease_runs = standing_.leads() || voter_.lease_granted() || others_.leader_claims();
     r.went_back = durable().went_back;
@@ -78,7 +79,7 @@ node_report node::report() const {
     if (seen.state == server_state::standby && !postgres_.strayed()) r.position = seen.position;
     r.ancestors = seen.ancestors;
     r.leads_without_primary =
-        standing_.leads() && reign_.is_unenforced() &&
+        standing_.leads() && reign_.is_unenforced() && rounds_.sent_value().paused->work == 0 &&
         (seen.state == server_state::stopped || seen.state == server_state::standby);
     r.settled = postgres_.own_worth();
     r.holds_nothing = postgres_.holds_nothing();

@@ -104,7 +104,8 @@ step situation::step_with_majority(node_id at) const {
 step situation::step_for(node_id at) const {
     const node_report& own = reports_.at(at);
     const member* self = value().find(at);
-    if (own.other_era && includes(own.other_era->era, value().era())) return step::join;
+    const bool superseded = own.other_era && includes(own.other_era->era, value().era());
+    if (superseded && (own.other_era_answers || !own.position)) return step::join;
     const bool majority = has_majority([&](node_id id) { return can_vote(id); });
     if (own.leads_without_primary) return majority ? step::resume : step::resume_by_force;
     if (std::any_of(reports_.begin(), reports_.end(),
@@ -112,7 +113,8 @@ step situation::step_for(node_id at) const {
         return step::none;
     if (self == nullptr || self->role != node_role::data) return step::no_usable_data;
     if (value().paused && !own.pause_overridden)
-        return value().leader == at ? step::resume : step::resume_by_force;
+        return value().leader == at && own.accepted->value.paused ? step::resume
+                                                                  : step::resume_by_force;
     if (!own.position || !own.cannot_vote.empty()) return step::no_usable_data;
     if (own.other_era || own.went_back || !majority) return step::force_quorum;
     return step_with_majority(at);
@@ -127,6 +129,9 @@ void situation::describe_cost(remedy& found) const {
             found.hindered[m.id] = "its state went back, and it has not been readmitted yet";
         else if (r != nullptr && !r->cannot_vote.empty())
             found.hindered[m.id] = r->cannot_vote;
+        else if (r != nullptr && r->outdated && m.role == node_role::data)
+            found.hindered[m.id] =
+                "it runs an older release; see \"replctl cluster explain\" there";
         else if (r != nullptr && lacks_position(m.id))
             found.hindered[m.id] = r->why_not_candidate;
         if (r != nullptr && in_era(*r) && r->written &&
@@ -136,7 +141,7 @@ void situation::describe_cost(remedy& found) const {
         const bool hindered = found.hindered.contains(m.id);
         if (m.role == node_role::data && (r == nullptr || hindered || counts(*r) > counts(own)))
             found.may_have_more.insert(m.id);
-        if (found.what != step::force_quorum) continue;
+        if (found.what != step::force_quorum || (r != nullptr && r->outdated)) continue;
         if (r == nullptr || hindered) found.lost.insert(m.id);
         if (hindered) found.stop.insert(m.id);
     }
@@ -161,7 +166,7 @@ remedy remedy_for(node_id candidate, const node_reports& reports) {
 remedy recommend(node_id asking, const node_reports& reports) {
     const situation all(asking, reports);
     remedy best = all.judge(asking);
-    if (best.what == step::join) return best;
+    if (best.what == step::join && reports.at(asking).other_era_answers) return best;
     // WAL comes first, unless a node is elected anyway or a pause has to end.
     const auto rank = [&](const remedy& r) {
         const bool usable = r.what != step::no_usable_data && r.what != step::join;

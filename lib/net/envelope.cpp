@@ -17,6 +17,7 @@ constexpr std::array all_codes{
     errc::protocol,  errc::postgres,      errc::corrupt,      errc::internal};
 
 constexpr const char* kind_replaced = "another_installation";
+constexpr const char* kind_lost = "declared_lost";
 // Daemons of the first release send no kind with it.
 constexpr std::string_view words_of_first_release = " belongs to another installation";
 
@@ -160,6 +161,7 @@ json encode_error(const repld::error& e) {
     body["detail"] = e.detail;
     body["hint"] = e.hint;
     if (e.kind == error_kind::another_installation) body["kind"] = kind_replaced;
+    if (e.kind == error_kind::declared_lost) body["kind"] = kind_lost;
     return body;
 }
 
@@ -175,6 +177,7 @@ repld::error decode_error(const json& body) {
     e.hint = text_of(body, "hint");
     if (text_of(body, "kind") == kind_replaced || e.message.ends_with(words_of_first_release))
         e.kind = error_kind::another_installation;
+    if (text_of(body, "kind") == kind_lost) e.kind = error_kind::declared_lost;
     return e;
 }
 

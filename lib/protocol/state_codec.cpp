@@ -214,6 +214,7 @@ template <class Codec>
 void fields(Codec c, typename Codec::template of<node_report>& r) {
     c("accepted", r.accepted);
     c.object("other_era", r.other_era, notice_fields);
+    c("other_era_answers", r.other_era_answers);
     c("written", r.written);
     c("lease_runs", r.lease_runs);
     c("leads_without_primary", r.leads_without_primary);

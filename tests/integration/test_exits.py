@@ -1,10 +1,13 @@
 """Clusters without a primary: the command that `cluster explain` recommends leads out, and stale data never wins."""
 import os
 import re
+import shutil
 import time
 
 from conftest import LEASE, SETTINGS
+from lab import sandbox
 from lab.lab import wait_for
+from lab.pki import Site
 
 
 def recommendation(host, action):
@@ -69,6 +72,32 @@ def test_two_hosts_without_a_witness(new_lab):
     wait_for(lambda: orders(n2) == ["new era"], 20, "n2 has the data of the new era")
 
 
+def test_a_lost_host_yields_with_certificates_and_after_its_id_is_reused(new_lab):
+    site = Site(os.path.join(sandbox.directory(), "site"))
+    lab = new_lab().build(data=2, witness=False, settings_=SETTINGS, options={"site": site})
+    n1, n2 = lab["n1"], lab["n2"]
+    n1.power_off()
+    follow(lab, recommendation(n2, "force_quorum"), "--yes")
+    backup = os.path.join(n1.dir, "state-before")
+    shutil.copytree(os.path.join(n1.dir, "state"), backup)
+
+    def returns_and_yields():
+        lab.start_daemon(n1, limit=30)
+        wait_for(lambda: "a quorum was forced without" in n1.replctl("cluster", "show", check=False).out, 40,
+                 "n1 learns of the new era")
+        wait_for(lambda: n1.value("select pg_is_in_recovery()"), 40, "n1 is a standby")
+        assert lab.primaries() == [n2]
+    returns_and_yields()
+
+    n1.power_off()
+    shutil.copy(os.path.join(backup, "register.json"), os.path.join(n1.dir, "state", "register.json"))
+    successor = lab.add("n3", 3, site=site, id=1)
+    lab.start_daemon(successor)
+    lab.join(successor, n2)
+    returns_and_yields()
+    site.close()
+
+
 def test_both_sides_are_forced(new_lab):
     lab = new_lab().build(data=2, witness=True, settings_=SETTINGS)
     n1, n2 = lab["n1"], lab["n2"]
@@ -88,6 +117,15 @@ def test_both_sides_are_forced(new_lab):
     follow(lab, recommendation(n1, "join"))
     assert lab.wait_healthy(60, members=[n1, n2]) is n2
     wait_for(lambda: orders(n1) == ["n2"], 20, "n1 has the chosen data")
+
+
+def test_a_paused_primary_is_lost_with_manual_failover(new_lab):
+    lab = new_lab().build(data=2, witness=True, settings_={**SETTINGS, "failover": "manual"})
+    lab["n1"].replctl("cluster", "pause")
+    lab["n1"].power_off()
+    follow(lab, recommendation(lab["w"], "resume_force"), "--yes")
+    follow(lab, recommendation(lab["w"], "promote"))
+    assert lab.primaries([lab["n2"]]) == [lab["n2"]]
 
 
 def test_a_standby_that_lacks_commits(new_lab):

@@ -68,6 +68,7 @@ void entry::request(std::uint64_t id, const enter_cluster& r) {
                                                            durable_.cluster + "\" already"}});
     if (!same && durable_.has_left()) forget_cluster();
     enter(r.cluster, r.system_identifier);
+    if (auto& other = out_.change().other_era) other->era.erase(unknown_era);
     postgres_.leave_old_era();
     postgres_.join();
     out_.when_durable(out_.write(), reply{id, {}});

@@ -89,7 +89,7 @@ bool eras::admits(message_received& m) {
     if (theirs == mine && !durable_.other_era) return true;
     const auto* offer = std::get_if<accept>(&m.body);
     learn(notice_from(offer != nullptr ? &offer->value : own, m.from.from, theirs),
-          offer != nullptr);
+          offer != nullptr || std::holds_alternative<heartbeat>(m.body));
     if (value_in(m.body) != nullptr || std::holds_alternative<grant_answer>(m.body)) {
         // R24: a node whose state went back may have forgotten a value of the later era.
         const bool catches_up =
@@ -108,7 +108,15 @@ bool eras::admits(message_received& m) {
     return false;
 }
 
-// `expected`: the value that this node is about to accept brings the era, so there is no alarm.
+void eras::hear(const replaced_after_force& e) {
+    if (durable_.state() == nullptr) return;
+    era_id later = durable_.era();
+    later.insert(unknown_era);
+    learn(notice_from(durable_.state(), e.by, std::move(later)), false);
+    others_.hear_later_era();
+}
+
+// `expected`: its leader is about to send the value that brings the era, so there is no alarm.
 void eras::learn(const era_notice& heard, bool expected) {
     if (durable_.state() == nullptr || durable_.has_left() || !in_force(rule::eras)) return;
     era_notice other = heard;
@@ -126,8 +134,7 @@ void eras::learn(const era_notice& heard, bool expected) {
 }
 
 void eras::time_passes() {
-    if (durable_.other_era && standing_.leads() &&
-        !includes(rounds_.sent_value().era(), durable_.other_era->era))
+    if (durable_.other_era && standing_.leads() && rounds_.sent_value().era() == durable_.era())
         reign_.stop(describe_other_era(durable_), out_.now());
     const cluster_state* own = durable_.state();
     if (own == nullptr || !own->forced || out_.now() < next_notice_ || durable_.has_left()) return;

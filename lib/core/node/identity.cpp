@@ -15,6 +15,12 @@ constexpr duration readmit_interval = std::chrono::milliseconds(500);
 // A daemon that took its guard over waits so long for its peers; they answer within milliseconds.
 constexpr duration peers_say_limit = std::chrono::milliseconds(150);
 
+// Ballots are compared only within an era (R41).
+bool supersedes(const accepted_value& told, const accepted_value& own) {
+    const era_id theirs = told.value.era();
+    return theirs == own.value.era() ? own.older_than(told) : includes(theirs, own.value.era());
+}
+
 }  // namespace
 
 identity::identity(const node_config& config, outbox& out, standing& role, own_server& postgres,
@@ -237,7 +243,7 @@ void identity::ask_for_readmission() {
     if (now_ < readmission_->not_before) return;
     accepted_value basis = durable_.accepted.value_or(accepted_value{});
     for (const auto& [id, answer] : readmission_->told)
-        if (answer.accepted && basis.older_than(*answer.accepted)) basis = *answer.accepted;
+        if (answer.accepted && supersedes(*answer.accepted, basis)) basis = *answer.accepted;
     // A majority without this node itself. A candidate that got a forgotten promise needed a
     // majority too, so at least one of these nodes knows that ballot.
     const auto told = [this](node_id id) {
@@ -272,7 +278,7 @@ void identity::ask_for_readmission() {
         // answering nodes has it. If this node did not take it over, a later majority with this
         // node's promise might not know that value.
         if (answer.accepted && in_force(rule::readmitted_takes_value) &&
-            (!durable_.accepted || durable_.accepted->older_than(*answer.accepted)))
+            (!durable_.accepted || supersedes(*answer.accepted, *durable_.accepted)))
             voter_.adopt(*answer.accepted);
     }
     postgres_.hear_value();

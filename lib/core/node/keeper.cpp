@@ -299,6 +299,7 @@ void keeper::follow_leader() {
     }
     const lineage where = locate(*s, *server_.position);
     if (where.is == lineage::relation::on_branch) {
+        postgres_.leave_old_era();
         if (server_.upstream != chosen.upstream) {
             if (chosen.failed && server_.upstream == upstream_.wished()) upstream_.give_up();
             postgres_.run(follow_upstream{chosen.upstream});
@@ -358,9 +359,10 @@ void keeper::clone_only(const cluster_state& known, const std::string& why) {
 // From here on its data count neither in an election nor for a commit (R25).
 void keeper::distrust_strayed() {
     if (!postgres_.strayed() || standing_.leads()) return;
-    const std::string how = durable_.old_era_data.value_or(0) != 0
-                                ? "its data is from before a forced quorum and is"
-                                : "it was started as a primary without a promotion and wrote";
+    const std::string how =
+        durable_.old_era_data && durable_.old_era_data->contains(server_.strayed)
+            ? "its data is from before a forced quorum and is"
+            : "it was started as a primary without a promotion and wrote";
     postgres_.distrust(how + " on timeline " + std::to_string(server_.strayed) +
                        ", which is another node's");
     if (durable_.voided != 0 || identity_.is_copy()) return;

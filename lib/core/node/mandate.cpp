@@ -12,8 +12,6 @@ namespace {
 // How long a node that a person asked to stand goes on trying.
 constexpr duration stand_limit = std::chrono::seconds(60);
 constexpr std::ptrdiff_t lost_max = 100;
-// Long enough for a link to come up and carry a notice.
-constexpr duration later_era_silence = std::chrono::seconds(10);
 
 }  // namespace
 
@@ -140,7 +138,7 @@ std::optional<error> mandate::why_not(const force_quorum& r) const {
                       "Remove a member that is lost with \"replctl standby unregister\".");
     if (r.lost.empty() && !durable_.other_era) return refuse("No node is named as lost.");
     if (durable_.other_era && includes(durable_.other_era->era, s->era()) &&
-        others_.later_era_silent_for() < later_era_silence)
+        others_.later_era_answers())
         return refuse(
             "The side of \"" + durable_.other_era->leader + "\" answers, so it is not lost.",
             "See \"replctl cluster explain\" for how to join it.");
@@ -153,7 +151,8 @@ std::optional<error> mandate::why_not(const force_quorum& r) const {
         if (s->find(id) == nullptr && durable_.state()->find(id) == nullptr)
             return refuse("Node " + std::to_string(id) + " is no member.");
         const auto silent = others_.silent_for(id);
-        if (r.reachable.contains(id) || (silent && *silent < recent))
+        // A node of a rival era answers, and is to be overridden.
+        if (!durable_.other_era && (r.reachable.contains(id) || (silent && *silent < recent)))
             return refuse(durable_.name_of(id) + " answers, so it is not lost.");
     }
     if (others_.leader_claims() || voter_.lease_granted())
@@ -191,8 +190,12 @@ cluster_state mandate::without_lost(const cluster_state& value) const {
 void mandate::start_era(cluster_state& value, const cluster_state& before) {
     era_record era = before.forced.value_or(era_record{});
     era.id.insert(overrides_.begin(), overrides_.end());
-    era.id.insert(static_cast<std::uint32_t>(out_.random()));
-    era.lost = before.lost_members();
+    era.id.erase(unknown_era);
+    era.id.insert(static_cast<std::uint32_t>(out_.random()) | 1U);
+    std::erase_if(era.lost, [&](const member& gone) {
+        const member* back = before.find(gone.id);
+        return back != nullptr && back->identity == gone.identity;
+    });
     for (const member& m : before.members)
         if (lost_.contains(m.id)) era.lost.push_back(m);
     if (era.lost.size() > lost_max) era.lost.erase(era.lost.begin(), era.lost.end() - lost_max);

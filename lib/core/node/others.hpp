@@ -82,8 +82,10 @@ public:
     // The highest term of that leader that this node knows to be paused; 0: none.
     [[nodiscard]] term_number paused_term_of(node_id leader) const;
 
-    // R41: since the last notice of a later era, or since this daemon started.
-    [[nodiscard]] duration later_era_silent_for() const { return out_.now() - later_era_at_; }
+    // R41: true also for a while after a start, until a link is up and could carry a notice.
+    [[nodiscard]] bool later_era_answers() const {
+        return out_.now() - later_era_at_ < std::chrono::seconds(10);
+    }
     void hear_later_era() { later_era_at_ = out_.now(); }
     // Everything but who answers: this node's era is over (R41).
     void forget_era();

@@ -35,8 +35,9 @@ void own_server::judge_timeline() {
     seen_.position = by_history(*durable_.state(), seen_.ancestors, *seen_.position);
     // R41: both eras have given out this number. Neither PostgreSQL nor pg_rewind would notice.
     const timeline_id own = seen_.position->timeline;
-    const timeline_id shared = durable_.old_era_data.value_or(0);
-    if (shared != 0 && own > shared && durable_.state()->gave_out(own)) seen_.strayed = own;
+    if (durable_.old_era_data && durable_.old_era_data->contains(own) &&
+        durable_.state()->gave_out(own))
+        seen_.strayed = own;
 }
 
 void own_server::hear_value() {
@@ -208,14 +209,13 @@ void own_server::enter_era(const cluster_state& later) {
     const bool joined = std::exchange(joining_, false) && later.find(config_.id) != nullptr;
     if (config_.role != node_role::data || joined || later.leader == config_.id)
         return out_.change().old_era_data.reset();
-    timeline_id shared = 0;
+    auto& foreign = out_.change().old_era_data;
+    if (!foreign) foreign.emplace();
     for (const timeline_entry& own : durable_.state()->timelines)
-        if (std::any_of(later.timelines.begin(), later.timelines.end(), [&](const auto& e) {
+        if (std::none_of(later.timelines.begin(), later.timelines.end(), [&](const auto& e) {
                 return e.timeline == own.timeline && e.by == own.by;
             }))
-            shared = own.timeline;
-    if (shared == durable_.state()->last_timeline()) shared = 0;
-    if (durable_.old_era_data.value_or(0) == 0) out_.change().old_era_data = shared;
+            foreign->insert(own.timeline);
 }
 
 void own_server::leave_old_era() {

@@ -105,7 +105,7 @@ void voter::hear(const envelope& from, const accept& m) {
 
 void voter::accept_value(const accept& m) {
     if (durable_.accepted && durable_.accepted->under == m.under &&
-        durable_.accepted->value.version == m.value.version)
+        durable_.accepted->value.version == m.value.version && durable_.era() == m.value.era())
         return;
     const node_id before = durable_.accepted ? durable_.accepted->value.leader : 0;
     const auto& plan = durable_.accepted ? durable_.accepted->value.switchover : std::nullopt;
@@ -127,6 +127,7 @@ void voter::accept_value(const accept& m) {
 void voter::adopt(const accepted_value& next) {
     durable_state& kept = out_.change();
     if (const era_id era = next.value.era(); kept.accepted && kept.era() != era) {  // R41
+        if (kept.other_era) kept.other_era->era.erase(unknown_era);
         if (kept.other_era && includes(era, kept.other_era->era)) kept.other_era.reset();
         kept.written.reset();
         others_.forget_era();
