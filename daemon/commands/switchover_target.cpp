@@ -22,6 +22,10 @@ constexpr duration replay_poll_interval = std::chrono::milliseconds(200);
 constexpr duration replay_stall_limit = std::chrono::seconds(15);
 constexpr duration replay_lag_wanted = std::chrono::milliseconds(400);
 constexpr duration replay_lag_tolerated = std::chrono::seconds(1);
+// From 15 on, a busy standby replays up to wal_decode_buffer_size behind what it has read. That
+// backlog stays for as long as WAL keeps arriving, and is gone a moment after the last write.
+constexpr double read_ahead_bytes = 576.0 * 1024;
+constexpr duration read_ahead_patience = std::chrono::seconds(2);
 
 // As its walsender has last heard. That is current while the primary writes.
 lsn replayed_by(const node_parts& here, node_id id) {
@@ -72,20 +76,32 @@ task<std::string> wait_for_replay(node_parts& here, std::shared_ptr<asked_switch
     boot_time lap_begun = shrunk_at;
     lsn lap_end = here.server->last().wal_end;
     duration last_lap = duration::max();
+    // The last poll at which the backlog was more than the read-ahead, and the position then.
+    boot_time far_at = shrunk_at;
+    lsn far_position = replayed_by(here, asked->to);
     for (;;) {
         pause.expires_after(replay_poll_interval);
         co_await pause.async_wait(as_result);
         co_await here.server->look();
         if (!here.leads() || asked->at == asked_switchover::stage::aborted) co_return "";
         const boot_time now = platform::boot_now();
-        if (replayed_by(here, asked->to) >= lap_end) {
+        const lsn replayed = replayed_by(here, asked->to);
+        if (replayed >= lap_end) {
             last_lap = now - std::exchange(lap_begun, now);
             lap_end = here.server->last().wal_end;
             if (last_lap <= replay_lag_wanted) co_return "";
         }
-        const json facts = co_await facts_of_node(here, asked->to);
+        json facts = co_await facts_of_node(here, asked->to);
+        // A query that gets in the way for a moment is no reason to begin with a backlog.
+        if (facts.is_object()) facts.erase("replay_held_by");
         if (!should_catch_up(facts)) co_return "";
         const double behind = number_in(facts, "replay_bytes_behind").value_or(0);
+        if (behind > read_ahead_bytes) {
+            far_at = now;
+            far_position = replayed;
+        } else if (now - far_at >= read_ahead_patience && replayed > far_position) {
+            co_return "";
+        }
         if (behind < least) {
             least = behind;
             shrunk_at = now;

@@ -15,7 +15,10 @@ process_activity activity_of(const process::process_info& child, const std::stri
     found.role = role_of_title(title);
     if (found.role == server_role::session || found.role == server_role::other) return found;
     found.segment = segment_in_title(title);
-    parse_io_counters(process::read_proc(child.pid, "io"), found);
+    // The counters of the whole process include its children's, such as a restore_command that
+    // fetches the same file at every retry.
+    const std::string counters = "task/" + std::to_string(child.pid) + "/io";
+    parse_io_counters(process::read_proc(child.pid, counters.c_str()), found);
     const process_rest rest = rest_of(child.pid).value_or(process_rest{});
     found.sleeps = rest.sleeps;
     found.in_disk_wait = rest.state == 'D';

@@ -9,7 +9,7 @@ import psycopg2.extras
 import pytest
 from conftest import SETTINGS, Shelf, needs_product, with_all
 
-from lab import processes, slow_disk, versions
+from lab import processes, settings, slow_disk, versions
 from lab.lab import wait_for
 
 # Longer than the fixed limits of earlier releases: 10 s for the stop of a switchover, 60 s for a promotion.
@@ -44,7 +44,7 @@ def is_stopping(host):
 
 
 def child(host, title):
-    return next(pid for pid in host.backends() if title in " ".join(processes.arguments(pid)))
+    return next((pid for pid in host.backends() if title in " ".join(processes.arguments(pid))), None)
 
 
 def replay_for_a_while(standby):
@@ -73,9 +73,33 @@ def test_a_long_promotion_is_not_interrupted(trio, hosts):
     trio.start_daemon(primary)
 
 
+@with_all
+@pytest.mark.parametrize("hangs", [False, True])
+def test_crash_recovery_is_abandoned_for_a_slower_standby_only_when_it_hangs(trio, hosts, hangs):
+    primary, *standbys = hosts
+    primary.replctl("cluster", "settings", "recovery_limit", "3s")
+    slow_disk.make_backlog(primary, standbys, 90)
+    replay_for_a_while(standbys[0])
+    primary.sql("checkpoint", deadline=60)
+    slow_disk.write_wal(primary, 10)
+    slow_disk.slow_down(primary, "read")
+    logged = len(primary.log_text())
+    processes.send(child(primary, "walwriter"), signal.SIGKILL)
+    if hangs:
+        processes.send(wait_for(lambda: child(primary, "startup"), 20, "recovery begins"), signal.SIGSTOP)
+        wait_for(lambda: "recovery_limit" in primary.log_text()[logged:], 20, "recovery is abandoned")
+        slow_disk.restore(trio)
+    else:
+        wait_for(lambda: child(primary, "startup"), 20, "recovery begins")
+        wait_for(lambda: trio.primaries([primary]), 60, "recovery ends")
+        assert "stops accepting writes" not in primary.log_text()[logged:]
+        slow_disk.restore(trio)
+    trio.wait_healthy(90).replctl("cluster", "settings", "recovery_limit", "1min")
+
+
 def test_a_switchover_lets_its_target_catch_up_first(trio, hosts):
     primary, target, _ = hosts
-    with trio.writers(pace=0.05) as record:
+    with trio.writers() as record:
         slow_disk.make_backlog(primary, [target], 12)
         refused = target.replctl("standby", "switchover", "--wait", "1s", check=False)
         assert refused.code == 2 and "has not caught up within --wait" in refused.out + refused.err, refused
@@ -164,3 +188,44 @@ def test_a_promotion_wakes_the_wal_summarizer(new_lab):
         standby.sql("select pg_sleep(0.01)")
     primary.kill_postmaster()
     wait_for(lambda: lab.primaries([standby]), 10, "the standby is promoted")
+
+
+@with_all
+def test_a_promotion_yields_to_a_ready_standby_that_was_away(new_lab):
+    """Two witnesses, so that there is a majority without either standby."""
+    needs_product()
+    lab = new_lab()
+    slow_disk.install(lab)
+    primary, slow, ready = (lab.add(f"n{number}", number, postgres=slow_disk.SERVER) for number in (1, 2, 3))
+    for number in (8, 9):
+        lab.add(f"w{number}", number, role="witness")
+    lab.start(SETTINGS)
+    slow_disk.make_backlog(primary, [slow], 60)
+    replay_for_a_while(slow)
+    assert ready.stop_daemon() == 0
+    primary.power_off()
+    wait_for(lambda: "promotes its PostgreSQL" in slow.log_text(), 30, "the slow standby is elected")
+    lab.start_daemon(ready)
+    assert wait_for(lambda: lab.primaries([slow, ready]), 90, "a new primary") == [ready]
+
+
+@with_all
+def test_a_restart_outlasts_service_commands_that_give_up(new_lab):
+    needs_product()
+    lab = new_lab()
+    slow_disk.install(lab)
+    host = lab.add("n1", 1, postgres=slow_disk.SERVER)
+    pg_ctl = f"{lab.bin_dir}/pg_ctl -D {host.data} -s -t 1"
+    service = f"  service: {{start: '{pg_ctl} -l {host.dir}/log/start.log start', stop: '{pg_ctl} stop'}}\n"
+    settings.write_file(host.config, settings.repld_text(host).replace("postgres:\n", "postgres:\n" + service))
+    lab.start(dict(SETTINGS, on_crash="restart"))
+    slow_disk.make_shutdown_slow(host, 4)
+    host.replctl("cluster", "pause")
+    host.replctl("node", "service", "--action", "restart")
+    host.replctl("cluster", "resume")
+    slow_disk.write_wal(host, 4)
+    slow_disk.slow_down(host, "read")
+    host.kill_postmaster()
+    wait_for(lambda: "restarts it in place" in host.log_text(), 20, "it is restarted")
+    lab.wait_healthy(60)
+    assert "stops accepting writes" not in host.log_text()
