@@ -204,7 +204,8 @@ task<json> rejoin_failed(node_parts& here, std::string text) {
               text + ".",
               half ? "The data directory is half rewound: \"replctl node rejoin --allow clone\" "
                      "copies it afresh."
-                   : "repld tries again by itself where the setting \"rejoin\" allows it."};
+                   : "repld retries as far as the setting \"rejoin\" allows. If the cause is "
+                     "permanent, run \"replctl standby clone\"."};
     co_return refuse(why);
 }
 

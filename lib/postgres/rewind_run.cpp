@@ -92,7 +92,14 @@ task<result<rewind_outcome>> run_pg_rewind(std::filesystem::path bin_directory,
     out.needed = !not_needed;
     out.succeeded = ran->succeeded() || (rehearsal && copying);
     out.touched = copying && !rehearsal;
-    out.words = out.succeeded ? ran->output : process::describe(*ran) + "\n" + ran->output;
+    // What it printed before its first error is progress and debug output.
+    const auto error_at =
+        std::min(ran->output.find("pg_rewind: error: "), ran->output.find("pg_rewind: fatal: "));
+    if (error_at != std::string::npos)
+        out.words = ran->output.substr(error_at);
+    else if (!out.succeeded)
+        out.words = "pg_rewind " + process::describe(*ran) + "; its last line: " +
+                    ran->output.substr(ran->output.rfind('\n', ran->output.size() - 2) + 1);
     if (out.words.size() > 2000) out.words.erase(0, out.words.size() - 2000);
     while (!out.words.empty() && out.words.back() == '\n') out.words.pop_back();
     co_return out;

@@ -24,7 +24,7 @@ struct rewind_outcome {
     bool touched = true;  // the data directory may have been changed
     // The last common checkpoint. pg_rewind reads the local WAL from its record on. 0: not printed.
     wal_position checkpoint{};
-    std::string words{};  // the end of the output
+    std::string words{};  // why it failed
     // Only after a rehearsal: a folder that a clone has set aside and that pg_rewind would delete.
     std::string deletes{};
 };
