@@ -19,7 +19,11 @@ activity task_activity(const server_task& what) {
         return named("synchronous", "change synchronous_standby_names");
     if (std::holds_alternative<follow_upstream>(what))
         return named("follow", "point PostgreSQL at its upstream");
-    if (std::holds_alternative<rejoin_server>(what)) return named("rejoin", "rejoin the cluster");
+    if (std::holds_alternative<rejoin_server>(what))
+        return {"rejoin", "rejoin the cluster",
+                "repld keeps retrying. If the cause is permanent, such as missing WAL, run "
+                "\"replctl standby clone\" on that node.",
+                true};
     if (std::holds_alternative<promote_server>(what))
         return named("promotion", "promote PostgreSQL");
     if (std::holds_alternative<start_standby>(what) || std::holds_alternative<restart_server>(what))
