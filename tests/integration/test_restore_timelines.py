@@ -66,6 +66,18 @@ def test_a_time_in_the_replaced_history(story):
     assert steps == "a b" and shown["reached_timeline"] == 1
 
 
+def test_the_same_on_a_host_in_no_cluster(story):
+    """It has no history files before it has followed the newest timeline once."""
+    spare = story.lab.add("spare", 5, backup=story.primary.options["backup"])
+    try:
+        spare.initdb()
+        story.lab.start_daemon(spare)
+        assert inspect(spare, story.at["b"])[0] == "a b"
+    finally:
+        spare.close()
+        del story.lab.hosts["spare"]
+
+
 def test_a_backup_of_the_replaced_history_is_passed_over(story):
     steps, shown = inspect(story.standby, story.at["d"])
     assert steps == "a d" and shown["backup"].endswith("/first")

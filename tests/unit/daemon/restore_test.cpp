@@ -173,6 +173,8 @@ TEST_CASE("restore: every word of a tool's command line is quoted") {
           "pgbackrest --config=/x --stanza='main' --pg1-path='/d' --set='x' "
           "--tablespace-map-all='/t' --target-timeline=3 --log-level-console=detail restore");
     CHECK(places_tablespaces(tool));
+    b.bad_pages = true;
+    CHECK(restore_line(tool, b, "/d", "/t", 0).starts_with("PGBACKREST_CHECKSUM_PAGE_ERROR=n pg"));
 }
 
 TEST_CASE("restore: the archive that a tool reads is known by its name") {
