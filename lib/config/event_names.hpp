@@ -8,7 +8,8 @@ namespace repld::config {
 // Each is followed by a space.
 inline constexpr std::string_view event_names =
     "archive_refused archived catch_up clock_jump cluster_cleanup cluster_created commits_held "
-    "commits_released could_not_follow elected election election_deferred failover_limit "
+    "commits_released could_not_follow elected election election_deferred era_ended "
+    "failover_limit "
     "failovers_acknowledged fence fence_command fence_command_failed fence_failed follow_failed "
     "force_quorum guard_answers guard_attached guard_back guard_failed guard_fenced guard_lost "
     "guard_silent hook hook_failed key_changed login_refused login_works namesake node_adopted "
