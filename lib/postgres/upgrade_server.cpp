@@ -1,6 +1,9 @@
 #include "postgres/upgrade_server.hpp"
 
+#include <algorithm>
+#include <array>
 #include <memory>
+#include <sstream>
 #include <utility>
 #include <vector>
 
@@ -28,6 +31,19 @@ std::string shell_word(const std::string& text) {
     return word + "'";
 }
 
+// Leaves out what every such start logs.
+std::string unusual_messages(const std::string& log) {
+    constexpr std::array routine{"starting PostgreSQL", "listening on Unix socket",
+                                 "external PID file", "database system is shut down"};
+    std::string messages;
+    std::istringstream lines(log);
+    for (std::string line; std::getline(lines, line);)
+        if (std::none_of(routine.begin(), routine.end(),
+                         [&](const char* text) { return line.find(text) != std::string::npos; }))
+            messages += (messages.empty() ? "" : "\n") + line;
+    return messages;
+}
+
 task<result<void>> control_private(private_server server, std::vector<std::string> action) {
     const std::filesystem::path log = server.new_data / private_log_name;
     const std::string purpose = action.front() + " PostgreSQL";
@@ -43,13 +59,12 @@ task<result<void>> control_private(private_server server, std::vector<std::strin
     if (done) co_return result<void>();
     const auto messages = std::make_shared<std::string>();
     std::function<result<void>()> read = [log, messages] {
-        *messages = file_tail(log, private_log_bytes);
+        *messages = unusual_messages(file_tail(log, private_log_bytes));
         return result<void>();
     };
     const auto was_read = co_await server.disk(std::move(read), private_log_limit);
     error why = done.error();
     if (was_read && !messages->empty()) why.detail = *messages;
-    while (why.detail.ends_with('\n')) why.detail.pop_back();
     why.detail = logging::redact(why.detail);
     co_return why;
 }
