@@ -95,8 +95,8 @@ std::optional<read_time> read_moment(const std::string& text) {
         const auto rest = words_of(end);
         if (form != "%Y-%m-%d" || rest.size() > 1) continue;
         if (rest.empty()) return found;
-        // A day and a zone.
-        const bool attached = *end == 'Z' || *end == '+' || (*end == '-' && is_digit(end[1]));
+        // A day and a zone. "2026-03-01-1405" is more likely a name or a time than an offset.
+        const bool attached = *end == 'Z' || *end == '+';
         if ((*end != ' ' && !attached) || (*end == ' ' && is_digit(rest[0][0]))) continue;
         found.zone = rest.front();
         return found;

@@ -15,7 +15,7 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
     context.feed = [this](event e) {
         task_outcomes.see(e, platform::boot_now());
         if (auto* observed = std::get_if<server_seen>(&e)) {
-            observed->seen.shutting_down = board.shutting_down();
+            observed->seen.shutting_down = board.shutting_down(platform::boot_now());
             check_synchronous(health, leads() ? state() : nullptr, observed->seen);
         }
         core.feed(std::move(e));

@@ -190,9 +190,19 @@ task<result<void>> pooler::pause() {
 }
 
 task<result<void>> pooler::resume(std::vector<std::string> names) {
+    result<void> outcome;
+    // First where each was paused: processes with the same settings cannot be told apart.
+    for (std::size_t i = 0; i < sessions_.size(); ++i) {
+        const std::string paused = sessions_[i].database;
+        postgres::connection* console = sessions_[i].console.get();
+        if (console == nullptr || !console->usable() ||
+            std::find(names.begin(), names.end(), paused) == names.end())
+            continue;
+        auto done = co_await postgres::resume_database(*console, paused, console_limit);
+        if (!done) outcome = std::move(done);
+    }
     const auto there = co_await consoles();
     if (!there) co_return there.error();
-    result<void> outcome;
     for (postgres::connection* console : *there)
         for (const std::string& each : names) {
             auto done = co_await postgres::resume_database(*console, each, console_limit);

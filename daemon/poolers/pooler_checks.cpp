@@ -43,8 +43,10 @@ task<json> pooler_facts(std::vector<config::pooler_section> poolers) {
                 return other && (*other)["listen_port"] == port;
             });
             one["missing_limits"] = missing_tcp_limits(*found[i]);
-            one["may_have_siblings"] =
-                (*found[i])["so_reuseport"] == "1" && !is_tcp_console(poolers[i]) && consoles == 1;
+            const bool anonymous =
+                (*found[i])["unix_socket_dir"].empty() && (*found[i])["pidfile"].empty();
+            one["may_have_siblings"] = (*found[i])["so_reuseport"] == "1" &&
+                                       (is_tcp_console(poolers[i]) ? anonymous : consoles == 1);
         } else {
             one["failure"] = logging::redact(found[i].error().message);
             one["aborts"] = aborts_unpaused(poolers[i], found[i].error());
@@ -124,7 +126,8 @@ std::vector<doctor_finding> examine_poolers(const member& m, const json& facts) 
                              fmt::format("{} has so_reuseport, and repld neither pauses nor "
                                          "reroutes other processes on its port",
                                          name),
-                             "List the Unix socket of each process under poolers in repld.yaml."});
+                             "Give each process its own Unix socket, and list those under poolers "
+                             "in repld.yaml."});
         if (found.size() == before && !one.contains("failure"))
             found.push_back({m.id, "pooler", level::ok, name + " answers and has TCP timeouts"});
     }

@@ -12,6 +12,7 @@ namespace repld {
 
 namespace {
 
+constexpr duration blocked_commit = std::chrono::seconds(5);
 const activity synchronous_commits{"synchronous", "provide synchronous replication", "", true};
 
 result<void> judge_synchronous(const cluster_state& state, const server_observation& seen) {
@@ -27,6 +28,11 @@ result<void> judge_synchronous(const cluster_state& state, const server_observat
                         "standbys are streaming",
                         streaming, wanted),
             "", "Join or start a standby, or run \"replctl cluster settings strict off\"."};
+    if (state.settings.strict && seen.longest_commit_wait >= blocked_commit)
+        return error{
+            errc::refused,
+            "commits are blocked, because strict is on and the standbys do not confirm them", "",
+            "See their lag in \"replctl cluster show\"."};
     const unsigned guaranteed = state.sync ? state.sync->slack() : 0;
     if (guaranteed >= wanted) return {};
     if (streaming > guaranteed)
@@ -83,7 +89,7 @@ std::vector<host_trouble> judge_configuration(const nlohmann::json& facts,
         found.push_back({"repld has commented out invalid configuration to reload PostgreSQL: " +
                              describe(disabled),
                          fmt::format("Fix or delete the lines that begin with \"{}\", and review "
-                                     "any that repld has added at the end of the file.",
+                                     "any that repld has added at the top of the file.",
                                      postgres::disabled_mark),
                          "files"});
     const std::string place = text_in(facts, "local_commits");

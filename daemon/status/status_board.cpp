@@ -85,10 +85,12 @@ std::optional<wal_position> status_board::primary_end(boot_time since) const {
     return newest;
 }
 
-node_set status_board::shutting_down() const {
+node_set status_board::shutting_down(boot_time now) const {
+    // After a reboot PostgreSQL may stream again while repld stays down.
+    constexpr duration announcement_counts = std::chrono::seconds(30);
     node_set ids;
     for (const auto& [id, one] : rows_)
-        if (one.status.shutting_down) ids.insert(id);
+        if (one.status.shutting_down && now - one.told_at < announcement_counts) ids.insert(id);
     return ids;
 }
 

@@ -46,7 +46,7 @@ public:
     // the one on the later timeline.
     [[nodiscard]] std::optional<wal_position> primary_end(boot_time since) const;
     // The nodes whose last status announced the shutdown of their host.
-    [[nodiscard]] node_set shutting_down() const;
+    [[nodiscard]] node_set shutting_down(boot_time now) const;
 
     // cluster_show.cpp: the content of `replctl cluster show`. Precondition: the node is in a
     // cluster.

@@ -172,7 +172,7 @@ void flush_progress::see(lsn flushed, lsn end, boot_time at, duration waited) {
 }
 
 bool flush_progress::silent_for(duration limit) const {
-    return owes_since_ && seen_at_ - *owes_since_ >= limit;
+    return stalled_ && seen_at_ - *owes_since_ >= limit;
 }
 
 }  // namespace repld

@@ -33,7 +33,7 @@ SELECT coalesce(json_agg(json_build_object('file', coalesce(f.sourcefile, ''),
 // The values in force that the next reload would drop, since their files no longer set them.
 constexpr const char* orphaned_values_query = R"(
 WITH f AS MATERIALIZED (SELECT * FROM pg_catalog.pg_show_all_file_settings())
-SELECT s.name, s.reset_val FROM pg_catalog.pg_show_all_settings() s
+SELECT s.name, s.reset_val, s.sourcefile FROM pg_catalog.pg_show_all_settings() s
   WHERE s.source = 'configuration file' AND s.sourcefile NOT LIKE '%/postgresql.auto.conf'
     AND NOT EXISTS (SELECT FROM f WHERE lower(f.name) = lower(s.name)
                     AND f.sourcefile NOT LIKE '%/postgresql.auto.conf'))";
@@ -51,20 +51,35 @@ error reload_is_blocked(const std::vector<config_error>& errors, const std::stri
 
 using text_edit = std::function<std::optional<std::string>(std::string)>;
 
-// Follows a symbolic link and keeps the mode. A file that this user may not write is left alone,
-// although a rename could replace it.
-result<void> edit_config_file(const std::string& file, const text_edit& edit) {
+// Follows a symbolic link, and keeps the group and the bits of the mode that `mode_mask` allows. A
+// file that this user does not own or may not write is left alone, although a rename could replace
+// it.
+result<void> edit_config_file(const std::string& file, const text_edit& edit,
+                              mode_t mode_mask = 07777U) {
     std::error_code failed;
     const auto path = std::filesystem::canonical(file, failed);
     struct stat status {};
     if (failed || ::stat(path.c_str(), &status) != 0 || ::access(path.c_str(), W_OK) != 0)
         return platform::os_error("could not write file \"" + file + "\"",
                                   failed ? failed.value() : errno);
+    if (status.st_uid != ::geteuid())
+        return error{errc::refused, "file \"" + file + "\" belongs to another user"};
     auto text = platform::read_file(path, config_file_bytes_max);
     if (!text) return text.error();
     const auto edited = edit(std::move(*text));
     if (!edited) return error{errc::refused, "file \"" + file + "\" has changed meanwhile"};
-    return platform::write_file_durably(path, *edited, status.st_mode & 07777U);
+    // Not "FILE.new", which the owner may have staged.
+    const std::string staged = path.string() + ".repld";
+    if (auto written = platform::write_file_durably(staged, *edited, status.st_mode & mode_mask);
+        !written)
+        return written;
+    if (::chown(staged.c_str(), status.st_uid, status.st_gid) != 0 ||
+        ::rename(staged.c_str(), path.c_str()) != 0) {
+        const int number = errno;
+        ::unlink(staged.c_str());
+        return platform::os_error("could not replace file \"" + file + "\"", number);
+    }
+    return platform::sync_directory(path.parent_path());
 }
 
 }  // namespace
@@ -131,6 +146,7 @@ std::vector<config_error> find_disabled_lines(const std::set<std::string>& files
 
 task<result<void>> running_settings::reload_unedited(boot_time deadline) {
     if (server_.is_shut_out()) co_return co_await server_.signal(SIGHUP, until(deadline));
+    if (const auto kept = co_await keep_running_values(deadline); !kept) co_return kept;
     // The signal comes first: the server reads its files while this session does.
     std::string sql = "SELECT pg_reload_conf(), " + config_errors_sql() + " AS errors";
     const auto rows = co_await link_.statement_until(std::move(sql), deadline);
@@ -151,7 +167,7 @@ task<result<void>> running_settings::force_reload(boot_time deadline) {
 // True if it has edited a file. PostgreSQL reports some errors only once others are gone, so it is
 // asked again after each edit.
 task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) {
-    std::string edited_file;
+    bool edited = false;
     for (int round = 0; round < repair_rounds_max; ++round) {
         std::string sql = "SELECT " + config_errors_sql() + " AS errors";
         const auto rows = co_await link_.statement_until(std::move(sql), deadline);
@@ -167,7 +183,10 @@ task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) 
                 return disable_line(std::move(text), wrong);
             });
         };
+        const bool first = edited_file_.empty();
+        if (first) edited_file_ = wrong.file;
         const auto done = co_await server_.disk.run(std::move(edit), until(deadline));
+        if (!done && first && done.error().code != errc::timed_out) edited_file_.clear();
         if (!done)
             co_return reload_is_blocked(
                 errors, "; repld cannot comment the line out: " + words_of(done.error()));
@@ -175,29 +194,34 @@ task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) 
                      "commenting out a configuration line that makes PostgreSQL ignore every "
                      "reload: " +
                          describe(std::vector{wrong}));
-        if (edited_file.empty()) edited_file = wrong.file;
+        edited = true;
     }
-    if (edited_file.empty()) co_return false;
-    const auto kept = co_await keep_running_values(edited_file, deadline);
-    if (!kept) co_return kept.error();
-    co_return true;
+    co_return edited;
 }
 
 // The faulty line may have replaced a good one, as "sssl = on" or an archive_command without its
 // quotes would. The reload must not reset that parameter to its default.
-task<result<void>> running_settings::keep_running_values(std::string file, boot_time deadline) {
+task<result<void>> running_settings::keep_running_values(boot_time deadline) {
+    if (edited_file_.empty()) co_return result<void>{};
+    const std::string file = edited_file_;
     const auto rows = co_await link_.statement_until(orphaned_values_query, deadline);
     if (!rows) co_return rows.error();
     std::string lines;
-    for (std::size_t row = 0; row < rows->size(); ++row)
+    mode_t mode_mask = 07777U;
+    for (std::size_t row = 0; row < rows->size(); ++row) {
         lines += rows->text(row, "name") + " = " + quote_setting(rows->text(row, "reset_val")) +
                  "  # added by repld: the value in force\n";
-    if (lines.empty()) co_return result<void>{};
-    std::function<result<void>()> append = [file, lines] {
-        return edit_config_file(
-            file, [&](const std::string& text) { return std::optional(text + lines); });
+        // A file that is no longer included may have been a private one.
+        if (rows->text(row, "sourcefile") != file) mode_mask = 0600U;
+    }
+    // At the top, so that the owner's corrected line wins.
+    std::function<result<void>()> prepend = [file, lines, mode_mask] {
+        const text_edit edit = [&](const std::string& text) { return std::optional(lines + text); };
+        return lines.empty() ? result<void>{} : edit_config_file(file, edit, mode_mask);
     };
-    co_return co_await server_.disk.run(std::move(append), until(deadline));
+    auto kept = co_await server_.disk.run(std::move(prepend), until(deadline));
+    if (kept || kept.error().code != errc::timed_out) edited_file_.clear();
+    co_return kept;
 }
 
 }  // namespace repld::postgres

@@ -25,11 +25,12 @@ private:
     // server_reload_errors.cpp
     task<result<void>> force_reload(boot_time deadline);
     task<result<bool>> disable_blocking_lines(boot_time deadline);
-    task<result<void>> keep_running_values(std::string file, boot_time deadline);
+    task<result<void>> keep_running_values(boot_time deadline);
     task<result<bool>> alter_system_works(boot_time deadline);
 
     server_base& server_;
     kept_link& link_;
+    std::string edited_file_;  // a line was disabled there, and its running value is yet to be kept
 };
 
 }  // namespace repld::postgres

@@ -216,4 +216,5 @@ TEST_CASE("R21 a stall is dated by the commits that wait, and a reconnection is 
     // A long statement does not date it before the last look.
     p.see(lsn{250}, lsn{300}, at(5000), milliseconds(60000));
     CHECK(p.owes_since() == at(4000));
+    CHECK_FALSE(p.silent_for(milliseconds(500)));  // it has just moved
 }
