@@ -47,15 +47,17 @@ void see_waiting(lone_node& n, std::optional<wal_position> lacks) {
 }
 
 // Node 4 leads on timeline 3, which leaves that of node 1 at 6000.
-lone_node led_by_4(rejoin_policy allowed, bool rejoining = false) {
+cluster_state value_of_4(rejoin_policy allowed) {
     cluster_state value = agreed(6, 4);
     value.settings.rejoin = allowed;
     value.timelines.push_back({2, 1, lsn{4000}, {1, 1}});
     value.timelines.push_back({3, 2, lsn{6000}, {5, 4}});
-    auto on_disk = stored(2);
-    on_disk.rejoining = rejoining;
-    lone_node n(on_disk);
-    n.receive(4, lone_node::accept_of(4, 5, 1, value));
+    return value;
+}
+
+lone_node led_by_4(rejoin_policy allowed) {
+    lone_node n(stored(2));
+    n.receive(4, lone_node::accept_of(4, 5, 1, value_of_4(allowed)));
     n.task_done(true, at_lsn(5000));
     see_state(n, server_state::starting);
     n.receive(4, lone_node::heartbeat_of(4, 5, 2, true));
@@ -133,7 +135,12 @@ TEST_CASE("a rewound server whose source was lost is cloned, where that is allow
         CHECK(n.daemon.durable().voided != 0);  // R25
     }
     SECTION("not allowed, but repld's own rewind has discarded its WAL already") {
-        lone_node n = led_by_4(rejoin_policy::rewind, true);
+        lone_node n = ended_for_4();
+        see_state(n, server_state::starting);
+        n.receive(4, lone_node::accept_of(4, 5, 1, value_of_4(rejoin_policy::rewind)));
+        n.receive(4, lone_node::heartbeat_of(4, 5, 2, true));
+        n.pass(2s);
+        n.receive(4, lone_node::heartbeat_of(4, 5, 3, true));
         see_waiting(n, at_lsn(7000, 2));
         n.pass(20ms);
         REQUIRE(n.last_task<fence_server>() != nullptr);
