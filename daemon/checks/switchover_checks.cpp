@@ -20,7 +20,7 @@ namespace {
 // A standby that has lost its primary tries again every 5 s (wal_retrieve_retry_interval).
 constexpr duration standbys_return_within = std::chrono::seconds(10);
 // Even a slow disk replays this in a moment.
-constexpr double backlog_bytes_negligible = 64.0 * 1024;
+constexpr double backlog_bytes_negligible = 2.0 * 1024;
 constexpr double free_bytes_least = 64.0 * 1024 * 1024;
 constexpr double free_bytes_wanted = 1024.0 * 1024 * 1024;
 

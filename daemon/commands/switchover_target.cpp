@@ -22,10 +22,8 @@ constexpr duration replay_poll_interval = std::chrono::milliseconds(200);
 constexpr duration replay_stall_limit = std::chrono::seconds(15);
 constexpr duration replay_lag_wanted = std::chrono::milliseconds(400);
 constexpr duration replay_lag_tolerated = std::chrono::seconds(1);
-// From 15 on, a busy standby replays up to wal_decode_buffer_size behind what it has read. That
-// backlog stays for as long as WAL keeps arriving, and is gone a moment after the last write.
-constexpr double read_ahead_bytes = 576.0 * 1024;
-constexpr duration read_ahead_patience = std::chrono::seconds(2);
+// Laps in a row that are no faster than the best. One slow lap may be a VACUUM.
+constexpr unsigned slow_laps_max = 3;
 
 // As its walsender has last heard. That is current while the primary writes.
 lsn replayed_by(const node_parts& here, node_id id) {
@@ -64,53 +62,57 @@ void report_wait(node_parts& here, asked_switchover& asked, const net::progress_
     publish_status(here);
 }
 
-// Under load there is always a backlog, so replay is timed in laps: each ends when the target has
-// replayed what the primary had written at its beginning.
+// Bytes say little about time: each 60-byte record of a VACUUM may cost a random read. So replay is
+// timed in laps, each of which ends when the target has replayed what the primary had written at
+// its beginning.
 task<std::string> wait_for_replay(node_parts& here, std::shared_ptr<asked_switchover> asked,
                                   wait_limit limit, net::progress_sink progress) {
     asio::steady_timer pause(here.loop);
     const std::string name = here.quoted_name(asked->to);
     double least = std::numeric_limits<double>::max();
+    lsn furthest{};
     boot_time shrunk_at = platform::boot_now();
-    boot_time reported_at{};
+    boot_time advanced_at = shrunk_at;
     boot_time lap_begun = shrunk_at;
+    boot_time reported_at{};
     lsn lap_end = here.server->last().wal_end;
     duration last_lap = duration::max();
-    // The last poll at which the backlog was more than the read-ahead, and the position then.
-    boot_time far_at = shrunk_at;
-    lsn far_position = replayed_by(here, asked->to);
+    duration best_lap = duration::max();
+    unsigned slow_laps = 0;
     for (;;) {
         pause.expires_after(replay_poll_interval);
         co_await pause.async_wait(as_result);
         co_await here.server->look();
         if (!here.leads() || asked->at == asked_switchover::stage::aborted) co_return "";
         const boot_time now = platform::boot_now();
+        const auto max_lag = static_cast<double>(here.state()->settings.max_lag_bytes);
         const lsn replayed = replayed_by(here, asked->to);
         if (replayed >= lap_end) {
             last_lap = now - std::exchange(lap_begun, now);
             lap_end = here.server->last().wal_end;
             if (last_lap <= replay_lag_wanted) co_return "";
+            slow_laps = last_lap < best_lap ? 0 : slow_laps + 1;
+            best_lap = std::min(best_lap, last_lap);
         }
         json facts = co_await facts_of_node(here, asked->to);
         // A query that gets in the way for a moment is no reason to begin with a backlog.
         if (facts.is_object()) facts.erase("replay_held_by");
         if (!should_catch_up(facts)) co_return "";
         const double behind = number_in(facts, "replay_bytes_behind").value_or(0);
-        if (behind > read_ahead_bytes) {
-            far_at = now;
-            far_position = replayed;
-        } else if (now - far_at >= read_ahead_patience && replayed > far_position) {
-            co_return "";
-        }
-        if (behind < least) {
-            least = behind;
-            shrunk_at = now;
+        if (behind < least) shrunk_at = now;
+        if (behind < least || replayed > furthest) {
+            advanced_at = now;
             limit.note_progress();
         }
-        const bool stalled = now - shrunk_at >= replay_stall_limit;
-        if (stalled || now >= limit.at()) {
+        least = std::min(least, behind);
+        furthest = std::max(furthest, replayed);
+        const bool falls_behind = now - shrunk_at >= replay_stall_limit &&
+                                  (slow_laps >= slow_laps_max || behind > least + max_lag);
+        const bool stalled = now - advanced_at >= replay_stall_limit;
+        if (stalled) co_return "its replay makes no progress";
+        if (falls_behind || now >= limit.at()) {
             if (std::max(last_lap, now - lap_begun) <= replay_lag_tolerated) co_return "";
-            co_return stalled ? "it is not catching up" : "it has not caught up within --wait";
+            co_return falls_behind ? "it is not catching up" : "it has not caught up within --wait";
         }
         if (now - reported_at >= switchover_report_interval) {
             reported_at = now;

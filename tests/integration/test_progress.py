@@ -110,6 +110,15 @@ def test_a_switchover_lets_its_target_catch_up_first(trio, hosts):
     assert not record.lost(target)
 
 
+@with_all
+def test_a_forced_switchover_to_a_backlog_is_completed(trio, hosts):
+    """The old primary would be writable sooner, but the operator has chosen."""
+    primary, target, _ = hosts
+    slow_disk.make_backlog(primary, [target], 15)
+    target.replctl("standby", "switchover", "--force", "--wait", "1s", check=False)
+    assert wait_for(lambda: [host for host in trio.primaries() if host is not primary], 60, "a new primary") == [target]
+
+
 def test_a_switchover_outlasts_a_slow_shutdown_checkpoint(trio, hosts):
     primary, target, _ = hosts
     slow_disk.make_shutdown_slow(primary, SLOW_STOP)

@@ -154,6 +154,17 @@ TEST_CASE("R42: a promotion yields to a standby with the same WAL, and is fenced
     CHECK(l.n.last<release>(1) != nullptr);
 }
 
+TEST_CASE("R42: a promotion that an operator asked for does not yield") {
+    slow_leader l;
+    l.n.pass(7s);
+    l.n.feed(operator_request{7, stand_for_election{}});
+    l.n.pass(2s);
+    l.begin_promotion();
+    l.position_of_1 = at_lsn(5000);
+    l.see_for(1min, being_promoted(10min));
+    CHECK_FALSE(l.is_fenced());
+}
+
 TEST_CASE("R42: the end of the lease does not wait for progress") {
     slow_leader l;
     l.begin_promotion();
