@@ -20,6 +20,7 @@ using namespace std::chrono_literals;
 constexpr duration afterwards = 1s;
 constexpr duration stop_look_again = 2ms;
 constexpr duration statistics_limit = 100ms;
+constexpr const char* archiver_is_busy = "the archiver has not archived all WAL";
 
 bool has_child(pid_t postmaster, server_role role) {
     const auto children = process::children_of(postmaster);
@@ -46,7 +47,8 @@ result<stored_control> final_checkpoint(const std::filesystem::path& data_direct
 
 }  // namespace
 
-// The archiver gets time to finish: no other node archives the rest of its WAL.
+// The archiver gets time to finish: no other node archives the rest of its WAL. Its progress does
+// not move the deadline: its backlog may take hours, and the server can restart at once by then.
 task<result<stored_control>> watched_stop::await_checkpoint(
     const process::process_watch& postmaster, pid_t pid, shutdown_deadline& deadline) {
     // All of this off the event loop: finding the children takes a scan of /proc.
@@ -54,13 +56,14 @@ task<result<stored_control>> watched_stop::await_checkpoint(
                                                     pid] {
         auto found = final_checkpoint(directory);
         if (found && has_child(pid, server_role::archiver))
-            found = error{errc::refused, "the archiver has not archived all WAL"};
+            found = error{errc::refused, archiver_is_busy};
         return found;
     };
     while (!postmaster.dead() && !passed(deadline.at())) {
         co_await until_dead(postmaster, std::min(until(deadline.at()), stop_look_again));
         auto found = co_await server_.looking.run(look, until(deadline.at()));
         if (found) co_return found;
+        if (found.error().message == archiver_is_busy) deadline.fix();
         co_await deadline.poll();
     }
     co_return error{errc::timed_out, "there is no shutdown checkpoint yet"};

@@ -142,7 +142,8 @@ task<result<void>> local_server::stop(stop_mode mode, duration limit) {
                 co_return done;
         }
     } else {
-        auto sent = co_await held->signal(mode == stop_mode::fast ? SIGINT : SIGQUIT, limit);
+        const int number = mode == stop_mode::fast ? SIGINT : SIGQUIT;
+        auto sent = co_await held->signal(number, limit);
         if (!sent) co_return sent;
     }
     do {

@@ -143,7 +143,19 @@ def test_a_shutdown_that_hangs_undoes_the_switchover(trio, hosts):
         wait_for(lambda: is_stopping(primary), 60, "the shutdown begins")
         processes.send(checkpointer, signal.SIGSTOP)
         undone = running.result()
-    assert undone.code == 5 and "makes no progress" in undone.err, undone
+    assert undone.code == 5 and "does not finish" in undone.err, undone
+    assert trio.primary() is primary
+
+
+def test_an_abort_ends_a_slow_shutdown(trio, hosts):
+    primary, target, _ = hosts
+    slow_disk.make_shutdown_slow(primary, 40)
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(target.replctl, "standby", "switchover", check=False, limit=120)
+        wait_for(lambda: is_stopping(primary), 60, "the shutdown begins")
+        primary.replctl("cluster", "abort")
+        undone = running.result()
+    assert undone.code == 5 and "aborted" in undone.err and undone.seconds < 30, undone
     assert trio.primary() is primary
 
 
@@ -238,3 +250,19 @@ def test_a_restart_outlasts_service_commands_that_give_up(new_lab):
     wait_for(lambda: "restarts it in place" in host.log_text(), 20, "it is restarted")
     lab.wait_healthy(60)
     assert "stops accepting writes" not in host.log_text()
+
+
+@with_all
+def test_a_switchover_does_not_wait_for_a_long_archive_backlog(new_lab):
+    needs_product()
+    lab = new_lab()
+    lab.build(data=2, witness=True, settings_=SETTINGS, options={"postgres": {"archive_mode": "on", "archive_command": "'true'"}})
+    primary, target = lab["n1"], lab["n2"]
+    primary.sql("alter system set archive_command = 'sleep 4'")
+    primary.sql("select pg_reload_conf()")
+    for _ in range(12):
+        primary.sql("select pg_logical_emit_message(true, 'lab', ''), pg_switch_wal()", deadline=30)
+    slow_disk.make_backlog(primary, [target], 0.1)
+    undone = target.replctl("standby", "switchover", "--force", check=False, limit=120)
+    assert undone.code == 5 and undone.seconds < 30, undone
+    assert lab.primary() is primary

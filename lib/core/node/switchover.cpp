@@ -11,6 +11,8 @@ namespace {
 
 constexpr duration checkpoint_limit = std::chrono::minutes(5);
 constexpr duration stop_stall_limit = std::chrono::seconds(10);
+// A shutdown cannot be called back. Killing it costs a crash recovery, and the unlogged tables.
+constexpr duration aborted_stop_limit = std::chrono::seconds(2);
 constexpr duration receive_limit = std::chrono::seconds(2);
 constexpr duration successor_limit = std::chrono::milliseconds(400);
 constexpr duration undo_limit = std::chrono::seconds(30);
@@ -31,9 +33,8 @@ switchover::switchover(const node_config& config, outbox& out, own_server& postg
       rules_(rules) {}
 
 void switchover::wake(alarm& next) const {
-    if (!work_.stopped) return;
-    next.at(work_.ask_again);
-    next.at(work_.deadline);
+    if (work_.stopped) next.at(work_.ask_again);
+    if (work_.stopped || !work_.undone.empty()) next.at(work_.deadline);
 }
 
 // Why `to` cannot take over now; nothing when it can.
@@ -128,6 +129,7 @@ void switchover::request(std::uint64_t id, const abort_switchover& r) {
     out_.put(reply{id, {}});
     const std::string why = "aborted" + (r.by.empty() ? "" : " by " + r.by);
     if (work_.stopped) return start_again(why);
+    if (work_.undone.empty()) work_.deadline = now_ + aborted_stop_limit;
     work_.undone = why;
     drive();
 }
@@ -135,6 +137,9 @@ void switchover::request(std::uint64_t id, const abort_switchover& r) {
 // --- its phases, in this order ------------------------------------------------------------------
 
 void switchover::drive() {
+    if (reign_.is(reign::phase::leading) && postgres_.doing<stop_server>() != nullptr &&
+        !work_.undone.empty() && work_.undone_at == boot_time{} && now_ >= work_.deadline)
+        return start_again(std::string(work_.undone));
     if (!reign_.is(reign::phase::leading) || !rounds_.committed() ||
         !rounds_.committed()->switchover || rounds_.proposal() || postgres_.is_busy() ||
         reign_.is_reclaiming() || work_.undone_at != boot_time{})
