@@ -65,7 +65,7 @@ task<server_task_done> server_host::one(stop_server t) {
     if (!report) co_return failed(report.error());
     if (!report->stopped) {
         const char* cause =
-            t.follows_progress ? "the shutdown makes no progress: " : "--timeout has expired: ";
+            t.follows_progress ? "the shutdown does not finish: " : "--timeout has expired: ";
         error why{errc::timed_out, cause + report->kept_by};
         co_return failed(why);
     }

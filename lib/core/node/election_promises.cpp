@@ -209,7 +209,6 @@ void election::win(const candidacy& c, const accepted_value& basis) {
     value.timelines.push_back({next, c.position.timeline, c.position.end, c.under});
     if (value.timelines.size() > timelines_max)
         value.timelines.erase(value.timelines.begin(), value.timelines.end() - timelines_max);
-    mandate_.end();
     std::vector<std::pair<std::string, std::string>> evidence;
     for (const auto& [id, p] : c.promises)
         evidence.emplace_back(durable_.name_of(id), p.promised ? "promised" : p.reason);
@@ -227,6 +226,7 @@ void election::win(const candidacy& c, const accepted_value& basis) {
     }
     out_.say(severity::notice, "elected", std::move(text), std::move(evidence));
     leader_.be_elected(c.under, c.attempt, std::move(value));
+    mandate_.end();  // only now: the promotion notes whether an operator chose this node (R42)
 }
 
 }  // namespace repld
