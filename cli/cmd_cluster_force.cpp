@@ -24,7 +24,7 @@ exit_code run_force(session& s, const force_options& options) {
         const exit_code sure = confirm_consequences(s, question, "Forcing a quorum means:");
         if (sure != exit_code::done) return sure;
     }
-    auto [code, answer] = ask(s, question, {force_limit});
+    auto [code, answer] = ask(s, question, {force_limit, force_limit});
     if (!answer) return code;
     if (options.dry_run) show_consequences(s, answer->result);
     show_outcome(s, answer->result);

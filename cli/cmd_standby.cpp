@@ -131,18 +131,19 @@ exit_code run_promote(session& s, const promote_options& options) {
     question.args = {{"dry_run", options.dry_run}};
     if (options.force) question.args["force"] = true;
     if (options.accept_data_loss) question.args["accept_data_loss"] = true;
-    duration limit = std::chrono::seconds(60);
     if (!options.wait.empty()) {
         const auto seconds = seconds_of(s, "--wait", options.wait);
         if (!seconds) return exit_code::usage;
         question.args["wait_seconds"] = *seconds;
-        limit = std::chrono::seconds(*seconds);
     }
     if (options.accept_data_loss && !options.yes && !options.dry_run) {
         const exit_code sure = confirm_consequences(s, question, "Accepting data loss means:");
         if (sure != exit_code::done) return sure;
     }
-    auto [code, answer] = ask(s, question, {limit + std::chrono::seconds(15)});
+    progress_display display(isatty(STDERR_FILENO) == 1);
+    // A daemon of an older release reports no progress.
+    const duration silence = std::chrono::seconds(question.args.value("wait_seconds", 60) + 15);
+    auto [code, answer] = ask(s, question, {silence, silence}, &display);
     if (!answer) return code;
     if (options.dry_run || options.accept_data_loss) show_consequences(s, answer->result);
     show_outcome(s, answer->result);
@@ -155,7 +156,9 @@ void add_promote(CLI::App* group, command& chosen) {
                             "is not automatic.",
                             "replctl standby promote");
     auto options = std::make_shared<promote_options>();
-    app->add_option("--wait", options->wait, "how long to wait for the end (default 1min)")
+    app->add_option(
+           "--wait", options->wait,
+           "how long to wait for the end (default: 1min, or as long as the promotion advances)")
         ->type_name("TIME");
     app->add_flag("-F,--force", options->force,
                   "also if its priority is 0 or it is being removed, or if it was restored and a "

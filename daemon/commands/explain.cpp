@@ -115,9 +115,10 @@ json own_explanation(const node_parts& here, const std::vector<std::string>& of_
             {"decisions", std::move(decisions)}};
 }
 
-// `told`: of every node that answered, this one included.
-json cluster_sentences(const node_parts& here, const std::map<node_id, json>& told) {
-    const cluster_state& s = *here.state();
+// `s`: the newest value, which this node may have missed. `told`: of every node that answered, this
+// one included.
+json cluster_sentences(const node_parts& here, const cluster_state& s,
+                       const std::map<node_id, json>& told) {
     json lines = json::array();
     node_id leads = 0;
     for (const auto& [id, node] : told)
@@ -148,6 +149,9 @@ json cluster_sentences(const node_parts& here, const std::map<node_id, json>& to
         if (!told.contains(m.id)) silent += (silent.empty() ? "" : ", ") + here.quoted_name(m.id);
     if (!silent.empty()) line += "; no answer from " + silent;
     lines.push_back(line + ".");
+    for (const member& m : s.members)
+        if (leads == 0 && !s.is_voter(m.id))
+            lines.push_back(quoted_name(&s, m.id) + " has no vote.");
     if (const auto moved = here.peers.unrecorded_address())
         lines.push_back(moved->text + ". " + moved->hint);
     if (leads == 0 && reached(s.voters) < needed)
@@ -172,10 +176,14 @@ json cluster_sentences(const node_parts& here, const std::map<node_id, json>& to
         std::string names;
         for (const node_id id : s.sync->members)
             names += (names.empty() ? "" : ", ") + here.quoted_name(id);
-        lines.push_back("Synchronous: every acknowledged commit is on " +
-                        std::to_string(s.sync->slack()) + " standby(s) beside the primary, of " +
-                        names + "; " + std::to_string(s.sync->quorum) +
-                        " of these must agree to a new primary.");
+        if (s.sync->slack() == 0)
+            lines.push_back("Synchronous, but only " + here.quoted_name(s.leader) +
+                            " is certain to have every acknowledged commit.");
+        else
+            lines.push_back(
+                "Synchronous: every acknowledged commit is on " + std::to_string(s.sync->slack()) +
+                " standby(s) beside the primary, of " + names + "; " +
+                std::to_string(s.sync->quorum) + " of these must agree to a new primary.");
     }
     return lines;
 }
@@ -206,7 +214,7 @@ task<json> api_explain(node_parts& here, command_call) {
         nodes.push_back(std::move(silent));
     }
     const remedy advised = recommend(here.config.node.id, found.reports);
-    json sentences = cluster_sentences(here, told);
+    json sentences = cluster_sentences(here, advised.newest->value, told);
     for (std::string& line : describe(advised, found.reports)) sentences.push_back(std::move(line));
     json result = {{"cluster", here.state()->cluster},
                    {"source", here.config.node.name},

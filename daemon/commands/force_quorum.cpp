@@ -97,7 +97,7 @@ task<json> api_force_quorum(node_parts& here, command_call call) {
     }
     const auto standing = co_await here.core.request(std::move(order), commit_limit);
     if (!standing) co_return refuse(standing.error());
-    json reply = co_await wait_until_primary(here, std::move(result), std::chrono::seconds(wait));
+    json reply = co_await wait_until_primary(here, std::move(result), std::move(call));
     for (json& notice : notices) reply["notices"].push_back(std::move(notice));
     co_return reply;
 }

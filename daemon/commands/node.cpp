@@ -94,7 +94,6 @@ task<json> api_node_check(node_parts& here, command_call call) {
 // person types this on the node that is to be the next primary.
 task<json> api_promote(node_parts& here, command_call call) {
     const bool dry_run = call.args.value("dry_run", false);
-    const auto wait = call.args.value("wait_seconds", wait_seconds_default);
     if (!here.server)
         co_return refuse({errc::refused, "this node is a witness", "",
                           "Run it on the data node that is to become the primary."});
@@ -127,11 +126,15 @@ task<json> api_promote(node_parts& here, command_call call) {
                {}});
     const auto standing = co_await here.core.request(order, commit_limit);
     if (!standing) co_return refuse(standing.error());
-    co_return co_await wait_until_primary(here, std::move(result), std::chrono::seconds(wait));
+    co_return co_await wait_until_primary(here, std::move(result), std::move(call));
 }
 
-task<json> wait_until_primary(local_node& here, json result, duration limit) {
-    const boot_time deadline = platform::boot_now() + limit;
+task<json> wait_until_primary(local_node& here, json result, command_call call) {
+    constexpr duration report_every = std::chrono::seconds(5);
+    const bool explicit_limit = call.args.contains("wait_seconds");
+    const boot_time deadline = platform::boot_now() + std::chrono::seconds(call.args.value(
+                                                          "wait_seconds", wait_seconds_default));
+    boot_time report_at = platform::boot_now() + report_every;
     for (;;) {
         const node_view v = here.core.core().view();
         if (v.leader == here.config.node.id && v.writable) break;
@@ -140,10 +143,16 @@ task<json> wait_until_primary(local_node& here, json result, duration limit) {
                         "It was elected instead: it has more WAL, or somebody asked it too."};
             co_return refuse(other);
         }
-        if (platform::boot_now() >= deadline)
+        const boot_time now = platform::boot_now();
+        if (now >= deadline && (explicit_limit || !here.leads()))
             co_return refuse({errc::timed_out, "this node is not the primary yet", v.state,
                               "See \"replctl cluster explain\"."});
-        co_await here.changes.next(deadline);
+        if (now >= report_at) {
+            report(call.progress, "promotion", v.state);
+            report_at = now + report_every;
+        }
+        const boot_time wake = now < deadline ? std::min(deadline, report_at) : report_at;
+        co_await here.changes.next(wake);
     }
     // Not waited for: a member that is away does not answer.
     async::spawn(here.loop.get_executor(), forget_own_failover(here));

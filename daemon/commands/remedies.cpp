@@ -156,6 +156,10 @@ std::vector<std::string> describe_loss(const remedy& found) {
             "Commits that exist only on {} are lost by a promotion of {}, even if they were "
             "acknowledged.",
             member_names(found, found.may_have_more), at));
+    if (const cluster_settings& settings = found.newest->value.settings;
+        settings.strict && settings.synchronous > 0)
+        lines.emplace_back(
+            "With strict on, commits wait until enough standbys follow the new primary.");
     return lines;
 }
 

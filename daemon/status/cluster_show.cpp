@@ -155,9 +155,10 @@ status_board::shown status_board::show(const cluster_state& state, const node_vi
     if (leading == nullptr) {
         warn(nullptr, "primary",
              "no node holds the lease" + (view.state.empty() ? std::string() : ": " + view.state),
-             view.why_not_candidate.empty()
-                 ? ""
-                 : "This node is no candidate: " + view.why_not_candidate + ".");
+             (view.why_not_candidate.empty()
+                  ? ""
+                  : "This node is no candidate: " + view.why_not_candidate + ". ") +
+                 "Run \"replctl cluster explain\" for the next step.");
     } else if (primary == nullptr || !primary->writable) {
         warn(leading, "lease",
              "node \"" + leading->name + "\" holds the lease and is not writable yet", "");

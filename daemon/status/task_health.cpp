@@ -26,8 +26,12 @@ activity task_activity(const server_task& what) {
                 true};
     if (std::holds_alternative<promote_server>(what))
         return named("promotion", "promote PostgreSQL");
-    if (std::holds_alternative<start_standby>(what) || std::holds_alternative<restart_server>(what))
-        return named("start", "start PostgreSQL");
+    if (std::holds_alternative<start_standby>(what))
+        return {"start", "start PostgreSQL",
+                "repld keeps retrying; see PostgreSQL's log. If the data directory is damaged, run "
+                "\"replctl standby clone\" on that node.",
+                true};
+    if (std::holds_alternative<restart_server>(what)) return named("start", "start PostgreSQL");
     if (std::holds_alternative<fence_server>(what) || std::holds_alternative<stop_server>(what))
         return named("stop", "stop PostgreSQL");
     if (std::holds_alternative<freeze_server>(what))

@@ -145,6 +145,10 @@ void situation::describe_cost(remedy& found) const {
         if (r == nullptr || hindered) found.lost.insert(m.id);
         if (hindered) found.stop.insert(m.id);
     }
+    // R20: an election by the rules loses no acknowledged commit.
+    if (value().sync && found.what < step::accept_data_loss &&
+        (value().sync->slack() > 0 || (value().leader == found.at && !own.unsure)))
+        return found.may_have_more.clear();
     if (!written || !own.position) return;
     const lsn end = locate(value(), written->end).counts.end;
     if (end > own.position->end) found.known_loss = end.value - own.position->end.value;

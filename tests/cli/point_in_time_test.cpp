@@ -136,5 +136,6 @@ TEST_CASE("an ambiguous time is refused, and a name can be forced") {
         CHECK(why_not(text) == "It is neither a time nor a WAL position.");
     }
     CHECK(parse_point_in_time("name:yesterday", new_year_evening)->restore_point == "yesterday");
+    CHECK_FALSE(parse_point_in_time("2026-03-01-1405", new_year_evening));
     CHECK(parse_point_in_time("before Monday", new_year_evening)->restore_point == "before Monday");
 }
