@@ -54,6 +54,12 @@ json node_line(const cluster_state& state, const member& m, const node_status* s
     return line;
 }
 
+std::string no_primary_hint(const node_view& view) {
+    const char* const next = "Run \"replctl cluster explain\" for the next step.";
+    if (view.why_not_candidate.empty()) return next;
+    return "This node is no candidate: " + view.why_not_candidate + ". " + next;
+}
+
 // `check` is the name under which `doctor` tells the same.
 json warning_of(const member* m, const char* check, std::string text, std::string hint) {
     return {{"node", m != nullptr ? json(m->name) : json()},
@@ -155,10 +161,7 @@ status_board::shown status_board::show(const cluster_state& state, const node_vi
     if (leading == nullptr) {
         warn(nullptr, "primary",
              "no node holds the lease" + (view.state.empty() ? std::string() : ": " + view.state),
-             (view.why_not_candidate.empty()
-                  ? ""
-                  : "This node is no candidate: " + view.why_not_candidate + ". ") +
-                 "Run \"replctl cluster explain\" for the next step.");
+             no_primary_hint(view));
     } else if (primary == nullptr || !primary->writable) {
         warn(leading, "lease",
              "node \"" + leading->name + "\" holds the lease and is not writable yet", "");
