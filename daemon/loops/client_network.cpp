@@ -1,6 +1,7 @@
 #include "loops/client_network.hpp"
 
 #include <algorithm>
+#include <filesystem>
 
 #include "checks/server_facts.hpp"
 #include "commands/table.hpp"
@@ -31,17 +32,40 @@ bool reaches_subnet(const std::vector<interface_address>& all, const std::string
     });
 }
 
-// This host's addresses outside the subnet of postgres.conninfo. Empty if that has a host name and
-// no hostaddr: any of them could be the replication address then.
-std::vector<interface_address> other_networks(const local_node& here) {
-    const auto own = postgres::conninfo::parse(here.config.postgres->conninfo);
-    if (!own) return {};
-    const std::string host = own->get("hostaddr").value_or(own->get("host").value_or(""));
-    auto all = postgres::local_interfaces();
-    const auto removed =
-        std::erase_if(all, [&](const auto& each) { return each.same_subnet(host); });
-    if (removed == 0) all.clear();
-    return all;
+// A bridge without a physical port, such as docker0, has a carrier only while a container runs.
+bool is_virtual_bridge(const std::string& interface) {
+    namespace fs = std::filesystem;
+    const fs::path all = "/sys/class/net";
+    std::error_code failed;
+    fs::directory_iterator port(all / interface / "brif", failed);
+    if (failed) return false;
+    for (const fs::directory_iterator end; !failed && port != end; port.increment(failed))
+        for (const char* sign : {"device", "bonding"})
+            if (fs::exists(all / port->path().filename() / sign, failed)) return false;
+    return true;
+}
+
+struct host_networks {
+    std::vector<interface_address> all{};
+    // Outside the subnet of postgres.conninfo. Empty if that has a host name and no hostaddr: any
+    // address could be the replication address then.
+    std::vector<interface_address> others{};
+};
+
+// On a worker thread, since the kernel may keep the caller waiting for its network lock.
+task<result<host_networks>> read_networks(local_node& here) {
+    std::string host;
+    if (const auto own = postgres::conninfo::parse(here.config.postgres->conninfo))
+        host = own->get("hostaddr").value_or(own->get("host").value_or(""));
+    std::function<result<host_networks>()> read = [host] {
+        host_networks found;
+        found.others = found.all = postgres::local_interfaces();
+        if (std::erase_if(found.others, [&](const auto& a) { return a.same_subnet(host); }) == 0)
+            found.others.clear();
+        std::erase_if(found.others, [](const auto& a) { return is_virtual_bridge(a.interface); });
+        return result<host_networks>(std::move(found));
+    };
+    co_return co_await here.disk.run(std::move(read), addresses_limit);
 }
 
 task<member_addresses> ask_one_member(local_node& here, node_id id) {
@@ -94,9 +118,23 @@ task<void> client_network_watch::read_setting() {
                   [this](const auto& each) { return !names_address(listen_, each.address); });
 }
 
+void client_network_watch::watch(const std::vector<interface_address>& present) {
+    for (const interface_address& each : present) {
+        const auto same = [&](const interface_address& other) {
+            return other.address == each.address;
+        };
+        if (each.link_up && names_address(listen_, each.address) &&
+            std::none_of(known_.begin(), known_.end(), same))
+            known_.push_back(each);
+    }
+}
+
 task<member_addresses> client_network_watch::addresses() {
     co_await read_setting();
-    member_addresses own{here_.id(), other_networks(here_), false, !down_.empty()};
+    const auto networks = co_await read_networks(here_);
+    member_addresses own{here_.id(), networks.value_or(host_networks()).others, false,
+                         !down_.empty()};
+    watch(own.listening);
     own.named = !names_address(listen_, "*") && !names_address(listen_, "0.0.0.0");
     if (own.named)
         std::erase_if(own.listening,
@@ -108,21 +146,15 @@ task<void> client_network_watch::check() {
     co_await read_setting();
     // With a wildcard it is not known which interfaces matter.
     if (listen_.size() < 2 && known_.empty()) co_return here_.health.set("client network", {});
-    const auto present = other_networks(here_);
-    for (const interface_address& each : present) {
-        const auto same = [&](const interface_address& other) {
-            return other.address == each.address;
-        };
-        if (names_address(listen_, each.address) &&
-            std::none_of(known_.begin(), known_.end(), same))
-            known_.push_back(each);
-    }
+    const auto networks = co_await read_networks(here_);
+    if (!networks) co_return;
+    watch(networks->others);
     const boot_time now = platform::boot_now();
     if (down_.empty()) switch_at_ = now + link_grace;
     down_ = known_;
     // A virtual address may have moved to another host while the interface still works.
-    const auto all = postgres::local_interfaces();
-    std::erase_if(down_, [&](const auto& each) { return reaches_subnet(all, each.address); });
+    std::erase_if(down_,
+                  [&](const auto& each) { return reaches_subnet(networks->all, each.address); });
     std::vector<host_trouble> findings;
     for (const interface_address& each : down_)
         findings.push_back({"clients cannot reach PostgreSQL at " + each.address + ": interface " +
@@ -140,6 +172,9 @@ task<void> client_network_watch::check() {
 // so the primary role does not move back and forth.
 task<void> client_network_watch::switch_over(interface_address lost) {
     auto others = co_await ask_other_members(here_);
+    // An address that every host has belongs to a network within each host.
+    for (member_addresses& other : others)
+        std::erase_if(other.listening, [&](const auto& a) { return a.address == lost.address; });
     const auto priority = [this](const member_addresses& of) {
         const member* found = here_.state()->find(of.id);
         return found != nullptr ? found->priority : 0;

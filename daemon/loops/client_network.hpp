@@ -34,6 +34,8 @@ public:
 private:
     task<void> check();
     task<void> read_setting();
+    // Adds those that listen_addresses names and whose link is up to `known_`.
+    void watch(const std::vector<postgres::interface_address>& present);
     task<void> switch_over(postgres::interface_address lost);
 
     local_node& here_;

@@ -45,7 +45,8 @@ task<void> login_watch::run() {
         }
         const bool soon = failures == 1 || here_.leader() == 0;
         const duration usual = here_.shared != nullptr ? shared_interval : relogin_interval;
-        co_await wait_for_next_check(soon ? look_again : usual);
+        const duration pause = soon ? look_again : usual;
+        co_await wait_for_next_check(pause);
     }
 }
 

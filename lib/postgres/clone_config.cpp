@@ -241,7 +241,11 @@ result<void> save_local_files(const fs::path& data_directory, const fs::path& to
 result<void> restore_local_files(const fs::path& from, const fs::path& data_directory) {
     const auto saved = saved_files(from);
     if (!saved) return saved.error();
-    const auto present = local_files(data_directory);
+    // An earlier release saved files by name only, so the others may still be the host's.
+    std::error_code failed;
+    const auto present = fs::exists(from / saved_paths_name, failed)
+                             ? local_files(data_directory)
+                             : files_below(data_directory, false);
     if (!present) return present.error();
     auto foreign = prepare_saved_paths(from, data_directory);
     if (!foreign) return foreign.error();
@@ -280,13 +284,19 @@ result<void> merge_local_files(const fs::path& from, const fs::path& data_direct
     return write_auto_settings(data_directory, changes);
 }
 
-// initdb writes the configuration files between these two.
+// initdb writes the configuration files after PG_VERSION and before the first database. pg_upgrade
+// creates template1 again, so the oldest database counts.
 bool is_initdb_default(const fs::path& data_directory, const char* name) {
-    std::array<std::error_code, 3> failed;
+    std::array<std::error_code, 4> failed;
     const auto begun = fs::last_write_time(data_directory / "PG_VERSION", failed[0]);
     const auto written = fs::last_write_time(data_directory / name, failed[1]);
-    const auto ended = fs::last_write_time(data_directory / "base/1/PG_VERSION", failed[2]);
-    return !failed[0] && !failed[1] && !failed[2] && begun <= written && written <= ended;
+    auto ended = fs::file_time_type::max();
+    for (fs::directory_iterator it(data_directory / "base", failed[2]), end;
+         !failed[2] && it != end; it.increment(failed[2]))
+        if (const auto made = fs::last_write_time(it->path() / "PG_VERSION", failed[3]); !failed[3])
+            ended = std::min(ended, made);
+    return !failed[0] && !failed[1] && ended != fs::file_time_type::max() && begun <= written &&
+           written <= ended;
 }
 
 }  // namespace repld::postgres

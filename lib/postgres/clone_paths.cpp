@@ -19,6 +19,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
+// A larger file that a command names is its log or its data.
+constexpr std::uintmax_t command_file_bytes_max = 1024 * 1024;
 constexpr std::size_t auth_file_bytes_max = 16 * 1024 * 1024;
 
 template <std::size_t N>
@@ -100,7 +102,8 @@ private:
             // Scripts, passphrase files, client certificates.
             std::error_code failed;
             for (const std::string& word : split_words(value, " \t=;&|<>()'\"", ""))
-                if (fs::is_regular_file(data_ / word, failed))
+                if (fs::is_regular_file(data_ / word, failed) &&
+                    fs::file_size(data_ / word, failed) <= command_file_bytes_max)
                     add(found_.configuration, data_ / word);
         }
     }

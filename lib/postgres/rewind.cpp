@@ -62,7 +62,7 @@ result<void> set_aside(const rewind_plan& p) {
     // pg_rewind stops half-way at a file that it cannot open for writing, such as a read-only key.
     for (const fs::path& name : local_files(p.data).value_or(std::vector<fs::path>()))
         if (fs::is_regular_file(fs::symlink_status(p.data / name, failed)) &&
-            ::access((p.data / name).c_str(), W_OK) != 0)
+            ::access((p.data / name).c_str(), W_OK) != 0 && fs::exists(config / name, failed))
             fs::remove(p.data / name, failed);
     set_logs_aside(p.data);
     return {};
