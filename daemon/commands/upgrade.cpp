@@ -253,6 +253,17 @@ task<json> api_upgrade(node_parts& here, command_call call) {
     bool prepared = false;
     if (!stands_in_the_way(findings, force))
         prepared = co_await prepare_and_rehearse(here, view, call, request, findings);
+    if (prepared && !dry_run && !stands_in_the_way(findings, force)) {
+        // The rehearsals may have taken many minutes.
+        const auto again = co_await ask_old_server(here);
+        if (again) view.old = *again;
+        const node_view now = here.core.core().view();
+        view.state = here.state();
+        view.writable = now.writable && here.leads();
+        view.voters_reached = now.reached;
+        auto rechecked = check_major_upgrade(view);
+        if (stands_in_the_way(rechecked, force)) findings = std::move(rechecked);
+    }
     std::string left;
     if (prepared && (dry_run || stands_in_the_way(findings, force))) {
         co_await here.upgrade.forget();

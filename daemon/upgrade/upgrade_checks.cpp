@@ -130,7 +130,8 @@ private:
         if (const std::string why = text_in(facts, "start_failure"); !why.empty())
             return add("new_server", judgement::refused,
                        version + " does not start with the files of " + name + ": " + why,
-                       "Change the files so that both versions accept them.");
+                       "Change the files so that both versions accept them. Paths that lead out of "
+                       "the data directory must be absolute.");
         add("new_server", judgement::good, version + " starts with the files of " + name);
         if (const std::string names = listed(member_of(facts, "left_behind")); !names.empty())
             add("files", judgement::warning,
