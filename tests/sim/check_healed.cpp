@@ -121,12 +121,8 @@ bool world::only_a_person_can_heal() const {
         const bool by_hand = went_by_hand(h);
         if (h.id == value.leader) elected_by_hand = by_hand;
         by_hand_at_all |= by_hand;
-        // docs/limits.md, 13: rewound, and its source was lost before it had all of the WAL.
-        const bool source_lost =
-            leader != nullptr && h.pg.needs_source && !wal_.contains(leader->pg.place, h.pg.place);
-        only_a_clone |=
-            (source_lost || (by_hand && leader != nullptr && needs_clone(h, *leader))) &&
-            value.settings.rejoin != rejoin_policy::clone;
+        only_a_clone |= by_hand && leader != nullptr && needs_clone(h, *leader) &&
+                        value.settings.rejoin != rejoin_policy::clone;
         // R25: the rest of S could lack acknowledged writes, and nobody is there to tell.
         if (value.sync && value.sync->members.contains(h.id) && h.daemon.core &&
             h.daemon.core->durable().voided == 0 && !h.daemon.core->durable().rejoining)

@@ -217,8 +217,9 @@ TEST_CASE("a status travels whole, and a broken one is refused") {
     for (const auto& [key, value] : whole.items()) {
         // An older daemon does not tell them.
         static const std::set<std::string> optional{
-            "guard", "paused_ms",  "replay_age_seconds", "archived_history",  "troubles",
-            "login", "login_hint", "certificate",        "certificate_begin", "few_rounds"};
+            "guard",   "paused_ms",    "replay_age_seconds", "archived_history",  "troubles",
+            "login",   "login_hint",   "certificate",        "certificate_begin", "few_rounds",
+            "poolers", "shutting_down"};
         if (optional.contains(key)) continue;
         auto less = whole;
         less.erase(key);

@@ -94,7 +94,7 @@ void round_trip(const M& m) {
         if (key == "accepted" || key == "position" || key == "settled" || key == "newer")
             continue;  // optional in some messages
         if (key == "unsure" || key == "end" || key == "written" || key == "cannot_follow" ||
-            key == "wants_few_rounds" || key == "why")
+            key == "wants_few_rounds" || key == "why" || key == "replay_ms")
             continue;  // not in earlier ones
         auto less = wire;
         less.erase(key);

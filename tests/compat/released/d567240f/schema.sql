@@ -140,7 +140,6 @@ INSERT INTO repld.events VALUES (2, '2026-12-26 11:14:07.837029+00', 1, 'node_jo
 INSERT INTO repld.events VALUES (3, '2026-12-26 11:14:08.753132+00', 1, 'node_join', true, 'adds node "n3" to the cluster', '{"address": "10.213.77.3:7432", "node_id": "3"}', 2404278501600033311, 3);
 INSERT INTO repld.events VALUES (4, '2026-12-26 11:14:09.168471+00', 1, 'voters', true, 'changes the voters to "n1", "n2", "n3"', NULL, 2404278501600033311, 4);
 INSERT INTO repld.events VALUES (5, '2026-12-26 11:14:09.178344+00', 1, 'voters', true, 'completes the change of voters', NULL, 2404278501600033311, 5);
-	Is the server running on that host and accepting TCP/IP connections?; an election prefers others, and "replctl doctor" says what is missing', NULL, 8779239135468949937, 1);
 INSERT INTO repld.nodes VALUES (1, 'n1', 'primary', true, true, 'default', 100, NULL, '10.213.77.1:7432', 'host=10.213.77.1 port=5432 user=repld dbname=repld', 'repld_1');
 INSERT INTO repld.nodes VALUES (2, 'n2', 'standby', true, true, 'default', 100, NULL, '10.213.77.2:7432', 'host=10.213.77.2 port=5432 user=repld dbname=repld', 'repld_2');
 INSERT INTO repld.nodes VALUES (9, 'w', 'witness', true, false, 'default', 100, NULL, '10.213.77.9:7432', '', NULL);
