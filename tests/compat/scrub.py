@@ -44,11 +44,14 @@ def register(content):
 
 def dump(sql):
     """Without psql's own commands, comments and most of the events."""
-    lines, events = [], 0
+    lines, events, skipping = [], 0, False
     for line in text(sql).splitlines():
-        events += line.startswith("INSERT INTO repld.events ")
-        if line and not line.startswith(("--", "\\")) and (events <= 5 or not line.startswith("INSERT INTO repld.events ")):
+        if line.startswith("INSERT INTO repld.events "):
+            events += 1
+            skipping = events > 5
+        if line and not line.startswith(("--", "\\")) and not skipping:
             lines.append(line)
+        skipping = skipping and not line.endswith(");")   # an event may span lines
     return "\n".join(lines) + "\n"
 
 
