@@ -62,7 +62,7 @@ set(parsers
   config/accepted.cpp config/describe.cpp config/endpoint.cpp config/loader.cpp config/problem.cpp
   config/section_reader.cpp
   config/command_line.cpp config/pooler_sections.cpp config/sections.cpp config/typed_text.cpp
-  config/upgraded_values.cpp config/version_forms.cpp config/yaml_tree.cpp
+  config/upgraded_values.cpp config/version_forms.cpp config/warnings.cpp config/yaml_tree.cpp
   guard/note.cpp guard/record.cpp guard/wire.cpp
   logging/redact.cpp
   postgres/conninfo.cpp postgres/controldata.cpp postgres/data_mode.cpp postgres/postmaster.cpp
