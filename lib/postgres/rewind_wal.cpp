@@ -161,10 +161,10 @@ result<fs::path> save_divergent_wal(const fs::path& data_directory, const wal_fo
     const auto segments = divergent_segments(data_directory, where);
     if (!segments) return segments.error();
     if (segments->empty()) return fs::path();
-    const auto saved = save_in(directory, *segments, where);
+    auto saved = save_in(directory, *segments, where);
     if (saved) return saved;
     const fs::path beside = (data_directory / "").parent_path().string() + ".repld-divergent";
-    const auto elsewhere = save_in(beside, *segments, where);
+    auto elsewhere = save_in(beside, *segments, where);
     if (elsewhere) return elsewhere;
     return error{errc::io, "could not save the WAL that this server is about to discard",
                  saved.error().message + "; " + elsewhere.error().message + ".",

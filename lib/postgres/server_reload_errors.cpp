@@ -174,7 +174,7 @@ task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) 
         if (!rows) co_return rows.error();
         const auto errors = reload_blockers(*rows);
         if (errors.empty()) break;
-        const config_error wrong = errors.front();
+        const config_error& wrong = errors.front();
         if (wrong.file.empty()) co_return reload_is_blocked(errors);
         std::function<result<void>()> edit = [wrong] {
             return edit_config_file(wrong.file, [&](std::string text) {

@@ -93,7 +93,17 @@ server_activity shutdown_deadline::next_to_end(server_activity sample) const {
     return sample;
 }
 
+void shutdown_deadline::terminate(const process_activity& walsender) {
+    terminated_.insert(walsender.pid);
+    static_cast<void>(
+        signal_process(server().executor, {walsender.pid, walsender.start_ticks}, SIGTERM)
+            .has_value());
+}
+
 task<void> shutdown_deadline::examine(const server_activity& sample, bool advanced) {
+    // One whose client reads nothing blocks in sending its FATAL message, until the next signal.
+    for (const process_activity& p : sample)
+        if (terminated_.contains(p.pid) && p.role == server_role::walsender) terminate(p);
     bool awaited = false;
     if (!advanced) awaited = co_await awaits_walsenders(sample);
     if (!awaited) awaited_since_ = platform::boot_now();
@@ -109,8 +119,7 @@ task<void> shutdown_deadline::examine(const server_activity& sample, bool advanc
         server().note(note_level::warning,
                       "terminating " + describe_process(p.pid) +
                           ": the shutdown is waiting for replication clients to confirm all WAL");
-        static_cast<void>(
-            signal_process(server().executor, {p.pid, p.start_ticks}, SIGTERM).has_value());
+        terminate(p);
     }
     if (!std::exchange(others_ended_, true)) extend();
     awaited_since_ = platform::boot_now();

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 
 #include "postgres/server_progress.hpp"
@@ -33,11 +34,13 @@ private:
     task<void> examine(const server_activity& sample, bool advanced) override;
     task<bool> awaits_walsenders(const server_activity& sample);
     [[nodiscard]] known_sender sender_of(pid_t pid) const;
+    void terminate(const process_activity& walsender);
     [[nodiscard]] server_activity next_to_end(server_activity sample) const;
 
     known_senders senders_;
     node_id successor_;
     bool others_ended_ = false;  // the walsenders that serve no member
+    std::set<pid_t> terminated_;
     boot_time awaited_since_ = platform::boot_now();
 };
 

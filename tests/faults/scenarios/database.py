@@ -233,9 +233,9 @@ def archiving_fails(trial):
         wait_for(lambda host=host: set_values(host, {"archive_command": "/bin/true"}) or True, 60, "the archive works again")
 
 
-@scenario("D8", topology="trio", fresh=True)
+@scenario("D8", topology="trio", failover="any", fresh=True)
 def stop_is_blocked(trial):
-    """A receiver of WAL that has stopped keeps the old primary from stopping: the switchover is undone in time."""
+    """A receiver of WAL that has stopped keeps the old primary from stopping: its walsender is terminated in time."""
     old, target = trial.old, trial.standbys[0]
     words = [os.path.join(trial.lab.bin_dir, "pg_receivewal"), "-D", os.path.join(old.dir, "log"), "-h", old.run_dir,
              "-p", str(old.port), "-U", "postgres", "--no-loop"]
@@ -254,11 +254,10 @@ def stop_is_blocked(trial):
         begin = time.monotonic()
         done = switchover(target)
         seconds = time.monotonic() - begin
-        trial.check(done.code in (0, 5), f"the switchover ends with {done.code} after {seconds:.1f} s: "
+        trial.check(done.code == 0, f"the switchover ends with {done.code} after {seconds:.1f} s: "
                     f"{(done.err or done.out).strip()[:300]}", "I5")
         trial.check(seconds < 60, f"within {seconds:.1f} s", "I5")
-        if done.code == 5:
-            trial.check(str(pid) in done.err or "walsender" in done.err, "it names who kept the server", "I7")
+        trial.check(f"terminating process {pid}" in old.log_text(), "the log names who kept the server", "I7")
         processes.send(client, signal.SIGCONT)
         trial.end(number)
     finally:
