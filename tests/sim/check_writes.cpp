@@ -176,8 +176,11 @@ void world::check_loss(host& h, branch_id fresh) {
         return find(checker::p3_lost_too_much,
                     h.name + " became writable without " + std::to_string(lost) +
                         " bytes of acknowledged commits that " + old.name + " could have given");
-    // In a pause a primary that is cut off keeps writing (R34).
-    const auto pauses = [](const fault& f) { return f.kind == fault_kind::pause_cluster; };
+    // A primary keeps writing unheard in a pause (R34), and while both daemon and guard are out.
+    const auto pauses = [](const fault& f) {
+        return f.kind == fault_kind::pause_cluster || f.kind == fault_kind::pause_both ||
+               f.kind == fault_kind::kill_both;
+    };
     if (bound < cluster_settings{}.max_lag_bytes &&
         std::any_of(what_.faults.begin(), what_.faults.end(), pauses))
         return;
