@@ -53,6 +53,24 @@ if(REPLD_SANITIZE)
   endif()
 endif()
 
+# A static library of every source file below the current directory, except those whose relative
+# path matches EXCLUDE. A unity build compiles each directory as one unit.
+function(repld_library target)
+  cmake_parse_arguments(PARSE_ARGV 1 ARG "" EXCLUDE "")
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp)
+  if(ARG_EXCLUDE)
+    list(FILTER sources EXCLUDE REGEX ${ARG_EXCLUDE})
+  endif()
+  add_library(${target} STATIC ${sources})
+  target_link_libraries(${target} PUBLIC spdlog::spdlog)  # for its fmt
+  set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
+  foreach(source ${sources})
+    get_filename_component(directory ${target}/${source} DIRECTORY)
+    string(MAKE_C_IDENTIFIER ${directory} group)
+    set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${group})
+  endforeach()
+endfunction()
+
 include(GNUInstallDirs)
 add_subdirectory(lib)
 add_subdirectory(daemon)

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 
 namespace repld::cli {
 namespace {

@@ -3,7 +3,7 @@
 
 #include "client_strings.hpp"
 #include "commands.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 
 namespace repld::cli {
 namespace {

@@ -4,7 +4,7 @@
 #include "commands.hpp"
 #include "config/loader.hpp"
 #include "net/key_file.hpp"
-#include "postgres/conninfo_check.hpp"
+#include "postgres/client/conninfo_check.hpp"
 #include "protocol/state_codec.hpp"
 #include "storage/register_store.hpp"
 

@@ -138,7 +138,7 @@ void show(const session& s, const fields& lines) {
     }
 }
 
-exit_code run_status(session& s) {
+exit_code run_daemon_status(session& s) {
     auto [code, answer] = ask(s, {"daemon status"}, {reading_limit});
     if (!answer) return code;
     if (s.out.format == output_format::as_json) {
@@ -155,7 +155,7 @@ void add_daemon_commands(CLI::App& root, command& chosen) {
     auto* group = add_group(root, "daemon", "The repld daemon of this host.");
     auto* status = add_command(group, "status", "Show the daemon's state and its last decisions.",
                                "replctl daemon status --format json");
-    status->callback([&chosen] { chosen = run_status; });
+    status->callback([&chosen] { chosen = run_daemon_status; });
 }
 
 }  // namespace repld::cli

@@ -16,7 +16,7 @@
 #include "import/repmgr_schema.hpp"
 #include "logging/redact.hpp"
 #include "platform/unique_fd.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 #include "text.hpp"
 
 namespace repld::cli {

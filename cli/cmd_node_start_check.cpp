@@ -4,7 +4,7 @@
 #include "bounded_run.hpp"
 #include "commands.hpp"
 #include "core/units.hpp"
-#include "postgres/debian_cluster.hpp"
+#include "postgres/format/debian_cluster.hpp"
 #include "start_check.hpp"
 
 namespace repld::cli {

@@ -2,9 +2,9 @@
 
 #include <utility>
 
-#include "local_node.hpp"
 #include "platform/boottime.hpp"
-#include "postgres/connection.hpp"
+#include "postgres/client/connection.hpp"
+#include "runtime/local_node.hpp"
 
 namespace repld {
 

@@ -1,13 +1,13 @@
 #include "checks/own_facts.hpp"
 
-#include "checks/doctor_facts.hpp"
 #include "checks/server_checks.hpp"
 #include "checks/server_facts.hpp"
-#include "gather.hpp"
-#include "local_node.hpp"
+#include "doctor/doctor_facts.hpp"
 #include "poolers/pooler_checks.hpp"
-#include "postgres/conninfo.hpp"
-#include "postgres/foreign_folders.hpp"
+#include "postgres/client/conninfo.hpp"
+#include "postgres/datadir/foreign_folders.hpp"
+#include "runtime/local_node.hpp"
+#include "services/gather.hpp"
 #include "status/told_values.hpp"
 
 namespace repld {

@@ -2,13 +2,13 @@
 
 #include <algorithm>
 
-#include "checks/connection_matrix.hpp"
 #include "checks/try_order.hpp"
 #include "config/endpoint.hpp"
-#include "gather.hpp"
-#include "local_node.hpp"
+#include "doctor/connection_matrix.hpp"
 #include "net/call_peer.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
+#include "runtime/local_node.hpp"
+#include "services/gather.hpp"
 
 namespace repld {
 

@@ -2,8 +2,8 @@
 
 #include "logging/redact.hpp"
 #include "platform/boottime.hpp"
-#include "postgres/conninfo.hpp"
-#include "postgres/not_up.hpp"
+#include "postgres/client/conninfo.hpp"
+#include "postgres/client/not_up.hpp"
 #include "protocol/codec.hpp"
 
 namespace repld {

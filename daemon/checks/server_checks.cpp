@@ -6,9 +6,9 @@
 #include "checks/server_facts.hpp"
 #include "checks/setting_checks.hpp"
 #include "core/upstream.hpp"
-#include "limits.hpp"
-#include "postgres/rewind_slot.hpp"
-#include "postgres/server.hpp"
+#include "postgres/rewind/rewind_slot.hpp"
+#include "postgres/server/server.hpp"
+#include "services/limits.hpp"
 #include "status/told_values.hpp"
 
 namespace repld {

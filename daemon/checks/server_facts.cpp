@@ -2,8 +2,8 @@
 
 #include "checks/setting_checks.hpp"
 #include "platform/boottime.hpp"
-#include "postgres/connection.hpp"
-#include "postgres/replay_conflicts.hpp"
+#include "postgres/client/connection.hpp"
+#include "postgres/server/replay_conflicts.hpp"
 
 namespace repld {
 

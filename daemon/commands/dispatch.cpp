@@ -8,8 +8,8 @@
 
 #include "commands/request_rights.hpp"
 #include "commands/table.hpp"
-#include "node_parts.hpp"
 #include "protocol/state_codec.hpp"
+#include "runtime/node_parts.hpp"
 
 namespace repld {
 

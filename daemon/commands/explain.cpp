@@ -4,9 +4,9 @@
 #include "commands/remedies.hpp"
 #include "commands/table.hpp"
 #include "core/units.hpp"
-#include "node_parts.hpp"
 #include "platform/boottime.hpp"
 #include "protocol/state_codec.hpp"
+#include "runtime/node_parts.hpp"
 #include "status/operations.hpp"
 #include "status/told_values.hpp"
 

@@ -1,15 +1,15 @@
 #include "commands/promotion.hpp"
 
 #include "async/spawn.hpp"
-#include "checks/node_checks.hpp"
 #include "checks/own_facts.hpp"
 #include "checks/server_facts.hpp"
 #include "commands/remedies.hpp"
 #include "commands/table.hpp"
 #include "core/units.hpp"
-#include "limits.hpp"
-#include "node_parts.hpp"
+#include "doctor/node_checks.hpp"
 #include "platform/boottime.hpp"
+#include "runtime/node_parts.hpp"
+#include "services/limits.hpp"
 #include "status/node_status.hpp"
 #include "status/status_exchange.hpp"
 

@@ -5,9 +5,9 @@
 #include <array>
 
 #include "core/units.hpp"
-#include "gather.hpp"
-#include "local_node.hpp"
 #include "protocol/state_codec.hpp"
+#include "runtime/local_node.hpp"
+#include "services/gather.hpp"
 
 namespace repld {
 

@@ -2,7 +2,7 @@
 // promotion, which resumes replay first.
 #include "checks/server_facts.hpp"
 #include "commands/table.hpp"
-#include "node_parts.hpp"
+#include "runtime/node_parts.hpp"
 
 namespace repld {
 

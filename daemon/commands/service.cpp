@@ -1,13 +1,13 @@
 // `node service`: the PostgreSQL of this node started, stopped, restarted or reloaded by hand,
 // through the daemon, which knows the consequences.
 #include "checks/own_facts.hpp"
-#include "commands/rejoin.hpp"
 #include "commands/service_plan.hpp"
 #include "commands/table.hpp"
-#include "limits.hpp"
-#include "node_parts.hpp"
+#include "operations/rejoin/rejoin.hpp"
 #include "platform/boottime.hpp"
 #include "poolers/hold_clients.hpp"
+#include "runtime/node_parts.hpp"
+#include "services/limits.hpp"
 #include "status/node_status.hpp"
 #include "status/told_values.hpp"
 

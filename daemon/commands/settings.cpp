@@ -1,7 +1,7 @@
 // `cluster settings`: read on any node, changed by the leader.
 #include "commands/table.hpp"
-#include "limits.hpp"
-#include "node_parts.hpp"
+#include "runtime/node_parts.hpp"
+#include "services/limits.hpp"
 
 namespace repld {
 

@@ -1,6 +1,6 @@
 // What this node knows: `cluster show`, `cluster status`, `daemon status`.
 #include "commands/table.hpp"
-#include "node_parts.hpp"
+#include "runtime/node_parts.hpp"
 #include "status/node_status.hpp"
 #include "status/status_exchange.hpp"
 

@@ -1,8 +1,8 @@
 // R32: an init system or a person that starts PostgreSQL asks first whether it may start in its
 // last role. The core decides. This code makes sure that the question is about this node's server.
 #include "commands/table.hpp"
-#include "node_parts.hpp"
 #include "platform/boottime.hpp"
+#include "runtime/node_parts.hpp"
 
 namespace repld {
 

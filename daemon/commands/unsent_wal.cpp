@@ -1,8 +1,8 @@
 // Salvage over the peer port (R35): the daemon of a dead primary hands out the WAL that was not
 // sent, and the daemon of a candidate asks for it.
 #include "commands/table.hpp"
-#include "node_parts.hpp"
 #include "protocol/base64.hpp"
+#include "runtime/node_parts.hpp"
 
 namespace repld {
 

@@ -2,10 +2,10 @@
 // wish; when it is followed the core decides (R27).
 #include "core/upstream.hpp"
 #include "commands/names.hpp"
-#include "commands/rejoin.hpp"
-#include "limits.hpp"
-#include "node_parts.hpp"
+#include "operations/rejoin/rejoin.hpp"
 #include "platform/boottime.hpp"
+#include "runtime/node_parts.hpp"
+#include "services/limits.hpp"
 #include "status/node_status.hpp"
 #include "status/told_values.hpp"
 

@@ -24,7 +24,7 @@ add_library(repld_guard_program STATIC
   waker.cpp
   watchdog.cpp
   # Pure text; the library it lives in needs libpq.
-  ${PROJECT_SOURCE_DIR}/lib/postgres/server_title.cpp
+  ${PROJECT_SOURCE_DIR}/lib/postgres/server/server_title.cpp
 )
 # An object of its own, so that a test can link clocks that it sets.
 set_source_files_properties(clocks.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

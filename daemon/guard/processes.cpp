@@ -15,7 +15,7 @@
 #include <cstring>
 
 #include "platform/unique_fd.hpp"
-#include "postgres/server_title.hpp"
+#include "postgres/server/server_title.hpp"
 #include "process/pidfd_calls.hpp"
 
 namespace repld::guard {

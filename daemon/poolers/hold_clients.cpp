@@ -3,11 +3,11 @@
 #include <algorithm>
 
 #include "checks/server_facts.hpp"
-#include "gather.hpp"
-#include "limits.hpp"
-#include "node_parts.hpp"
 #include "platform/boottime.hpp"
 #include "poolers/pooler_checks.hpp"
+#include "runtime/node_parts.hpp"
+#include "services/gather.hpp"
+#include "services/limits.hpp"
 
 namespace repld {
 

@@ -6,10 +6,10 @@
 #include <string_view>
 
 #include "config/command_line.hpp"
-#include "gather.hpp"
-#include "postgres/conninfo.hpp"
-#include "postgres/pgbouncer.hpp"
+#include "postgres/client/conninfo.hpp"
+#include "postgres/client/pgbouncer.hpp"
 #include "process/runner.hpp"
+#include "services/gather.hpp"
 
 namespace repld {
 

@@ -12,7 +12,7 @@
 #include "core/result.hpp"
 #include "logging/log.hpp"
 #include "poolers/pooler_record.hpp"
-#include "postgres/pgbouncer.hpp"
+#include "postgres/client/pgbouncer.hpp"
 
 namespace repld {
 

@@ -6,10 +6,10 @@
 
 #include "checks/server_facts.hpp"
 #include "commands/answers.hpp"
-#include "gather.hpp"
-#include "local_node.hpp"
 #include "logging/redact.hpp"
 #include "poolers/pooler.hpp"
+#include "runtime/local_node.hpp"
+#include "services/gather.hpp"
 
 namespace repld {
 

@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "async/asio.hpp"
-#include "checks/doctor_checks.hpp"
-#include "checks/switchover_checks.hpp"
 #include "config/host_config.hpp"
+#include "doctor/doctor_checks.hpp"
+#include "operations/switchover/switchover_checks.hpp"
 
 namespace repld {
 

@@ -6,11 +6,11 @@
 #include <functional>
 
 #include "async/spawn.hpp"
-#include "gather.hpp"
-#include "local_node.hpp"
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
+#include "runtime/local_node.hpp"
+#include "services/gather.hpp"
 
 namespace repld {
 

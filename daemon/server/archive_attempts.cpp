@@ -7,7 +7,7 @@
 
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
-#include "postgres/clone_config.hpp"
+#include "postgres/clone/clone_config.hpp"
 
 namespace repld {
 namespace {

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "platform/boottime.hpp"
-#include "postgres/archive_status.hpp"
-#include "postgres/server_files.hpp"
-#include "postgres/wal_file.hpp"
+#include "postgres/archive/archive_status.hpp"
+#include "postgres/format/wal_file.hpp"
+#include "postgres/server/server_files.hpp"
 #include "process/runner.hpp"
 #include "server/archive_keeper.hpp"
 

@@ -8,8 +8,8 @@
 
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
-#include "postgres/archive_status.hpp"
-#include "postgres/wal_file.hpp"
+#include "postgres/archive/archive_status.hpp"
+#include "postgres/format/wal_file.hpp"
 
 namespace repld {
 namespace {

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "core/result.hpp"
-#include "postgres/archive_order.hpp"
+#include "postgres/archive/archive_order.hpp"
 
 namespace repld {
 

@@ -7,7 +7,7 @@
 #include <system_error>
 
 #include "platform/os_error.hpp"
-#include "postgres/archive_order.hpp"
+#include "postgres/archive/archive_order.hpp"
 #include "process/runner.hpp"
 
 namespace repld {

@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "async/asio.hpp"
-#include "postgres/server.hpp"
+#include "postgres/server/server.hpp"
 
 namespace repld {
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "platform/boottime.hpp"
-#include "postgres/wal_file.hpp"
+#include "postgres/format/wal_file.hpp"
 #include "server/archived_copy.hpp"
 
 namespace repld {

@@ -11,7 +11,7 @@
 #include "core/cluster_state.hpp"
 #include "core/time.hpp"
 #include "core/types.hpp"
-#include "postgres/server.hpp"
+#include "postgres/server/server.hpp"
 
 namespace repld {
 

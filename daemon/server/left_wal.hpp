@@ -8,7 +8,7 @@
 #include "core/server.hpp"
 #include "core/types.hpp"
 #include "logging/log.hpp"
-#include "postgres/server.hpp"
+#include "postgres/server/server.hpp"
 
 namespace repld {
 

@@ -1,6 +1,6 @@
 #include "server/login_trial.hpp"
 
-#include "postgres/not_up.hpp"
+#include "postgres/client/not_up.hpp"
 
 namespace repld {
 

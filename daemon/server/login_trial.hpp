@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "async/asio.hpp"
-#include "postgres/server.hpp"
+#include "postgres/server/server.hpp"
 #include "server/login_trouble.hpp"
 #include "server/server_context.hpp"
 

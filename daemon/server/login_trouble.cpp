@@ -1,7 +1,7 @@
 #include "server/login_trouble.hpp"
 
 #include "logging/redact.hpp"
-#include "postgres/connection.hpp"
+#include "postgres/client/connection.hpp"
 
 namespace repld {
 

@@ -6,7 +6,7 @@
 
 #include "async/asio.hpp"
 #include "core/types.hpp"
-#include "postgres/server.hpp"
+#include "postgres/server/server.hpp"
 
 namespace repld {
 

@@ -3,7 +3,7 @@
 
 #include "config/host_config.hpp"
 #include "logging/log.hpp"
-#include "postgres/server_types.hpp"
+#include "postgres/server/server_types.hpp"
 
 namespace repld {
 

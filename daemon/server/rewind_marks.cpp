@@ -1,7 +1,7 @@
 #include "server/rewind_marks.hpp"
 
 #include "platform/files.hpp"
-#include "postgres/rewind.hpp"
+#include "postgres/rewind/rewind.hpp"
 
 namespace repld {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "async/asio.hpp"
-#include "postgres/server.hpp"
+#include "postgres/server/server.hpp"
 
 namespace repld {
 

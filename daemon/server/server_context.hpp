@@ -9,8 +9,8 @@
 #include "core/action.hpp"
 #include "core/event.hpp"
 #include "logging/log.hpp"
-#include "postgres/clone.hpp"
-#include "postgres/server.hpp"
+#include "postgres/clone/clone.hpp"
+#include "postgres/server/server.hpp"
 
 namespace repld {
 

@@ -1,9 +1,9 @@
 #include "server/server_copies.hpp"
 
 #include "platform/boottime.hpp"
-#include "postgres/conninfo.hpp"
-#include "postgres/rewind.hpp"
-#include "postgres/seeded_copy.hpp"
+#include "postgres/client/conninfo.hpp"
+#include "postgres/rewind/rewind.hpp"
+#include "postgres/upgrade/seeded_copy.hpp"
 
 namespace repld {
 

@@ -10,8 +10,8 @@
 #include "async/asio.hpp"
 #include "async/disk_worker.hpp"
 #include "core/server_copy.hpp"
-#include "postgres/clone.hpp"
-#include "postgres/server.hpp"
+#include "postgres/clone/clone.hpp"
+#include "postgres/server/server.hpp"
 #include "server/server_context.hpp"
 
 namespace repld {

@@ -1,10 +1,10 @@
 #include "server/server_host.hpp"
 
 #include "async/spawn.hpp"
-#include "limits.hpp"
 #include "platform/boottime.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 #include "server/server_notes.hpp"
+#include "services/limits.hpp"
 
 namespace repld {
 

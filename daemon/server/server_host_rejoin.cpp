@@ -1,10 +1,10 @@
 // A server that comes back under the leader: by pg_rewind, by a clone, and started from the result.
 #include <sys/stat.h>
 
-#include "limits.hpp"
-#include "postgres/silence.hpp"
+#include "postgres/client/silence.hpp"
 #include "server/server_host.hpp"
 #include "server/task_outcome.hpp"
+#include "services/limits.hpp"
 
 namespace repld {
 

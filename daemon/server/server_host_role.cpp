@@ -1,13 +1,13 @@
 // The tasks that give the server its role: frozen, started, promoted, pointed at an upstream.
 #include "async/spawn.hpp"
-#include "limits.hpp"
 #include "platform/boottime.hpp"
 #include "platform/os_error.hpp"
-#include "postgres/settings_file.hpp"
-#include "postgres/silence.hpp"
+#include "postgres/client/silence.hpp"
+#include "postgres/format/settings_file.hpp"
 #include "server/server_host.hpp"
 #include "server/server_notes.hpp"
 #include "server/task_outcome.hpp"
+#include "services/limits.hpp"
 
 namespace repld {
 

@@ -1,6 +1,6 @@
 #include "server/server_notes.hpp"
 
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 
 namespace repld {
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "core/action.hpp"
-#include "postgres/server_types.hpp"
+#include "postgres/server/server_types.hpp"
 
 namespace repld {
 

@@ -1,7 +1,7 @@
 #include "server/server_renewal.hpp"
 
 #include "platform/boottime.hpp"
-#include "postgres/rewind.hpp"
+#include "postgres/rewind/rewind.hpp"
 
 namespace repld {
 

@@ -1,7 +1,7 @@
 #include "server/server_sessions.hpp"
 
 #include "platform/boottime.hpp"
-#include "postgres/not_up.hpp"
+#include "postgres/client/not_up.hpp"
 
 namespace repld {
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "async/asio.hpp"
-#include "postgres/server.hpp"
+#include "postgres/server/server.hpp"
 #include "server/server_context.hpp"
 
 namespace repld {

@@ -9,7 +9,7 @@
 #include "async/asio.hpp"
 #include "core/event.hpp"
 #include "core/server.hpp"
-#include "postgres/server.hpp"
+#include "postgres/server/server.hpp"
 #include "server/server_context.hpp"
 #include "server/server_copies.hpp"
 

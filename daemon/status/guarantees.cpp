@@ -4,9 +4,9 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "checks/doctor_facts.hpp"
 #include "checks/server_checks.hpp"
 #include "checks/server_facts.hpp"
+#include "doctor/doctor_facts.hpp"
 
 namespace repld {
 

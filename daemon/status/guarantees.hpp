@@ -9,8 +9,8 @@
 
 #include "core/cluster_state.hpp"
 #include "core/server.hpp"
-#include "postgres/server_reload_errors.hpp"
-#include "status/health.hpp"
+#include "postgres/server/server_reload_errors.hpp"
+#include "services/health.hpp"
 
 namespace repld {
 

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <vector>
 
-#include "certificates.hpp"
-#include "node_parts.hpp"
 #include "platform/boottime.hpp"
 #include "platform/host.hpp"
+#include "runtime/node_parts.hpp"
+#include "security/certificates.hpp"
 #include "status/http_answers.hpp"
 #include "status/metrics.hpp"
 #include "status/node_status.hpp"

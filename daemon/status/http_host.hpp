@@ -12,7 +12,7 @@
 #include "config/host_config.hpp"
 #include "logging/log.hpp"
 #include "net/http_server.hpp"
-#include "status/health.hpp"
+#include "services/health.hpp"
 
 namespace repld {
 

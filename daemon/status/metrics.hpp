@@ -13,7 +13,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/node_view.hpp"
-#include "postgres/server_types.hpp"
+#include "postgres/server/server_types.hpp"
 #include "status/http_answers.hpp"
 
 namespace repld {

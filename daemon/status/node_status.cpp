@@ -2,9 +2,9 @@
 
 #include <unistd.h>
 
-#include "node_parts.hpp"
 #include "platform/boottime.hpp"
 #include "poolers/pooler_checks.hpp"
+#include "runtime/node_parts.hpp"
 #include "status/told_values.hpp"
 
 namespace repld {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 #include "schema/rows.hpp"
 #include "status/told_values.hpp"
 

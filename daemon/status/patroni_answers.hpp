@@ -11,7 +11,7 @@
 
 #include "core/cluster_state.hpp"
 #include "core/time.hpp"
-#include "postgres/server_types.hpp"
+#include "postgres/server/server_types.hpp"
 #include "status/http_answers.hpp"
 
 namespace repld {

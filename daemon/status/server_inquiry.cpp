@@ -8,11 +8,11 @@
 #include <vector>
 
 #include "checks/server_facts.hpp"
-#include "local_node.hpp"
 #include "platform/boottime.hpp"
-#include "postgres/archive_status.hpp"
-#include "postgres/connection.hpp"
-#include "postgres/server_reload_errors.hpp"
+#include "postgres/archive/archive_status.hpp"
+#include "postgres/client/connection.hpp"
+#include "postgres/server/server_reload_errors.hpp"
+#include "runtime/local_node.hpp"
 #include "schema/event_reader.hpp"
 #include "status/guarantees.hpp"
 

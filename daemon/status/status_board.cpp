@@ -2,7 +2,7 @@
 
 #include "core/few_rounds.hpp"
 #include "core/quorum.hpp"
-#include "postgres/server.hpp"
+#include "postgres/server/server.hpp"
 #include "status/told_values.hpp"
 
 namespace repld {

@@ -4,9 +4,9 @@
 #include <vector>
 
 #include "checks/server_facts.hpp"
-#include "gather.hpp"
-#include "node_parts.hpp"
 #include "platform/boottime.hpp"
+#include "runtime/node_parts.hpp"
+#include "services/gather.hpp"
 #include "status/node_status.hpp"
 
 namespace repld {

@@ -8,9 +8,9 @@
 
 #include <nlohmann/json.hpp>
 
-#include "asked_switchovers.hpp"
 #include "core/types.hpp"
-#include "host_files.hpp"
+#include "operations/switchover/asked_switchovers.hpp"
+#include "runtime/host_files.hpp"
 
 namespace repld {
 

@@ -50,7 +50,7 @@ struct backup_section {
     backup_tool tool = backup_tool::none;
     std::string name = "main";  // pgBackRest's stanza, Barman's server
     std::string options{};      // more words for each call of these two
-    // The commands of the tool "command"; daemon/restore/README.md has the placeholders.
+    // The commands of the tool "command"; daemon/operations/restore/README.md has the placeholders.
     std::string list{};
     std::string restore{};
     std::string wal{};

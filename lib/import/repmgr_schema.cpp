@@ -1,7 +1,7 @@
 #include "import/repmgr_schema.hpp"
 
-#include "postgres/connection.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/client/connection.hpp"
+#include "postgres/client/conninfo.hpp"
 
 namespace repld::import {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "import/repmgr_plan.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 #include "schema/hba_lines.hpp"
 
 namespace repld::import {

@@ -5,7 +5,7 @@
 
 #include "config/endpoint.hpp"
 #include "import/repmgr_plan.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 
 namespace repld::import {
 namespace {

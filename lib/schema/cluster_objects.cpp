@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "postgres/connection.hpp"
+#include "postgres/client/connection.hpp"
 #include "schema/migrations.hpp"
 #include "schema/password.hpp"
 #include "schema/session.hpp"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "postgres/connection.hpp"
+#include "postgres/client/connection.hpp"
 
 namespace repld::schema {
 

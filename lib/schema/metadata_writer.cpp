@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "platform/boottime.hpp"
-#include "postgres/connection.hpp"
+#include "postgres/client/connection.hpp"
 #include "schema/migrations.hpp"
 #include "schema/row_json.hpp"
 #include "schema/session.hpp"

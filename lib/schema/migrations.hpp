@@ -6,7 +6,7 @@
 
 #include "async/asio.hpp"
 #include "core/result.hpp"
-#include "postgres/connection.hpp"
+#include "postgres/client/connection.hpp"
 #include "schema/session.hpp"
 
 namespace repld::schema {

@@ -9,7 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 
 namespace repld::schema {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "platform/boottime.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 
 namespace repld::schema {
 

@@ -8,7 +8,7 @@
 #include "async/asio.hpp"
 #include "core/result.hpp"
 #include "core/time.hpp"
-#include "postgres/connection.hpp"
+#include "postgres/client/connection.hpp"
 
 namespace repld::schema {
 

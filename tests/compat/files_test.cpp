@@ -6,14 +6,14 @@
 #include "guard/note.hpp"
 #include "guard/record.hpp"
 #include "guard/wire.hpp"
-#include "loops/other_slots.hpp"
+#include "operations/restore/restore_note.hpp"
+#include "operations/upgrade/upgrade_journal.hpp"
 #include "poolers/pooler_record.hpp"
-#include "postgres/member_mark.hpp"
+#include "postgres/format/member_mark.hpp"
 #include "protocol/state_codec.hpp"
 #include "released.hpp"
-#include "restore/restore_note.hpp"
+#include "slots/other_slots.hpp"
 #include "storage/register_file.hpp"
-#include "upgrade/upgrade_journal.hpp"
 
 using namespace repld;
 using nlohmann::json;

@@ -1,6 +1,6 @@
 // The schema `repld` that a released commit has made: this program writes there, and leaves it so
 // that the released one can, which may lead again before the upgrade is over.
-#include "postgres/connection.hpp"
+#include "postgres/client/connection.hpp"
 #include "released.hpp"
 #include "schema/metadata_writer.hpp"
 #include "schema/migrations.hpp"

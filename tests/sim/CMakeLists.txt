@@ -4,8 +4,8 @@ target_link_libraries(repld_sim_text PUBLIC repld_core_switches repld_options)
 
 # Pure files of an adapter: its library needs a core without switches.
 add_library(repld_sim_engine STATIC
-  ${PROJECT_SOURCE_DIR}/lib/postgres/archive_order.cpp
-  ${PROJECT_SOURCE_DIR}/lib/postgres/wal_file.cpp
+  ${PROJECT_SOURCE_DIR}/lib/postgres/archive/archive_order.cpp
+  ${PROJECT_SOURCE_DIR}/lib/postgres/format/wal_file.cpp
   archive.cpp
   check_cascade.cpp
   check_healed.cpp

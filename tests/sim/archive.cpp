@@ -2,7 +2,7 @@
 // them.
 #include <algorithm>
 
-#include "postgres/wal_file.hpp"
+#include "postgres/format/wal_file.hpp"
 #include "world.hpp"
 
 namespace repld::sim {

@@ -5,7 +5,7 @@
 #include <map>
 
 #include "core/types.hpp"
-#include "postgres/archive_order.hpp"
+#include "postgres/archive/archive_order.hpp"
 
 namespace repld::sim {
 

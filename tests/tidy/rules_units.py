@@ -4,7 +4,7 @@ import re
 
 from tree import Finding
 
-ENDING = "daemon/ending.cpp"
+ENDING = "daemon/runtime/ending.cpp"
 DAEMON, GUARD = "systemd/repld.service", "systemd/repld-guard.service"
 IMAGE, COMPOSE = "docker/Dockerfile", "docker/compose.yaml"
 # Path -> patterns of lines that it must have.

@@ -46,8 +46,8 @@ class Code(RuleTest):
         self.assertEqual(self.found(rules_code.includes_go_one_way), ["lib/postgres/a.cpp:2"])
 
     def test_nothing_in_lib_includes_a_program(self):
-        self.write("daemon/daemon.hpp", "\n")
-        self.write("lib/net/a.cpp", '#include "daemon/daemon.hpp"\n#include "daemon.hpp"\n#include "../cli/b.hpp"\n')
+        self.write("daemon/runtime/daemon.hpp", "\n")
+        self.write("lib/net/a.cpp", '#include "daemon/runtime/daemon.hpp"\n#include "runtime/daemon.hpp"\n#include "../cli/b.hpp"\n')
         self.assertEqual(self.found(rules_code.includes_go_one_way), [f"lib/net/a.cpp:{line}" for line in (1, 2, 3)])
 
     def test_programs_do_not_include_each_other(self):

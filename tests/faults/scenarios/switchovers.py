@@ -1,6 +1,6 @@
 """A death or a cut at each step of a switchover: C2 to C5.
 
-A daemon is halted right before the step (REPLD_HALT_FILE, see daemon/halt_point.hpp), the fault is made, and the daemon
+A daemon is halted right before the step (REPLD_HALT_FILE, see daemon/runtime/halt_point.hpp), the fault is made, and the daemon
 goes on. One that is halted until a fault is over is a fault too: a host that stalls.
 """
 import os

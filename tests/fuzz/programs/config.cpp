@@ -5,7 +5,7 @@
 #include "config/loader.hpp"
 #include "core/types.hpp"
 #include "fuzz.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 
 namespace repld::fuzz {
 

@@ -1,7 +1,7 @@
 // Connection strings (lib/postgres): a string is printed so that it reads the same, and no
 // error shows a secret.
 // Input: the connection string.
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 
 #include "fuzz.hpp"
 

@@ -1,9 +1,9 @@
 // Output of pg_controldata and of "postgres --version" (lib/postgres).
 // Input: the text.
-#include "postgres/controldata.hpp"
+#include "postgres/format/controldata.hpp"
 
 #include "fuzz.hpp"
-#include "postgres/wal_file.hpp"
+#include "postgres/format/wal_file.hpp"
 
 namespace repld::fuzz {
 

@@ -4,8 +4,8 @@
 #include <algorithm>
 
 #include "fuzz.hpp"
-#include "postgres/rewind_fork.hpp"
-#include "postgres/wal_file.hpp"
+#include "postgres/format/wal_file.hpp"
+#include "postgres/rewind/rewind_fork.hpp"
 
 namespace repld::fuzz {
 

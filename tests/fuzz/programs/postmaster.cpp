@@ -1,6 +1,6 @@
 // postmaster.pid, and the conninfo that is made of it (lib/postgres).
 // Input: the text of the file.
-#include "postgres/postmaster.hpp"
+#include "postgres/server/postmaster.hpp"
 
 #include "fuzz.hpp"
 

@@ -1,7 +1,7 @@
 // postgresql.auto.conf (lib/postgres): a changed setting reads back unchanged, and no
 // other setting changes.
 // Input: which setting, its new value, then the file.
-#include "postgres/settings_file.hpp"
+#include "postgres/format/settings_file.hpp"
 
 #include <algorithm>
 #include <array>

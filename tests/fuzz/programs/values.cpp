@@ -6,7 +6,7 @@
 #include "core/types.hpp"
 #include "core/units.hpp"
 #include "fuzz.hpp"
-#include "postgres/server_title.hpp"
+#include "postgres/server/server_title.hpp"
 #include "process/proc_table.hpp"
 
 namespace repld::fuzz {

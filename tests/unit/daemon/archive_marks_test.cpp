@@ -4,7 +4,7 @@
 
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
-#include "postgres/archive_status.hpp"
+#include "postgres/archive/archive_status.hpp"
 
 using namespace repld;
 using postgres::archive_state;

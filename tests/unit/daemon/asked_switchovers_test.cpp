@@ -1,4 +1,4 @@
-#include "asked_switchovers.hpp"
+#include "operations/switchover/asked_switchovers.hpp"
 
 #include "catch.hpp"
 

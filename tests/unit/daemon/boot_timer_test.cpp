@@ -1,4 +1,4 @@
-#include "boot_timer.hpp"
+#include "runtime/boot_timer.hpp"
 
 #include "catch.hpp"
 #include "platform/boottime.hpp"

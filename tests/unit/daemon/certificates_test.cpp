@@ -1,4 +1,4 @@
-#include "certificates.hpp"
+#include "security/certificates.hpp"
 
 #include <sys/stat.h>
 

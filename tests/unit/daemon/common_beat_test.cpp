@@ -1,4 +1,4 @@
-#include "common_beat.hpp"
+#include "services/common_beat.hpp"
 
 #include <thread>
 

@@ -1,4 +1,4 @@
-#include "checks/connection_matrix.hpp"
+#include "doctor/connection_matrix.hpp"
 
 #include "catch.hpp"
 

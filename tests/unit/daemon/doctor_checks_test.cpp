@@ -1,4 +1,4 @@
-#include "checks/doctor_checks.hpp"
+#include "doctor/doctor_checks.hpp"
 
 #include <functional>
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <utility>
 
-#include "checks/doctor_checks.hpp"
+#include "doctor/doctor_checks.hpp"
 
 namespace repld::test {
 

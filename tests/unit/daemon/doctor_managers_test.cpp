@@ -1,5 +1,5 @@
 #include "catch.hpp"
-#include "checks/doctor_checks.hpp"
+#include "doctor/doctor_checks.hpp"
 
 using namespace repld;
 using json = nlohmann::json;

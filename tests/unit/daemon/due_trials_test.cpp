@@ -1,4 +1,4 @@
-#include "loops/due_trials.hpp"
+#include "probes/due_trials.hpp"
 
 #include "catch.hpp"
 

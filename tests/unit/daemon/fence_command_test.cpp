@@ -1,4 +1,4 @@
-#include "fence_command.hpp"
+#include "runtime/fence_command.hpp"
 
 #include "catch.hpp"
 

@@ -1,8 +1,8 @@
 // Restored data as the first ones of a new cluster, on real folders and without a server.
-#include "restore/first_data.hpp"
+#include "operations/restore/first_data.hpp"
 
 #include "catch.hpp"
-#include "postgres/member_mark.hpp"
+#include "postgres/format/member_mark.hpp"
 #include "restored_pair.hpp"
 
 using namespace repld;

@@ -1,7 +1,7 @@
-#include "status/health.hpp"
+#include "services/health.hpp"
 
 #include "catch.hpp"
-#include "status/task_health.hpp"
+#include "services/task_health.hpp"
 
 using namespace repld;
 using namespace std::chrono_literals;

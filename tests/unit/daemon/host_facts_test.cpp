@@ -1,4 +1,4 @@
-#include "checks/host_facts.hpp"
+#include "doctor/host_facts.hpp"
 
 #include <unistd.h>
 

@@ -1,6 +1,6 @@
 // Data that left the primary's history are found out before a host joins with them, and whether a
 // restore or a failover is the cause.
-#include "checks/join_history.hpp"
+#include "operations/join/join_history.hpp"
 
 #include "catch.hpp"
 

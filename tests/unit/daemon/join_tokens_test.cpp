@@ -1,4 +1,4 @@
-#include "join_tokens.hpp"
+#include "security/join_tokens.hpp"
 
 #include "catch.hpp"
 

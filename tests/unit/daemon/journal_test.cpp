@@ -1,4 +1,4 @@
-#include "status/journal.hpp"
+#include "services/journal.hpp"
 
 #include <string>
 #include <vector>

@@ -1,4 +1,4 @@
-#include "leader_absence.hpp"
+#include "services/leader_absence.hpp"
 
 #include "catch.hpp"
 

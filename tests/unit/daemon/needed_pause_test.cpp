@@ -9,11 +9,11 @@
 #include "../process/temporary_directory.hpp"
 #include "async/spawn.hpp"
 #include "catch.hpp"
-#include "daemon_loop.hpp"
-#include "node_parts.hpp"
-#include "restore/note_file.hpp"
-#include "restore/restore_host.hpp"
-#include "upgrade/upgrade_journal.hpp"
+#include "operations/restore/note_file.hpp"
+#include "operations/restore/restore_host.hpp"
+#include "operations/upgrade/upgrade_journal.hpp"
+#include "runtime/daemon_loop.hpp"
+#include "runtime/node_parts.hpp"
 
 using namespace repld;
 

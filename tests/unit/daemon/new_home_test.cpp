@@ -1,5 +1,5 @@
 // Where the server of another major version lives on a host.
-#include "upgrade/new_home.hpp"
+#include "operations/upgrade/new_home.hpp"
 
 #include <fstream>
 

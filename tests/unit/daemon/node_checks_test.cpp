@@ -1,4 +1,4 @@
-#include "checks/node_checks.hpp"
+#include "doctor/node_checks.hpp"
 
 #include "catch.hpp"
 

@@ -1,4 +1,4 @@
-#include "loops/other_slots.hpp"
+#include "slots/other_slots.hpp"
 #include "catch.hpp"
 
 using namespace repld;

@@ -1,4 +1,4 @@
-#include "loops/planned_moment.hpp"
+#include "operations/switchover/planned_moment.hpp"
 
 #include "catch.hpp"
 #include "status/operations.hpp"

@@ -5,13 +5,13 @@
 #include <system_error>
 
 #include "catch.hpp"
+#include "operations/restore/note_file.hpp"
+#include "operations/restore/side_place.hpp"
+#include "operations/restore/side_server.hpp"
+#include "operations/restore/tablespaces.hpp"
 #include "platform/os_error.hpp"
-#include "postgres/folder_exchange.hpp"
-#include "postgres/settings_file.hpp"
-#include "restore/note_file.hpp"
-#include "restore/side_place.hpp"
-#include "restore/side_server.hpp"
-#include "restore/tablespaces.hpp"
+#include "postgres/datadir/folder_exchange.hpp"
+#include "postgres/format/settings_file.hpp"
 #include "restored_pair.hpp"
 
 using namespace repld;

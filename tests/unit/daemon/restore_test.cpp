@@ -1,9 +1,9 @@
 #include "catch.hpp"
-#include "commands/restored_standbys.hpp"
-#include "restore/backup_list.hpp"
-#include "restore/backup_tool.hpp"
-#include "restore/restore_note.hpp"
-#include "restore/side_server.hpp"
+#include "operations/restore/backup_list.hpp"
+#include "operations/restore/backup_tool.hpp"
+#include "operations/restore/restore_note.hpp"
+#include "operations/restore/restored_standbys.hpp"
+#include "operations/restore/side_server.hpp"
 
 using namespace repld;
 

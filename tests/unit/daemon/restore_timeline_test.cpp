@@ -1,8 +1,8 @@
-#include "restore/restore_timeline.hpp"
+#include "operations/restore/restore_timeline.hpp"
 
 #include "catch.hpp"
-#include "postgres/wal_file.hpp"
-#include "restore/backup_list.hpp"
+#include "operations/restore/backup_list.hpp"
+#include "postgres/format/wal_file.hpp"
 
 using namespace repld;
 

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "../process/temporary_directory.hpp"
-#include "restore/data_exchange.hpp"
+#include "operations/restore/data_exchange.hpp"
 
 namespace repld::testing {
 

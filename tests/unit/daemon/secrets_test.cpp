@@ -1,4 +1,4 @@
-#include "secrets.hpp"
+#include "security/secrets.hpp"
 
 #include <sys/stat.h>
 

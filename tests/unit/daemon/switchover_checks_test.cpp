@@ -1,4 +1,4 @@
-#include "checks/switchover_checks.hpp"
+#include "operations/switchover/switchover_checks.hpp"
 
 #include "catch.hpp"
 

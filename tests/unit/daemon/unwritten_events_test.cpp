@@ -1,4 +1,4 @@
-#include "commands/unwritten_events.hpp"
+#include "events/unwritten_events.hpp"
 
 #include "catch.hpp"
 

@@ -1,10 +1,10 @@
-#include "upgrade/upgrade_checks.hpp"
+#include "operations/upgrade/upgrade_checks.hpp"
 
 #include <algorithm>
 
 #include "catch.hpp"
-#include "upgrade/upgrade_facts.hpp"
-#include "upgrade/upgrade_journal.hpp"
+#include "operations/upgrade/upgrade_facts.hpp"
+#include "operations/upgrade/upgrade_journal.hpp"
 
 using namespace repld;
 

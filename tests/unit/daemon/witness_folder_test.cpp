@@ -1,5 +1,5 @@
 // Several witnesses in one process: each starts or fails for itself.
-#include "witness_folder.hpp"
+#include "witness/witness_folder.hpp"
 
 #include <unistd.h>
 
@@ -14,8 +14,8 @@
 #include "async/spawn.hpp"
 #include "catch.hpp"
 #include "commands/answers.hpp"
-#include "daemon_loop.hpp"
 #include "net/control_client.hpp"
+#include "runtime/daemon_loop.hpp"
 
 using namespace repld;
 using namespace std::chrono_literals;

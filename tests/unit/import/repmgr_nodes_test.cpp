@@ -2,7 +2,7 @@
 
 #include "catch.hpp"
 #include "import/repmgr_plan.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 
 using namespace repld;
 using namespace repld::import;

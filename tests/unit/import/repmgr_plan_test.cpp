@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "catch.hpp"
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 
 using namespace repld;
 using namespace repld::import;

@@ -1,12 +1,12 @@
 // Files that a primary's archiver is offered, and those taken back, so that a restore finds the
 // newest timeline and archiving never gets stuck.
-#include "postgres/archive_order.hpp"
+#include "postgres/archive/archive_order.hpp"
 
 #include <set>
 
 #include "archiver_model.hpp"
 #include "catch.hpp"
-#include "postgres/wal_file.hpp"
+#include "postgres/format/wal_file.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

@@ -1,12 +1,12 @@
 // Files of pg_wal/archive_status, as a promotion and a rewind need them.
-#include "postgres/archive_status.hpp"
+#include "postgres/archive/archive_status.hpp"
 
 #include <unistd.h>
 
 #include <fstream>
 
 #include "catch.hpp"
-#include "postgres/wal_file.hpp"
+#include "postgres/format/wal_file.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

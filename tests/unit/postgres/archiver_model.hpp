@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "postgres/archive_order.hpp"
-#include "postgres/wal_file.hpp"
+#include "postgres/archive/archive_order.hpp"
+#include "postgres/format/wal_file.hpp"
 
 namespace repld::postgres {
 

@@ -1,5 +1,5 @@
 // Where copies grow and how they change places with the old files, without a server.
-#include "postgres/clone_place.hpp"
+#include "postgres/datadir/clone_place.hpp"
 
 #include <sys/stat.h>
 
@@ -7,10 +7,10 @@
 
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
-#include "postgres/clone_config.hpp"
-#include "postgres/clone_tablespaces.hpp"
-#include "postgres/clone_wal.hpp"
-#include "postgres/data_mode.hpp"
+#include "postgres/clone/clone_config.hpp"
+#include "postgres/datadir/clone_tablespaces.hpp"
+#include "postgres/datadir/clone_wal.hpp"
+#include "postgres/format/data_mode.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

@@ -1,11 +1,11 @@
 // A recovery target that a restore left behind, wherever postgresql.conf lies.
-#include "postgres/conf_files.hpp"
+#include "postgres/format/conf_files.hpp"
 
 #include <fstream>
 
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
-#include "postgres/settings_file.hpp"
+#include "postgres/format/settings_file.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

@@ -10,8 +10,8 @@
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
 #include "platform/unique_fd.hpp"
-#include "postgres/connection.hpp"
-#include "postgres/pq.hpp"
+#include "postgres/client/connection.hpp"
+#include "postgres/client/pq.hpp"
 #include "real_server.hpp"
 
 using namespace repld;

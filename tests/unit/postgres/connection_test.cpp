@@ -1,4 +1,4 @@
-#include "postgres/connection.hpp"
+#include "postgres/client/connection.hpp"
 
 #include <chrono>
 #include <functional>

@@ -1,4 +1,4 @@
-#include "postgres/conninfo.hpp"
+#include "postgres/client/conninfo.hpp"
 
 #include "catch.hpp"
 

@@ -1,4 +1,4 @@
-#include "postgres/controldata.hpp"
+#include "postgres/format/controldata.hpp"
 
 #include <string>
 

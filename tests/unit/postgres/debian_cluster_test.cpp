@@ -1,11 +1,11 @@
-#include "postgres/debian_cluster.hpp"
+#include "postgres/format/debian_cluster.hpp"
 
 #include <cstring>
 #include <fstream>
 
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
-#include "postgres/controldata.hpp"
+#include "postgres/format/controldata.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

@@ -1,4 +1,4 @@
-#include "postgres/directory_watch.hpp"
+#include "postgres/server/directory_watch.hpp"
 
 #include <algorithm>
 #include <chrono>

@@ -1,4 +1,4 @@
-#include "postgres/foreign_folders.hpp"
+#include "postgres/datadir/foreign_folders.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -7,7 +7,7 @@
 
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
-#include "postgres/rewind_run.hpp"
+#include "postgres/rewind/rewind_run.hpp"
 
 using namespace repld::postgres;
 

@@ -1,5 +1,5 @@
 // The mark's bytes, and its judgement of a control file.
-#include "postgres/member_mark.hpp"
+#include "postgres/format/member_mark.hpp"
 
 #include <cstring>
 #include <fstream>

@@ -1,4 +1,4 @@
-#include "postgres/postmaster.hpp"
+#include "postgres/server/postmaster.hpp"
 
 #include <signal.h>
 #include <sys/wait.h>
@@ -8,7 +8,7 @@
 
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
-#include "postgres/server_kill.hpp"
+#include "postgres/server/server_kill.hpp"
 #include "process/child.hpp"
 #include "process/proc_table.hpp"
 

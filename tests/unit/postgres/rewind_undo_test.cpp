@@ -1,5 +1,5 @@
 // An interrupted rewind is taken back: on files alone.
-#include "postgres/rewind_undo.hpp"
+#include "postgres/rewind/rewind_undo.hpp"
 
 #include <fstream>
 #include <iterator>
@@ -8,8 +8,8 @@
 #include "catch.hpp"
 
 #include "../process/temporary_directory.hpp"
-#include "postgres/rewind_run.hpp"
-#include "postgres/wal_file.hpp"
+#include "postgres/format/wal_file.hpp"
+#include "postgres/rewind/rewind_run.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

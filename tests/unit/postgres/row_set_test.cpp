@@ -1,4 +1,4 @@
-#include "postgres/row_set.hpp"
+#include "postgres/client/row_set.hpp"
 
 #include "catch.hpp"
 

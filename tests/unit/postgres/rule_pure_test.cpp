@@ -1,11 +1,11 @@
 // Decisions of the commit rule that need no server.
 #include "server_fixture.hpp"
 
-#include "postgres/server_reload.hpp"
-#include "postgres/server_rule.hpp"
-#include "postgres/server_rule_view.hpp"
-#include "postgres/server_sync_slots.hpp"
-#include "postgres/server_title.hpp"
+#include "postgres/server/server_reload.hpp"
+#include "postgres/server/server_rule.hpp"
+#include "postgres/server/server_rule_view.hpp"
+#include "postgres/server/server_sync_slots.hpp"
+#include "postgres/server/server_title.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

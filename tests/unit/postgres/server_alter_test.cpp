@@ -1,6 +1,6 @@
 // Settings of a running server that allows nobody to use ALTER SYSTEM (PostgreSQL 17 and later).
 #include "platform/boottime.hpp"
-#include "postgres/settings_file.hpp"
+#include "postgres/format/settings_file.hpp"
 #include "server_fixture.hpp"
 
 using namespace repld;

@@ -4,9 +4,9 @@
 #include "server_fixture.hpp"
 
 #include "platform/boottime.hpp"
-#include "postgres/rewind.hpp"
-#include "postgres/rewind_branch.hpp"
-#include "postgres/rewind_fork.hpp"
+#include "postgres/rewind/rewind.hpp"
+#include "postgres/rewind/rewind_branch.hpp"
+#include "postgres/rewind/rewind_fork.hpp"
 
 using namespace repld;
 using namespace repld::testing;

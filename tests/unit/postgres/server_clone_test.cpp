@@ -6,9 +6,9 @@
 
 #include "server_fixture.hpp"
 
-#include "postgres/clone.hpp"
-#include "postgres/clone_progress.hpp"
-#include "postgres/settings_file.hpp"
+#include "postgres/clone/clone.hpp"
+#include "postgres/clone/clone_progress.hpp"
+#include "postgres/format/settings_file.hpp"
 
 using namespace repld;
 using namespace repld::testing;

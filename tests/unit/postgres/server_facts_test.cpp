@@ -7,9 +7,9 @@
 
 #include "../process/run_task.hpp"
 #include "catch.hpp"
-#include "postgres/connection.hpp"
-#include "postgres/controldata.hpp"
-#include "postgres/postmaster.hpp"
+#include "postgres/client/connection.hpp"
+#include "postgres/format/controldata.hpp"
+#include "postgres/server/postmaster.hpp"
 #include "process/pidfd.hpp"
 #include "process/proc_table.hpp"
 #include "real_server.hpp"

@@ -11,8 +11,8 @@
 
 #include "async/asio.hpp"
 #include "catch.hpp"
-#include "postgres/connection.hpp"
-#include "postgres/server.hpp"
+#include "postgres/client/connection.hpp"
+#include "postgres/server/server.hpp"
 
 namespace repld::testing {
 

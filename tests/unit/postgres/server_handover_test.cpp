@@ -3,9 +3,9 @@
 
 #include "held_process.hpp"
 
-#include "postgres/postmaster.hpp"
-#include "postgres/server_kill.hpp"
-#include "postgres/settings_file.hpp"
+#include "postgres/format/settings_file.hpp"
+#include "postgres/server/postmaster.hpp"
+#include "postgres/server/server_kill.hpp"
 #include "process/proc_table.hpp"
 
 using namespace repld;

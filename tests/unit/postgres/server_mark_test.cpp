@@ -5,8 +5,8 @@
 #include "server_fixture.hpp"
 
 #include "platform/boottime.hpp"
-#include "postgres/clone.hpp"
-#include "postgres/rewind.hpp"
+#include "postgres/clone/clone.hpp"
+#include "postgres/rewind/rewind.hpp"
 
 using namespace repld;
 using namespace repld::testing;

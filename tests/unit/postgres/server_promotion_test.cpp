@@ -10,7 +10,7 @@
 #include "server_fixture.hpp"
 
 #include "platform/boottime.hpp"
-#include "postgres/settings_file.hpp"
+#include "postgres/format/settings_file.hpp"
 
 using namespace repld;
 using namespace repld::testing;

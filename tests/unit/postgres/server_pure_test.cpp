@@ -6,10 +6,10 @@
 #include "server_fixture.hpp"
 
 #include "platform/files.hpp"
-#include "postgres/server_files.hpp"
-#include "postgres/server_position.hpp"
-#include "postgres/server_title.hpp"
-#include "postgres/settings_file.hpp"
+#include "postgres/format/settings_file.hpp"
+#include "postgres/server/server_files.hpp"
+#include "postgres/server/server_position.hpp"
+#include "postgres/server/server_title.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

@@ -6,14 +6,14 @@
 #include "held_process.hpp"
 
 #include "platform/boottime.hpp"
-#include "postgres/foreign_folders.hpp"
-#include "postgres/rewind.hpp"
-#include "postgres/rewind_fetch.hpp"
-#include "postgres/rewind_fork.hpp"
-#include "postgres/rewind_missing.hpp"
-#include "postgres/rewind_run.hpp"
-#include "postgres/rewind_source.hpp"
-#include "postgres/wal_file.hpp"
+#include "postgres/datadir/foreign_folders.hpp"
+#include "postgres/format/wal_file.hpp"
+#include "postgres/rewind/rewind.hpp"
+#include "postgres/rewind/rewind_fetch.hpp"
+#include "postgres/rewind/rewind_fork.hpp"
+#include "postgres/rewind/rewind_missing.hpp"
+#include "postgres/rewind/rewind_run.hpp"
+#include "postgres/rewind/rewind_source.hpp"
 
 using namespace repld;
 using namespace repld::testing;

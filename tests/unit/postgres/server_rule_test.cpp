@@ -1,8 +1,8 @@
 // The commit rule on real servers: the appearance after a reload alone, and the truth.
 #include "held_process.hpp"
 
-#include "postgres/list_note.hpp"
-#include "postgres/member_mark.hpp"
+#include "postgres/format/list_note.hpp"
+#include "postgres/format/member_mark.hpp"
 
 using namespace repld;
 using namespace repld::testing;

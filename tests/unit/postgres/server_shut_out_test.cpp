@@ -4,7 +4,7 @@
 
 #include "held_process.hpp"
 
-#include "postgres/postmaster.hpp"
+#include "postgres/server/postmaster.hpp"
 #include "process/proc_table.hpp"
 
 using namespace repld;

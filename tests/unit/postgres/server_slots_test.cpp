@@ -4,9 +4,9 @@
 #include "held_process.hpp"
 
 #include "platform/boottime.hpp"
-#include "postgres/rewind.hpp"
-#include "postgres/rewind_slot.hpp"
-#include "postgres/slot_consumer.hpp"
+#include "postgres/rewind/rewind.hpp"
+#include "postgres/rewind/rewind_slot.hpp"
+#include "postgres/server/slot_consumer.hpp"
 
 using namespace repld;
 using namespace repld::testing;

@@ -6,8 +6,8 @@
 #include "held_process.hpp"
 
 #include "platform/boottime.hpp"
-#include "postgres/server_kill.hpp"
-#include "postgres/settings_file.hpp"
+#include "postgres/format/settings_file.hpp"
+#include "postgres/server/server_kill.hpp"
 
 using namespace repld;
 using namespace repld::testing;

@@ -3,8 +3,8 @@
 
 #include "catch.hpp"
 #include "held_process.hpp"
-#include "postgres/life_pipe.hpp"
-#include "postgres/server_kill.hpp"
+#include "postgres/server/life_pipe.hpp"
+#include "postgres/server/server_kill.hpp"
 #include "process/proc_table.hpp"
 #include "slow_to_exit.hpp"
 

@@ -1,5 +1,5 @@
 // An owner's settings for everybody do not reach the sessions of repld.
-#include "postgres/session_settings.hpp"
+#include "postgres/client/session_settings.hpp"
 
 #include "server_fixture.hpp"
 

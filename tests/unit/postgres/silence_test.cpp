@@ -1,4 +1,4 @@
-#include "postgres/silence.hpp"
+#include "postgres/client/silence.hpp"
 
 #include "catch.hpp"
 

@@ -1,5 +1,5 @@
 // The folder in which an upgrade is tried on a copy, and the questions about columns before.
-#include "postgres/trial_place.hpp"
+#include "postgres/upgrade/trial_place.hpp"
 
 #include <fstream>
 
@@ -7,8 +7,8 @@
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
 #include "platform/files.hpp"
-#include "postgres/column_options.hpp"
-#include "postgres/upgrade_data.hpp"
+#include "postgres/upgrade/column_options.hpp"
+#include "postgres/upgrade/upgrade_data.hpp"
 #include "process/runner.hpp"
 
 using namespace repld;

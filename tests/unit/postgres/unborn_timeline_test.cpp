@@ -1,12 +1,12 @@
 // A promotion whose process dies between the history file and the first record of the new timeline.
-#include "postgres/unborn_timeline.hpp"
+#include "postgres/server/unborn_timeline.hpp"
 
 #include <fstream>
 #include <iterator>
 
 #include "platform/boottime.hpp"
-#include "postgres/server_files.hpp"
-#include "postgres/wal_file.hpp"
+#include "postgres/format/wal_file.hpp"
+#include "postgres/server/server_files.hpp"
 #include "server_fixture.hpp"
 
 using namespace repld;

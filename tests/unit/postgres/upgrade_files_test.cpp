@@ -4,13 +4,13 @@
 #include "../process/run_task.hpp"
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
-#include "postgres/folder_exchange.hpp"
-#include "postgres/old_data.hpp"
-#include "postgres/programs.hpp"
-#include "postgres/upgrade_conf.hpp"
-#include "postgres/upgrade_data.hpp"
-#include "postgres/upgrade_home.hpp"
-#include "postgres/upgrade_run.hpp"
+#include "postgres/datadir/folder_exchange.hpp"
+#include "postgres/format/programs.hpp"
+#include "postgres/upgrade/old_data.hpp"
+#include "postgres/upgrade/upgrade_conf.hpp"
+#include "postgres/upgrade/upgrade_data.hpp"
+#include "postgres/upgrade/upgrade_home.hpp"
+#include "postgres/upgrade/upgrade_run.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

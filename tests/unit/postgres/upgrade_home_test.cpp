@@ -1,5 +1,5 @@
 // The folders of two major versions on one host, without a server.
-#include "postgres/upgrade_home.hpp"
+#include "postgres/upgrade/upgrade_home.hpp"
 
 #include <sys/stat.h>
 
@@ -7,7 +7,7 @@
 
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
-#include "postgres/old_data.hpp"
+#include "postgres/upgrade/old_data.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

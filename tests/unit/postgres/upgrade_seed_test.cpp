@@ -6,9 +6,9 @@
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
 #include "platform/boottime.hpp"
-#include "postgres/clone_place.hpp"
-#include "postgres/seeded_copy.hpp"
-#include "postgres/upgrade_data.hpp"
+#include "postgres/datadir/clone_place.hpp"
+#include "postgres/upgrade/seeded_copy.hpp"
+#include "postgres/upgrade/upgrade_data.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

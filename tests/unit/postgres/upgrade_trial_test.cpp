@@ -1,6 +1,6 @@
 // An upgrade is tried on a copy, and the disk fills up meanwhile. This program's own statvfs()
 // takes the place of libc's, which std::filesystem::space() calls.
-#include "postgres/upgrade_trial.hpp"
+#include "postgres/upgrade/upgrade_trial.hpp"
 
 #include <fcntl.h>
 #include <sys/statvfs.h>

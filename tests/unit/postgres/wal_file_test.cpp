@@ -1,4 +1,4 @@
-#include "postgres/wal_file.hpp"
+#include "postgres/format/wal_file.hpp"
 
 #include "catch.hpp"
 

@@ -1,5 +1,5 @@
 // The end of valid WAL, on WAL that is written here record by record.
-#include "postgres/wal_scan.hpp"
+#include "postgres/format/wal_scan.hpp"
 
 #include <cstring>
 #include <random>

@@ -1,6 +1,6 @@
 #include "schema/cluster_objects.hpp"
 
-#include "postgres/connection.hpp"
+#include "postgres/client/connection.hpp"
 #include "run_scenario.hpp"
 #include "test_server.hpp"
 

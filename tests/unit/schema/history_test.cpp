@@ -1,6 +1,6 @@
 // monitoring_history: rows with repmgr's columns, and old ones that go in small steps.
 #include "platform/boottime.hpp"
-#include "postgres/connection.hpp"
+#include "postgres/client/connection.hpp"
 #include "run_scenario.hpp"
 #include "schema/metadata_writer.hpp"
 #include "test_server.hpp"

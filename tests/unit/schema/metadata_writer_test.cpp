@@ -1,7 +1,7 @@
 #include "schema/metadata_writer.hpp"
 
 #include "platform/boottime.hpp"
-#include "postgres/connection.hpp"
+#include "postgres/client/connection.hpp"
 #include "run_scenario.hpp"
 #include "schema/event_reader.hpp"
 #include "test_server.hpp"

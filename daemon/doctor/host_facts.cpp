@@ -1,0 +1,221 @@
+#include "doctor/host_facts.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <optional>
+#include <sstream>
+
+#include "platform/files.hpp"
+#include "postgres/datadir/clone_place.hpp"
+#include "postgres/format/debian_cluster.hpp"
+#include "process/runner.hpp"
+
+namespace repld {
+
+using json = nlohmann::json;
+namespace fs = std::filesystem;
+
+namespace {
+
+constexpr std::size_t unit_bytes_max = 256 * 1024;
+constexpr std::array programs{"postgres",      "pg_ctl",         "pg_rewind",
+                              "pg_basebackup", "pg_controldata", "pg_waldump"};
+// Where systemd looks, the administrator's own place first.
+constexpr std::array unit_folders{"etc/systemd/system", "run/systemd/system",
+                                  "usr/local/lib/systemd/system", "usr/lib/systemd/system",
+                                  "lib/systemd/system"};
+
+std::vector<std::string> words_of(const std::string& line) {
+    std::istringstream in(line);
+    std::vector<std::string> words;
+    for (std::string word; in >> word;) words.push_back(word);
+    return words;
+}
+
+bool executable(const fs::path& path) {
+    std::error_code ec;
+    return fs::is_regular_file(path, ec) && ::access(path.c_str(), X_OK) == 0;
+}
+
+bool found_in_path(const std::string& program) {
+    if (program.find('/') != std::string::npos) return executable(program);
+    const char* path = std::getenv("PATH");
+    std::istringstream folders(path != nullptr ? path : "");
+    for (std::string folder; std::getline(folders, folder, ':');)
+        if (!folder.empty() && executable(fs::path(folder) / program)) return true;
+    return false;
+}
+
+void add_room(json& free, const char* name, const fs::path& path) {
+    std::error_code ec;
+    const auto space = fs::space(path, ec);
+    if (!ec) free[name] = space.available;
+}
+
+// The unit's file and its drop-ins, one after the other; nothing when there is no such unit.
+// `with`: further folders of drop-ins, as "postgresql@.service.d" is for each of its instances.
+std::optional<std::string> unit_text(const fs::path& root, const std::string& file,
+                                     const std::vector<std::string>& with) {
+    std::optional<std::string> text;
+    for (const char* folder : unit_folders) {
+        const auto read = platform::read_file(root / folder / file, unit_bytes_max);
+        if (!read) continue;
+        text = *read;
+        break;
+    }
+    if (!text) return text;
+    for (const char* folder : unit_folders)
+        for (const std::string& name : with) {
+            std::error_code ec;
+            for (const auto& entry : fs::directory_iterator(root / folder / name, ec))
+                if (entry.path().extension() == ".conf")
+                    if (const auto read = platform::read_file(entry.path(), unit_bytes_max))
+                        *text += "\n" + *read;
+        }
+    return text;
+}
+
+struct server_unit {
+    std::string name;
+    std::string text;
+};
+
+// The unit of the Debian cluster with this data directory.
+std::optional<server_unit> debian_unit(const host_question& q) {
+    std::error_code ec;
+    for (const auto& version : fs::directory_iterator(q.root / "etc/postgresql", ec))
+        for (const auto& cluster : fs::directory_iterator(version.path(), ec)) {
+            const std::string instance =
+                version.path().filename().string() + "-" + cluster.path().filename().string();
+            const auto data = postgres::debian_data_directory(instance, q.root);
+            if (!data || data->lexically_normal() != q.data_directory.lexically_normal()) continue;
+            const std::string name = "postgresql@" + instance + ".service";
+            auto text =
+                unit_text(q.root, "postgresql@.service", {"postgresql@.service.d", name + ".d"});
+            if (text) return server_unit{name, std::move(*text)};
+        }
+    return std::nullopt;
+}
+
+// PGDG's packages: one unit per major version, which names the data directory. Red Hat's own: one
+// unit without a number.
+std::optional<server_unit> pgdg_unit(const host_question& q) {
+    const auto version = platform::read_file(q.data_directory / "PG_VERSION", 64);
+    if (!version) return std::nullopt;
+    const auto words = words_of(*version);
+    if (words.empty()) return std::nullopt;
+    for (const std::string& name :
+         {"postgresql-" + words.front() + ".service", std::string("postgresql.service")}) {
+        auto text = unit_text(q.root, name, {name + ".d"});
+        if (text && text->find(q.data_directory.string()) != std::string::npos)
+            return server_unit{name, std::move(*text)};
+    }
+    return std::nullopt;
+}
+
+// "sudo systemctl start postgresql@15-main": the unit that the daemon itself would start.
+std::optional<server_unit> named_unit(const host_question& q) {
+    for (const auto& [action, command] : q.service) {
+        const auto words = words_of(command);
+        const bool systemd = std::any_of(words.begin(), words.end(), [](const std::string& word) {
+            return fs::path(word).filename() == "systemctl";
+        });
+        if (action != "start" || !systemd) continue;
+        std::string name = words.back();
+        if (!name.ends_with(".service")) name += ".service";
+        const auto at = name.find('@');
+        const std::string file =
+            at == std::string::npos ? name : name.substr(0, at + 1) + ".service";
+        auto text = unit_text(q.root, file, {file + ".d", name + ".d"});
+        if (text) return server_unit{name, std::move(*text)};
+    }
+    return std::nullopt;
+}
+
+json look_at_units(const host_question& q) {
+    std::error_code ec;
+    json units = {{"systemd", fs::exists(q.root / "run/systemd/system", ec)}};
+    auto server = named_unit(q);
+    if (!server) server = debian_unit(q);
+    if (!server) server = pgdg_unit(q);
+    units["server"] = server ? server->name : std::string();
+    units["start_check"] = server && server->text.find("start-check") != std::string::npos;
+    units["names_data"] =
+        server && server->text.find(q.data_directory.string()) != std::string::npos;
+    const bool witness = q.data_directory.empty();
+    units["repld"] =
+        unit_text(q.root, witness ? "repld-witness.service" : "repld.service", {}).has_value();
+    units["guard"] = unit_text(q.root, "repld-guard.service", {}).has_value();
+    return units;
+}
+
+// Programs that promote and start servers by themselves, by the names of their processes.
+json other_managers(const fs::path& root) {
+    constexpr std::array known{"repmgrd", "patroni", "pg_autoctl"};
+    json found = json::array();
+    std::error_code ec;
+    for (const auto& entry : fs::directory_iterator(root / "proc", ec)) {
+        const std::string pid = entry.path().filename().string();
+        if (pid.find_first_not_of("0123456789") != std::string::npos) continue;
+        const auto name = platform::read_file(entry.path() / "comm", 64);
+        if (!name || name->empty()) continue;
+        const std::string word = name->substr(0, name->find('\n'));
+        const bool is_one = std::find(known.begin(), known.end(), word) != known.end();
+        if (is_one && std::find(found.begin(), found.end(), word) == found.end())
+            found.push_back(word);
+    }
+    return found;
+}
+
+}  // namespace
+
+json look_at_host(const host_question& q) {
+    json free = json::object();
+    add_room(free, "state", q.state_directory);
+    json facts = {{"units", look_at_units(q)}, {"managers", other_managers(q.root)}};
+    if (!q.data_directory.empty()) {
+        add_room(free, "data", q.data_directory);
+        add_room(free, "wal", q.data_directory / "pg_wal");
+        json missing = json::array();
+        for (const char* program : programs)
+            if (!executable(q.bin_directory / program)) missing.push_back(program);
+        facts["missing_programs"] = std::move(missing);
+        facts["mount_point"] = postgres::is_mount_point(q.data_directory);
+    }
+    facts["free"] = std::move(free);
+    return facts;
+}
+
+task<json> try_service_commands(host_question q, duration limit) {
+    json all = json::array();
+    for (const auto& [action, command] : q.service) {
+        json one = {{"action", action}, {"command", command}, {"ok", true}, {"finding", ""}};
+        const auto words = words_of(command);
+        if (command.find_first_of("|&;<>()$`\\\"'*?{}") != std::string::npos || words.empty()) {
+            one["finding"] = "is a shell command and was not tried";
+        } else if (fs::path(words.front()).filename() == "sudo") {
+            std::vector<std::string> ask{words.front(), "-n", "-l"};
+            for (std::size_t i = 1; i < words.size(); ++i)
+                if (words[i] != "-n") ask.push_back(words[i]);
+            process::command what(std::move(ask));
+            const auto ran = co_await process::run_command(std::move(what), limit);
+            const bool allowed = ran && ran->succeeded();
+            one["ok"] = allowed;
+            one["finding"] = allowed ? "sudo allows it"
+                             : ran   ? "sudo does not allow it without a password"
+                                     : "sudo could not be run: " + ran.error().message;
+        } else {
+            const bool there = found_in_path(words.front());
+            one["ok"] = there;
+            one["finding"] =
+                there ? "its program is there" : "there is no program \"" + words.front() + "\"";
+        }
+        all.push_back(std::move(one));
+    }
+    co_return all;
+}
+
+}  // namespace repld

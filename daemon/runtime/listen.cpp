@@ -1,0 +1,93 @@
+#include "runtime/listen.hpp"
+
+#include <sys/stat.h>
+
+#include "config/endpoint.hpp"
+#include "local_node.hpp"
+
+namespace repld {
+
+namespace {
+
+constexpr duration listen_again_interval = std::chrono::seconds(1);
+// Of one node among many, as long as nothing is missing.
+constexpr duration shared_listen_interval = std::chrono::seconds(10);
+// If only the socket file was removed, it may be made again.
+constexpr duration new_socket_after = std::chrono::seconds(30);
+
+// Which folder a path leads to; nothing: none.
+std::optional<std::pair<dev_t, ino_t>> folder_at(const std::filesystem::path& path) {
+    struct stat status {};
+    if (::stat(path.c_str(), &status) != 0) return std::nullopt;
+    return std::pair(status.st_dev, status.st_ino);
+}
+
+}  // namespace
+
+listener::listener(local_node& here, net::request_handler answer)
+    : here_(here),
+      control_(here.loop.get_executor(), std::move(answer), log_sink_of(here.log)),
+      timer_(here.loop) {}
+
+void listener::stop() {
+    timer_.cancel();
+    control_.stop();
+}
+
+// Port and socket are tried independently: replctl reaches a daemon whose port is taken.
+result<void> listener::take() {
+    result<void> peers;
+    const config::peer_section& own = here_.config.peer;
+    if (!takes_peers_ && here_.shared != nullptr)
+        peers = here_.shared->listen(here_.mesh, own);
+    else if (!takes_peers_)
+        peers = here_.mesh.listen(own.listen.host, own.listen.port);
+    takes_peers_ = peers.has_value();
+    result<void> requests;
+    if (!takes_requests_)
+        requests = control_.listen((here_.config.paths.run / "repld.sock").string());
+    takes_requests_ = requests.has_value();
+    return peers ? requests : peers;
+}
+
+void listener::note(const result<void>& taken) {
+    const host_trouble now_wrong = taken ? host_trouble{} : trouble_of(taken.error());
+    if (now_wrong == trouble_) return;
+    if (taken)
+        here_.log.info("listens on all its addresses again");
+    else
+        here_.log.error(now_wrong.text + "; goes on without it and tries again");
+    trouble_ = now_wrong;
+}
+
+// The kernel answers from memory: the run directory is on a tmpfs.
+task<void> listener::run() {
+    auto folder = folder_at(here_.config.paths.run);
+    duration lost{};
+    while (!here_.stopped) {
+        const bool quiet = here_.shared != nullptr && trouble_.text.empty();
+        const duration interval = quiet ? shared_listen_interval : listen_again_interval;
+        co_await here_.beat.next(timer_, interval);
+        if (here_.stopped) co_return;
+        result<void> taken = take();
+        if (taken && control_.is_found()) lost = duration::zero();
+        if (taken && !control_.is_found()) {
+            std::error_code ignored;
+            std::filesystem::create_directories(here_.config.paths.run, ignored);
+            const auto now = folder_at(here_.config.paths.run);
+            if (!now)
+                taken =
+                    error{errc::io,
+                          "the run directory \"" + here_.config.paths.run.string() + "\" is gone",
+                          "replctl cannot reach this daemon, and the next daemon could not reach "
+                          "its guard.",
+                          "Make it again, for the user that runs repld, with mode 0700."};
+            else if (now != folder || (lost += interval) >= new_socket_after)
+                taken = control_.listen_again();
+            if (now && taken) folder = now;
+        }
+        note(taken);
+    }
+}
+
+}  // namespace repld

@@ -1,0 +1,304 @@
+#include "local_node.hpp"
+
+#include <algorithm>
+
+#include "config/endpoint.hpp"
+#include "fence_command.hpp"
+#include "halt_point.hpp"
+#include "platform/host.hpp"
+#include "postgres/client/conninfo.hpp"
+#include "protocol/message_codec.hpp"
+
+namespace repld {
+
+namespace {
+
+// Of a thousand witnesses in one process, a hundred write in each second then, after an outage of
+// them all; and while nothing happens, one or two.
+constexpr duration shared_memory_write_interval = std::chrono::seconds(10);
+constexpr duration shared_memory_rest = std::chrono::minutes(10);
+// Longer than the time between two heartbeats that it gets, each of which wakes the core.
+constexpr duration shared_sleep_max = std::chrono::seconds(5);
+// Standbys and the witness have little to say to each other, and pings after 1.2 s would be most of
+// what the process sends and reads.
+constexpr int shared_quiet_seconds = 60;
+
+logging::level level_of(net::log_level l) {
+    switch (l) {
+        case net::log_level::debug: return logging::level::debug;
+        case net::log_level::info:
+        case net::log_level::notice: return logging::level::info;
+        case net::log_level::warning: return logging::level::warning;
+        case net::log_level::error: return logging::level::error;
+    }
+    return logging::level::info;
+}
+
+node_config core_config_of(const config::host_config& c, const std::string& machine_id,
+                           const guard_host* guard, const shared_process* shared) {
+    node_config n;
+    n.id = c.node.id;
+    n.role = c.node.role == config::node_role::witness ? node_role::witness : node_role::data;
+    n.machine_id = machine_id;
+    n.seed = platform::random_nonce();
+    if (guard != nullptr) n.guard = guard->handed_over();
+    n.has_fence_command = c.postgres && !c.postgres->fence_command.empty();
+    n.has_promotion_hook = !c.hooks.before_promotion.empty();
+    if (shared != nullptr) {
+        n.memory_write_interval = shared_memory_write_interval;
+        n.memory_rest = shared_memory_rest;
+        n.wants_few_rounds = true;
+        n.sleep_max = shared_sleep_max;
+    }
+    return n;
+}
+
+// Empty unless a test wants to halt this process somewhere.
+std::function<void(const action&)> halting() {
+    auto point = std::make_shared<halt_point>();
+    if (!point->on()) return {};
+    return [point](const action& a) { point->before(a); };
+}
+
+}  // namespace
+
+net::log_sink log_sink_of(logging::logger& log) {
+    return [&log](net::log_level l, const std::string& text) { log.log(level_of(l), text); };
+}
+
+local_node::local_node(asio::io_context& event_loop, daemon_start start, logging::logger& logger,
+                       node_hooks hooks)
+    : loop(event_loop),
+      shared(start.shared),
+      disk(async::disk_worker::last_limit, shared_threads()),
+      config(std::move(start.config)),
+      log(logger),
+      proofs(std::move(start.secrets), std::move(start.certificate)),
+      process{std::move(start.machine_id), std::move(start.program_version),
+              platform::random_nonce(), platform::boot_now()},
+      notes(logger, config.node.id),
+      guard(std::move(start.guard)),
+      core(loop.get_executor(),
+           shared != nullptr ? shared->alarms : std::make_shared<boot_alarms>(loop.get_executor()),
+           core_config_of(config, process.machine_id, guard.get(), shared),
+           std::move(start.durable), std::move(start.store), effects_for(hooks)),
+      mesh(loop.get_executor(),
+           shared != nullptr ? net::shared_mesh_settings() : net::mesh_settings{},
+           callbacks_for(hooks)),
+      leaving(hooks.ending.leaving),
+      stopped(hooks.ending.stopped),
+      answer_(hooks.answer) {
+    notes.begin_hooks(loop.get_executor(), config.hooks, around_hooks());
+    for (const std::string& warning : config.warnings) log.warning(warning);
+    if (config.postgres) make_server(hooks);
+}
+
+hook_surroundings local_node::around_hooks() {
+    hook_surroundings around;
+    around.self = config.node.id;
+    around.led = config.postgres && state() != nullptr && state()->leader == config.node.id;
+    around.state = [this] { return state(); };
+    around.tell_others = [this](const json& body) { tell_others(body); };
+    return around;
+}
+
+core_effects local_node::effects_for(const node_hooks& hooks) {
+    core_effects effects;
+    effects.send_message = [this](const repld::send& m) {
+        mesh.send_text(m.to, protocol::encode_message(m.from, m.body));
+    };
+    effects.run_server_task = [this](std::uint64_t task, const server_task& what) {
+        task_outcomes.begin(task, what);
+        if (server) server->run(task, what);
+    };
+    effects.observe_now = [this] {
+        if (server) server->observe_soon();
+    };
+    effects.tell = [this](const note& n) { tell(n); };
+    effects.changed = [this, more = hooks.core_changed] {
+        const node_view now = core.core().view();
+        notes.hooks().look(leads(), now.writable, core.core().server().state);
+        without_leader.look(now.leader != 0, platform::boot_now());
+        more(now);
+        changes.notify();
+        if (archive) archive->note_change();
+    };
+    effects.order_guard = [this](const guard_order& o) {
+        if (guard) guard->order(o);
+    };
+    effects.run_fence_command = [this](const run_fence_command& f) {
+        const cluster_state* known = core.core().state();
+        const member* holder = known != nullptr ? known->find(f.closed.node) : nullptr;
+        fence_by_command(loop.get_executor(), log,
+                         {config.postgres->fence_command, f.closed,
+                          holder != nullptr ? holder->name : std::string()},
+                         [this](fence_command_done d) { core.feed(std::move(d)); });
+    };
+    effects.ask_owner = [this](const judge_promotion& j) {
+        notes.hooks().judge([this, j](promotion_verdict verdict, std::string text) {
+            core.feed(promotion_judged{j.question, verdict, std::move(text)});
+        });
+    };
+    effects.before = halting();
+    return effects;
+}
+
+net::mesh_callbacks local_node::callbacks_for(const node_hooks& hooks) {
+    net::mesh_callbacks calls;
+    calls.own_hello = [this] { return own_hello(); };
+    calls.own_key = [this] { return proofs.own().key; };
+    calls.own_certificate = [this] { return proofs.certificate(); };
+    calls.judge_certificate = [this](const net::certificate& shown) {
+        return proofs.judge(shown, 0, known_members());
+    };
+    calls.keys = [this](std::string_view identity) { return proofs.secret_called(identity); };
+    calls.admit = [this](const net::hello& caller, const net::link_origin& origin) {
+        return admit(caller, origin);
+    };
+    calls.on_text = [this, on = hooks.on_register](node_id from, std::string_view text) {
+        auto received = protocol::decode_usual(text);
+        if (!received) return false;
+        on(from, std::move(*received));
+        changes.notify();
+        return true;
+    };
+    calls.on_message = [this, on = hooks.on_message](node_id from, const json& body) {
+        on(from, body);
+        changes.notify();
+    };
+    calls.on_link = [on = hooks.on_link](node_id to, bool up, const net::hello& remote) {
+        if (up) on(to, remote);
+    };
+    calls.on_request = hooks.answer;
+    calls.log = log_sink_of(log);
+    return calls;
+}
+
+void local_node::tell_others(json body) {
+    std::vector<node_id> others;
+    if (state() != nullptr)
+        for (const member& m : state()->members)
+            if (m.id != config.node.id) others.push_back(m.id);
+    if (!others.empty()) mesh.send(others, std::move(body));
+}
+
+std::optional<boot_time> local_node::last_sign_of(node_id peer) const {
+    const auto silence = mesh.silence(peer);
+    if (!silence) return std::nullopt;
+    return platform::boot_now() - *silence;
+}
+
+bool local_node::is_member() const {
+    return state() != nullptr && state()->find(config.node.id) != nullptr;
+}
+
+duration local_node::interval() const {
+    return state() ? state()->settings.heartbeat_interval : cluster_settings{}.heartbeat_interval;
+}
+
+std::string local_node::quoted_name(node_id of) const {
+    return repld::quoted_name(state(), of);
+}
+
+void local_node::begin_upgrade(std::string programs) {
+    upgrading.under_way = true;
+    upgrading.programs = std::move(programs);
+}
+
+void local_node::use_reloaded(const config::host_config& fresh) {
+    if (fresh.paths.state == config.paths.state) config.text = fresh.text;
+    config.http = fresh.http;
+    for (const std::string& warning : fresh.warnings) log.warning(warning);
+}
+
+member local_node::own_member() const {
+    member m;
+    m.id = config.node.id;
+    m.identity = core.core().durable().identity;
+    m.machine_id = process.machine_id;
+    m.name = config.node.name;
+    m.role = server ? node_role::data : node_role::witness;
+    m.address = config::to_string(config.peer.advertise);
+    if (config.postgres) {
+        // Every member knows this entry, so it must not contain a password.
+        if (const auto parsed = postgres::conninfo::parse(config.postgres->conninfo))
+            m.conninfo = parsed->without("password").without("sslpassword").to_string();
+    }
+    m.location = config.node.location;
+    m.priority = config.node.priority;
+    return m;
+}
+
+net::hello local_node::own_hello() const {
+    const durable_state& d = core.core().durable();
+    net::hello h;
+    h.cluster = d.cluster;
+    h.system_identifier = d.in_cluster() ? std::to_string(d.system_identifier) : "";
+    h.node = config.node.id;
+    h.node_name = config.node.name;
+    h.identity = d.identity;
+    h.boot = process.id;
+    h.machine_id = process.machine_id;
+    h.advertise = config::to_string(config.peer.advertise);
+    h.program_version = process.program_version;
+    if (shared != nullptr) h.quiet_seconds = shared_quiet_seconds;
+    return h;
+}
+
+// Those that may link to this node. A host that joins knows only the node that has admitted it.
+std::vector<member> local_node::known_members() const {
+    if (state() != nullptr) {
+        std::vector<member> known = state()->members;
+        if (const auto& era = state()->forced)  // R41: they have to learn of it
+            known.insert(known.end(), era->lost.begin(), era->lost.end());
+        return known;
+    }
+    if (!joining.admitted_by()) return {};
+    return {*joining.admitted_by()};
+}
+
+std::optional<error> local_node::why_too_old(bool knows_upgrades) const {
+    if (knows_upgrades || state() == nullptr || !state()->upgraded) return std::nullopt;
+    return error{errc::refused, "this version of repld is too old for the cluster",
+                 "PostgreSQL was upgraded to version " +
+                     std::to_string(state()->upgraded->version) +
+                     " by \"replctl cluster upgrade\", and it would forget which data count.",
+                 "Install the version of repld that the other members have."};
+}
+
+result<void> local_node::admit(const net::hello& caller, const net::link_origin& origin) const {
+    const durable_state& d = core.core().durable();
+    if (origin.shown && !caller.client)
+        if (auto judged = proofs.judge(*origin.shown, caller.node, known_members()); !judged)
+            return judged;
+    if (caller.client) return {};  // may only ask; dispatch() judges each question
+    if (origin.psk_identity.rfind("join:", 0) == 0)
+        return error{errc::refused, "a join token does not make a peer"};
+    if (!d.in_cluster()) return error{errc::refused, "this node is not in a cluster yet"};
+    if (caller.cluster != d.cluster)
+        return error{
+            errc::refused, "another cluster",
+            "This is cluster \"" + d.cluster + "\", you are of \"" + caller.cluster + "\"."};
+    if (caller.system_identifier != std::to_string(d.system_identifier))
+        return error{errc::refused, "another system identifier",
+                     "This cluster's is " + std::to_string(d.system_identifier) + ", yours is " +
+                         caller.system_identifier + "."};
+    if (auto old = why_too_old(caller.knows_upgrades)) return std::move(*old);
+    const cluster_state* s = state();
+    if (s == nullptr) return {};  // about to be told the members
+    const member* m = s->find(caller.node);
+    const auto is_caller = [&](const member& gone) { return gone.identity == caller.identity; };
+    const bool lost =
+        s->forced && std::any_of(s->forced->lost.begin(), s->forced->lost.end(), is_caller);
+    if (m != nullptr && m->identity != caller.identity)
+        return error{errc::refused,
+                     "node id " + std::to_string(caller.node) + " belongs to another installation",
+                     "Node \"" + m->name + "\" at " + m->address + " has it.",
+                     {},
+                     lost ? error_kind::declared_lost : error_kind::another_installation};
+    // A stranger may be a new member that this node has not heard of yet. The link does no harm:
+    // the rules judge every value that comes over it.
+    return {};
+}
+
+}  // namespace repld

@@ -1,0 +1,179 @@
+// This node, as its parts see it: configuration, core, server and peers, and questions to other
+// nodes. Event loop only.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "async/asio.hpp"
+#include "async/disk_worker.hpp"
+#include "commands/answers.hpp"
+#include "config/host_config.hpp"
+#include "config/upgraded_values.hpp"
+#include "core_host.hpp"
+#include "guard_host.hpp"
+#include "logging/log.hpp"
+#include "net/peer_mesh.hpp"
+#include "operations/join/joining.hpp"
+#include "platform/boottime.hpp"
+#include "security/proofs.hpp"
+#include "server/archive_keeper.hpp"
+#include "server/server_host.hpp"
+#include "services/change_signal.hpp"
+#include "services/common_beat.hpp"
+#include "services/connection_strings.hpp"
+#include "services/health.hpp"
+#include "services/journal.hpp"
+#include "services/leader_absence.hpp"
+#include "services/task_health.hpp"
+#include "shared_process.hpp"
+#include "status/status_board.hpp"
+
+namespace repld {
+
+// Results of main() from before the event loop.
+struct daemon_start {
+    config::host_config config;
+    durable_state durable;
+    std::unique_ptr<storage::async_store> store;
+    std::unique_ptr<guard_host> guard;  // attached, or trying; none: switched off, or a witness
+    host_secrets secrets;
+    net::own_certificate_ptr certificate;  // null: none
+    std::string machine_id;
+    std::string program_version;
+    std::function<void()> ended;             // called when the node has stopped
+    const shared_process* shared = nullptr;  // null: the process has no other node
+};
+
+// The end of the daemon, which its parts look at.
+struct daemon_ending {
+    bool leaving = false;  // it gives up its lead, or leaves it to the guard
+    bool stopped = false;
+};
+
+// Functions that the owner of the node provides, and its end.
+struct node_hooks {
+    explicit node_hooks(const daemon_ending& of) : ending(of) {}
+    const daemon_ending& ending;
+    std::function<void(const node_view& now)> core_changed;
+    std::function<void(node_id from, message_received)> on_register;
+    std::function<void(node_id from, const json&)> on_message;
+    std::function<void(node_id to, const net::hello& remote)> on_link;
+    // Data nodes whose server refused this one as a standby.
+    std::function<node_set()> cannot_follow;
+    // Behind the poolers of all nodes, until a switchover is over.
+    std::function<task<void>()> hold_clients;
+    net::request_handler answer;
+};
+
+class local_node {
+public:
+    local_node(asio::io_context& event_loop, daemon_start start, logging::logger& logger,
+               node_hooks hooks);
+    local_node(const local_node&) = delete;
+    local_node& operator=(const local_node&) = delete;
+
+    [[nodiscard]] const cluster_state* state() const { return core.core().state(); }
+    [[nodiscard]] node_id id() const { return config.node.id; }
+    [[nodiscard]] bool is_member() const;
+    [[nodiscard]] bool leads() const { return core.core().is_leader(); }
+    [[nodiscard]] node_id leader() const { return core.core().view().leader; }
+    [[nodiscard]] duration interval() const;
+    [[nodiscard]] std::string quoted_name(node_id of) const;
+    void tell(const note& n) { notes.tell(n); }
+    // Sends it to each other member with a link.
+    void tell_others(json body);
+
+    [[nodiscard]] net::hello own_hello() const;
+    // This node's entry in the list of members, as repld.yaml has it.
+    [[nodiscard]] member own_member() const;
+
+    // Where the server programs of another major version may be.
+    [[nodiscard]] std::vector<std::filesystem::path> program_places(int version) const;
+    // After a major upgrade (R40): other values of repld.yaml, for the server and its guard too.
+    // Precondition: no server runs here.
+    void use_upgraded(const config::upgraded_values& values);
+    // From now on until the upgrade ends it alone touches the server. `programs`: of the new
+    // version, until the register tells.
+    void begin_upgrade(std::string programs);
+    // Applies the settings that need no restart.
+    void use_reloaded(const config::host_config& fresh);
+
+    [[nodiscard]] error not_in_a_cluster() const;
+    // R40: a daemon that forgets which data count may not be a member any more. Nothing: it does
+    // not, or there was no upgrade.
+    [[nodiscard]] std::optional<error> why_too_old(bool knows_upgrades) const;
+    // asking.cpp: the answer comes back as it is. The leader may be this node. If it cannot be
+    // asked at this moment, the request waits for it for some seconds, and `limit` counts from then
+    // on.
+    task<json> ask_leader(std::string command, json args, net::progress_sink progress = {},
+                          duration limit = std::chrono::seconds(15));
+    task<json> pass_to(node_id to, std::string command, json args, net::progress_sink progress = {},
+                       duration limit = std::chrono::seconds(15));
+
+    // Null: each worker has a thread of its own.
+    [[nodiscard]] std::shared_ptr<async::worker_threads> shared_threads() const {
+        return shared != nullptr ? shared->threads : nullptr;
+    }
+
+    asio::io_context& loop;
+    const shared_process* const shared;  // see daemon_start
+    async::disk_worker disk;             // small writes that no decision waits for
+    config::host_config config;
+    logging::logger& log;
+    host_proofs proofs;
+    const connection_strings conninfo{*this};
+    const struct process_facts {
+        std::string machine_id;
+        std::string program_version;
+        nonce id;
+        boot_time started;
+    } process;
+    journal notes;
+    health_monitor health{log, platform::boot_now};
+    task_health task_outcomes{health};
+    bool host_shuts_down = false;  // announced in the status (R21)
+    join_state joining;
+    leader_absence without_leader{process.started};
+    change_signal changes;  // of the core, and of other values that coroutines wait for
+    common_beat beat;       // of the heartbeats
+    std::unique_ptr<guard_host> guard;
+    core_host core;
+    std::optional<server_host> server;  // none: a witness
+    std::optional<archive_keeper> archive;
+    net::peer_mesh mesh;
+    status_board board{[this](node_id of) { return last_sign_of(of); }};
+    // A major upgrade has the server, and nobody else touches it.
+    struct {
+        bool under_way = false;
+        std::string programs{};  // of the new version, until the register tells
+    } upgrading;
+    const bool& leaving;  // see daemon_ending
+    const bool& stopped;
+
+private:
+    [[nodiscard]] std::optional<boot_time> last_sign_of(node_id peer) const;
+    task<result<std::string>> ask_for_wal(node_id source, wal_position from, duration limit);
+    task<result<std::string>> ask_for_seed(std::uint64_t from);
+    [[nodiscard]] result<void> admit(const net::hello& caller,
+                                     const net::link_origin& origin) const;
+    // To judge a caller by its certificate.
+    [[nodiscard]] std::vector<member> known_members() const;
+    // The owner of the local server, for its mark.
+    [[nodiscard]] postgres::mark_wish mark_wish() const;
+    [[nodiscard]] core_effects effects_for(const node_hooks& hooks);
+    [[nodiscard]] net::mesh_callbacks callbacks_for(const node_hooks& hooks);
+    [[nodiscard]] server_host_context server_context(const node_hooks& hooks);
+    [[nodiscard]] hook_surroundings around_hooks();
+    void make_server(const node_hooks& hooks);
+
+    net::request_handler answer_;
+};
+
+[[nodiscard]] net::log_sink log_sink_of(logging::logger& log);
+
+}  // namespace repld

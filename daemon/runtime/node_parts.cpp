@@ -1,0 +1,132 @@
+#include "node_parts.hpp"
+
+#include "async/spawn.hpp"
+#include "operations/restore/restore_host.hpp"
+#include "status/http.hpp"
+#include "status/status_exchange.hpp"
+
+namespace repld {
+
+node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging::logger& logger,
+                       node_hooks hooks)
+    : local_node(event_loop, std::move(start), logger, hooks),
+      names(async::disk_worker::last_limit, shared_threads()),
+      rooms(duration::zero(), shared_threads()),
+      peers(*this),
+      secret_changes(*this),
+      foreign_slots(*this),
+      slots(*this),
+      upstream(*this, foreign_slots),
+      metadata(*this),
+      planned(*this),
+      trials(*this),
+      poolers(*this),
+      restores(std::make_unique<restore_host>(*this, shared_threads())),
+      http(
+          loop.get_executor(),
+          [this](const net::http_request& request) { return answer_http(*this, request); }, log,
+          health),
+      inquiry(*this),
+      listening(*this, hooks.answer),
+      files(*this, http, secret_changes, [this] { return host_troubles(); }),
+      login(*this, secret_changes,
+            [this] {
+                files.soon();  // people are told at once
+                publish_status(*this);
+            }),
+      upgrade(*this),
+      after_upgrade(*this),
+      trial(*this),
+      late_pauses(*this, [this](nonce work) { return needs_pause(work); }) {}
+
+node_parts::~node_parts() = default;
+
+void node_parts::start_loops() {
+    const auto run = [this](task<void> work) {
+        async::spawn(loop.get_executor(), std::move(work));
+    };
+    run(files.run());
+    run(listening.run());
+    run(login.run());
+    http.use(config.http);
+    if (!server) return;
+    run(metadata.run());
+    run(slots.run());
+    run(upstream.run());
+    run(planned.run());
+    run(trials.run());
+    run(clients.run());
+    run(limit_overrides.run());
+    run(poolers.run());
+    run(inquiry.run());
+    run(upgrade.finish());
+    run(after_upgrade.run());
+    run(late_pauses.run());
+    run(trial.sweep());
+}
+
+void node_parts::stop_loops() {
+    metadata.soon();
+    slots.soon();
+    upstream.soon();
+    planned.stop();
+    after_upgrade.stop();
+    late_pauses.stop();
+    trials.stop();
+    clients.stop();
+    limit_overrides.stop();
+    files.soon();
+    login.soon();
+    http.stop();
+    inquiry.stop();
+    listening.stop();
+    changes.notify();
+}
+
+// What cannot be read may need it.
+task<bool> node_parts::needs_pause(nonce work) {
+    if (upgrade.needs_pause(work) || restores->replacing) co_return true;
+    const auto note = co_await restores->note();
+    co_return !note || (note->has_value() && needs_its_pause(**note, work));
+}
+
+std::vector<host_trouble> node_parts::troubles() const {
+    std::vector<host_trouble> all = host_troubles();
+    for (host_trouble& one : health.problems()) all.push_back(std::move(one));
+    return all;
+}
+
+std::vector<host_trouble> node_parts::host_troubles() const {
+    std::vector<host_trouble> all = files.troubles();
+    for (host_trouble& t : peers.troubles()) all.push_back(std::move(t));
+    if (!listening.trouble().text.empty()) all.push_back(listening.trouble());
+    if (!login.trouble().empty())
+        all.push_back({login.trouble(),
+                       "It would not stream after the next interruption. Where the password was "
+                       "changed: \"replctl cluster password\"; otherwise see \"replctl doctor\"."});
+    if (server && !server->login().text.empty())
+        all.push_back({"repld cannot log in to its PostgreSQL: " + server->login().text,
+                       server->login().hint});
+    if (!login.entry_trouble().empty())
+        all.push_back({login.entry_trouble(), "See its repld.yaml."});
+    if (const timeline_id foreign = archive ? archive->foreign() : 0; foreign != 0)
+        all.push_back(
+            {"the archive has timeline " + std::to_string(foreign) +
+                 " of a server that was promoted without repld: a restore would follow it "
+                 "and lack what the cluster has written since",
+             "\"replctl standby switchover\" takes the cluster to a newer timeline; without a "
+             "standby, \"replctl node service --action restart --failover\" does. Until "
+             "then restore with recovery_target_timeline = " +
+                 std::to_string(foreign - 1) + ".",
+             "archive"});
+    if (!core.core().view().state_written)
+        all.push_back({"cannot write the state directory \"" + config.paths.state.string() + "\"",
+                       "This node does not vote until it can.", "state directory"});
+    if (core.state_disk_is_full())
+        all.push_back({"No space left on the disk of the state directory \"" +
+                           config.paths.state.string() + "\"; repld goes on with a reserve",
+                       "Make room."});
+    return all;
+}
+
+}  // namespace repld

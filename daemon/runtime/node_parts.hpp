@@ -1,0 +1,82 @@
+// This node with all its loops, for commands and status.
+#pragma once
+
+#include <memory>
+#include <vector>
+
+#include "async/disk_worker.hpp"
+#include "events/metadata.hpp"
+#include "host_files.hpp"
+#include "local_node.hpp"
+#include "membership/peers.hpp"
+#include "operations/switchover/asked_switchovers.hpp"
+#include "operations/switchover/planned.hpp"
+#include "operations/upgrade/major_upgrade.hpp"
+#include "operations/upgrade/standby_upgrade.hpp"
+#include "operations/upgrade/trial_host.hpp"
+#include "operations/work_pause_watch.hpp"
+#include "poolers/pooler_keeper.hpp"
+#include "probes/client_network.hpp"
+#include "probes/limit_overrides.hpp"
+#include "probes/trials.hpp"
+#include "probes/upstream.hpp"
+#include "runtime/files.hpp"
+#include "runtime/listen.hpp"
+#include "security/login.hpp"
+#include "security/secret_changes.hpp"
+#include "slots/foreign_slots.hpp"
+#include "slots/slots.hpp"
+#include "status/http_host.hpp"
+#include "status/server_inquiry.hpp"
+#include "status/status_rounds.hpp"
+
+namespace repld {
+
+class restore_host;
+
+class node_parts : public local_node {
+public:
+    node_parts(asio::io_context& event_loop, daemon_start start, logging::logger& logger,
+               node_hooks hooks);
+    ~node_parts();
+    // Each loop runs until stop(); those of a server only where there is one.
+    void start_loops();
+    void stop_loops();
+
+    // Every problem of this node, for all reports: those of `health`, and host_troubles().
+    [[nodiscard]] std::vector<host_trouble> troubles() const;
+    // Problems with this host's files, addresses and logins.
+    [[nodiscard]] std::vector<host_trouble> host_troubles() const;
+    // R34: whether an upgrade or a restore on this host needs the pause with that number, or may
+    // need it.
+    task<bool> needs_pause(nonce work);
+
+    async::disk_worker names;  // looks up user names: a directory service can hang for long
+    // Looks at the free space on the disks of the server. A disk that hangs delays nothing else.
+    async::disk_worker rooms;
+    peer_list peers;
+    secrets_writer secret_changes;
+    foreign_slot_keeper foreign_slots;
+    slot_keeper slots;
+    upstream_probe upstream;
+    metadata_keeper metadata;
+    planned_watch planned;
+    asked_switchovers asked;
+    follow_trials trials;
+    client_network_watch clients{*this};
+    limit_override_watch limit_overrides{*this};
+    pooler_keeper poolers;
+    const std::unique_ptr<restore_host> restores;
+    http_host http;
+    status_rounds rounds;
+    server_inquiry inquiry;
+    listener listening;
+    file_watch files;
+    login_watch login;
+    major_upgrade upgrade;
+    standby_upgrade after_upgrade;
+    trial_host trial;
+    work_pause_watch late_pauses;
+};
+
+}  // namespace repld

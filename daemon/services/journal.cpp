@@ -1,0 +1,75 @@
+#include "services/journal.hpp"
+
+#include <utility>
+
+#include "logging/redact.hpp"
+#include "platform/boottime.hpp"
+
+namespace repld {
+
+namespace {
+
+constexpr std::size_t events_max = 200;
+constexpr std::size_t decisions_max = 64;
+constexpr std::size_t lately_max = 30;
+
+logging::level level_of(severity s) {
+    switch (s) {
+        case severity::info:
+        case severity::notice: return logging::level::info;
+        case severity::warning: return logging::level::warning;
+        case severity::error: return logging::level::error;
+    }
+    return logging::level::info;
+}
+
+}  // namespace
+
+void journal::begin_hooks(const asio::any_io_executor& executor, config::hooks_section hooks,
+                          hook_surroundings around) {
+    // The result of a hook is no decision of this node, and runs no further hook.
+    around.tell = [this](const note& n) { write(n); };
+    hooks_.emplace(executor, std::move(hooks), std::move(around));
+}
+
+void journal::tell(const note& n) {
+    decisions_.push_back({platform::boot_now(), n});
+    if (n.name == "cluster_created" || n.name == "elected" || n.name == "promoted" ||
+        n.name == "took_over")
+        reign_[n.name] = {platform::boot_now(), n};
+    if (n.name == "clock_jump") ++clock_jumps_;
+    if (n.name == "switchover_undone") switchover_undone_ = n.text;
+    if (decisions_.size() > decisions_max) decisions_.pop_front();
+    const schema::event_row* row = write(n);
+    if (row != nullptr && hooks_) hooks_->tell(*row);
+}
+
+void journal::hand_over(const std::function<bool(const schema::event_row&)>& send) {
+    while (!events_.empty() && send(events_.front())) events_.pop_front();
+}
+
+const schema::event_row* journal::write(const note& n) {
+    logging::fields fields;
+    for (const auto& [key, value] : n.evidence) fields.push_back({key, value});
+    log_.log(level_of(n.level), n.text, fields);
+    if (n.name.empty()) return nullptr;
+    schema::event_row row;
+    row.time = schema::wall_clock_text(platform::realtime_since_epoch());
+    row.node = self_;
+    row.event = n.name;
+    row.successful = n.level != severity::error;
+    row.details = logging::redact(n.text);
+    row.evidence = schema::evidence_json(n.evidence);
+    remember(row);
+    events_.push_back(std::move(row));
+    if (events_.size() > events_max) events_.pop_front();
+    return &events_.back();
+}
+
+void journal::remember(schema::event_row row) {
+    row.evidence.clear();
+    lately_.push_back(std::move(row));
+    if (lately_.size() > lately_max) lately_.pop_front();
+}
+
+}  // namespace repld

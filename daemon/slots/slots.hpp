@@ -1,0 +1,67 @@
+// repld's replication slots: on every data node for every other, so that the next primary has
+// kept the WAL that the others need.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "async/asio.hpp"
+#include "core/cluster_state.hpp"
+#include "core/time.hpp"
+#include "core/types.hpp"
+#include "postgres/server/server_types.hpp"
+
+namespace repld {
+
+class local_node;
+
+class slot_keeper {
+public:
+    explicit slot_keeper(local_node& here);
+    task<void> run();
+    void soon() { timer_.cancel(); }
+    // Called at the end of the daemon: without repld a server must not keep WAL for ever. The next
+    // daemon makes the slots again at the same position.
+    task<void> release();
+
+    // One for a host that joins, from now on; it is kept until that is a member.
+    task<result<void>> make_for(node_id joiner, nonce identity);
+    // The host gave up before it copied anything, so the WAL is not needed.
+    task<result<void>> drop_for(node_id joiner, nonce identity);
+    void has_joined(node_id joiner) { joiners_.erase(joiner); }
+    // The slots that it makes next. It has not tried to make them in the running server yet.
+    [[nodiscard]] std::vector<std::string> coming() const;
+    // To be called before the slot of a former member is dropped. Otherwise logical subscribers
+    // would wait for it.
+    task<void> forget_synchronized();
+
+    // slots_left.cpp: this node has left the cluster, so repld removes its traces from the server.
+    // Returns the traces that it could not remove.
+    task<std::string> let_server_go();
+
+private:
+    [[nodiscard]] std::vector<std::string> wanted() const;
+    task<void> keep(cluster_state s);
+    task<void> give_up(std::uint64_t bytes);
+    void tell_lost(const postgres::observation& before);
+    task<void> keep_standby_settings();
+    [[nodiscard]] bool is_let_go() const;
+    task<result<void>> drop_left();
+
+    local_node& here_;
+    asio::steady_timer timer_;
+    bool failed_ = false;  // the last round
+    struct admitted_host {
+        boot_time until{};
+        nonce identity = 0;
+    };
+    std::map<node_id, admitted_host> joiners_;  // their slots are kept until they are members
+    std::set<std::string> left_;                // in use when this server was let go
+    pid_t tried_in_ = 0;                        // the postmaster
+    std::vector<std::string> tried_;            // to make in it
+    bool letting_go_ = false;
+};
+
+}  // namespace repld

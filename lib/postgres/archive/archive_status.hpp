@@ -1,0 +1,54 @@
+// The files in pg_wal/archive_status: which WAL files PostgreSQL's archiver has archived, and which
+// still wait for it. Every function blocks on the disk.
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstdint>
+#include <filesystem>
+#include <string>
+#include <vector>
+
+#include "core/result.hpp"
+#include "core/types.hpp"
+#include "postgres/archive/archive_order.hpp"
+
+namespace repld::postgres {
+
+[[nodiscard]] archive_state archive_state_of(const std::filesystem::path& data_directory,
+                                             const std::string& name);
+// Errors: io.
+[[nodiscard]] result<void> set_archive_state(const std::filesystem::path& data_directory,
+                                             const std::string& name, archive_state wanted);
+
+// The files that wait for the archiver, in the order in which it takes them. Errors: io.
+[[nodiscard]] result<std::vector<std::string>> waiting_for_archiver(
+    const std::filesystem::path& data_directory);
+// Without this it sleeps for up to a minute after a failure.
+void wake_archiver(pid_t postmaster);
+// The history files in pg_wal of the timelines up to `last`, the newest first.
+[[nodiscard]] std::vector<archived_file> history_to_archive(
+    const std::filesystem::path& data_directory, timeline_id last);
+
+// Call this before a promotion to `next`, on a standby that archives nothing (archive_mode = on).
+// Whole segments that the archiver was never told of came with a base backup or a rewind. They
+// count as done, as streamed segments do: the server that wrote them archives them. History files
+// are different. Those up to `known` are in the archive. The primary of a later timeline may have
+// died before it archived its history file, so the new primary does it. Errors: io.
+struct promotion_archive {
+    wal_position end{};  // of the WAL that this server has
+    std::uint64_t segment_size = 0;
+    timeline_id known = 0;
+    timeline_id next = 0;
+};
+[[nodiscard]] result<void> prepare_archive(const std::filesystem::path& data_directory,
+                                           const promotion_archive& about);
+
+// pg_rewind replaces archive_status with the source's. `list` (a file) remembers which WAL of its
+// own this server has not archived yet. Errors: io.
+[[nodiscard]] result<void> remember_unarchived(const std::filesystem::path& data_directory,
+                                               const std::filesystem::path& list);
+[[nodiscard]] result<void> recall_unarchived(const std::filesystem::path& data_directory,
+                                             const std::filesystem::path& list);
+
+}  // namespace repld::postgres

@@ -1,0 +1,412 @@
+#include "postgres/clone/clone.hpp"
+
+#include "platform/files.hpp"
+#include "postgres/clone/clone_backup.hpp"
+#include "postgres/clone/clone_config.hpp"
+#include "postgres/datadir/clone_place.hpp"
+#include "postgres/datadir/clone_wal.hpp"
+#include "postgres/format/conf_files.hpp"
+#include "postgres/format/controldata.hpp"
+#include "postgres/format/data_mode.hpp"
+#include "postgres/format/programs.hpp"
+#include "postgres/server/server_base.hpp"
+#include "postgres/server/server_files.hpp"
+#include "postgres/server/server_kill.hpp"
+#include "postgres/server/server_rule.hpp"
+#include "postgres/upgrade/seeded_copy.hpp"
+#include "postgres/upgrade/upgrade_conf.hpp"
+
+namespace repld::postgres {
+namespace {
+
+namespace fs = std::filesystem;
+using namespace std::chrono_literals;
+
+constexpr duration programs_limit = 10s;
+// The limit for renames and small files. Only a disk that hangs uses it up.
+constexpr duration finish_limit = 10min;
+// For steps inside this process that move much data and do not report their progress.
+constexpr duration unobserved_limit = 48h;
+
+result<void> check_target(const fs::path& data_directory) {
+    std::error_code failed;
+    if (!fs::exists(data_directory, failed)) return {};
+    auto living = living_server_processes(data_directory);
+    if (!living) return std::move(living).error();
+    if (living->empty()) return {};
+    return error{errc::refused, "cannot clone while PostgreSQL runs",
+                 "Process " + std::to_string(living->front().pid) + " works in \"" +
+                     data_directory.string() + "\"."};
+}
+
+// The command chooses where it restores tablespaces, and repld cannot move them afterwards.
+result<void> judge_command(const fs::path& data_directory, const clone_options& options) {
+    if (!options.tablespaces.empty())
+        return error{errc::usage, "a clone command maps tablespaces itself",
+                     "The option for it belongs into the command."};
+    if (options.verify)
+        return error{errc::usage, "pg_verifybackup cannot judge what a clone command restores"};
+    if (!has_tablespaces(data_directory)) return {};
+    return error{errc::refused, "cannot restore by a command beside a server with tablespaces",
+                 "The command would restore them over those of the data directory that is here.",
+                 "Copy this node from a member: --from NAME."};
+}
+
+// Its tablespaces lie where they shall go on lying: data of the same cluster, or this node's own
+// from before a major upgrade (R40), which changes the identifier.
+bool replaces_own(const fs::path& data_directory, const clone_source& source,
+                  const clone_options& options) {
+    const auto stored = stored_system_identifier(data_directory);
+    if (!stored) return false;
+    if (*stored == source.system_identifier) return true;
+    const auto mark = read_mark(data_directory);
+    return mark && *mark && options.owner && (*mark)->owner.identity == options.owner->identity &&
+           (*mark)->owner.cluster == options.owner->cluster;
+}
+
+result<copy_target> prepare_target(const fs::path& data_directory, const clone_source& source,
+                                   const clone_options& options) {
+    if (!options.command.empty())
+        if (auto fits = judge_command(data_directory, options); !fits)
+            return std::move(fits).error();
+    if (auto made = make_clone_place(data_directory, options.command); !made)
+        return std::move(made).error();
+    copy_target out{
+        clone_place(data_directory), {}, growing_wal(data_directory), source.counts_everybody};
+    std::error_code failed;
+    const auto room = fs::space(out.place, failed);
+    if (!failed && options.command.empty() && room.available < source.bytes)
+        return error{errc::refused, "there is no room for a copy beside the data directory",
+                     "The source has " + rounded_size(source.bytes) + ", and " +
+                         rounded_size(room.available) + " are free in \"" +
+                         out.place.parent_path().string() + "\"."};
+    if (!options.command.empty()) return out;
+    auto spaces = make_room_for_tablespaces(source, options.tablespaces, data_directory,
+                                            replaces_own(data_directory, source, options));
+    if (!spaces) return std::move(spaces).error();
+    out.tablespaces = std::move(*spaces);
+    return out;
+}
+
+task<result<void>> fill(clone_options options, std::string source_conninfo, clone_source source,
+                        copy_target to) {
+    if (!options.command.empty()) {
+        if (options.on_progress) options.on_progress(0, 0, "restoring by the clone command");
+        restore_request request;
+        request.bin_directory = options.bin_directory;
+        request.folder = to.place;
+        request.command = options.command;
+        request.system_identifier = source.system_identifier;
+        request.history = options.history;
+        request.stall_limit = options.limit;
+        request.disk = options.disk;
+        auto restored = co_await restore_by_command(std::move(request));
+        if (!restored || to.wal.empty()) co_return restored;
+        std::function<result<void>()> move = [place = to.place, wal = to.wal] {
+            return move_wal_out(place, wal);
+        };
+        co_return co_await options.disk(std::move(move), unobserved_limit);
+    }
+    const fs::path place = to.place;
+    const auto copied =
+        co_await copy_by_backup(options, std::move(source_conninfo), std::move(to), options.limit);
+    if (!copied) co_return copied;
+    std::function<result<void>()> tidy = [place] { return forget_foreign_copies(place); };
+    co_return co_await options.disk(std::move(tidy), finish_limit);
+}
+
+// The restored restore_command. The restore tool has put the folder into it in which it was
+// started.
+result<std::optional<std::string>> restored_command(const fs::path& place,
+                                                    const fs::path& data_directory) {
+    auto found = read_auto_setting(place, "restore_command");
+    if (!found || !*found) return found;
+    std::string text = **found;
+    const std::string from = place.string();
+    for (auto at = text.find(from); at != std::string::npos; at = text.find(from, at + 1))
+        text.replace(at, from.size(), data_directory.string());
+    return std::optional(text);
+}
+
+// Returns the changes that postgresql.auto.conf still needs.
+result<setting_changes> configure(const fs::path& place, const fs::path& data_directory,
+                                  const finished_copy& copy, const fs::path& saved) {
+    std::error_code failed;
+    setting_changes changes{{"primary_conninfo", ""}, {"primary_slot_name", ""}};
+    const bool outside = conf_outside(data_directory).has_value();
+    if (!saved.empty()) {
+        const auto put = copy.replaces_unrelated ? merge_local_files(saved, place)
+                                                 : restore_local_files(saved, place);
+        if (!put) return put.error();
+        if (!copy.replaces_unrelated || outside || fs::exists(saved / "postgresql.conf", failed))
+            return changes;
+    }
+    if (outside) {
+        // The configuration outside says where this server listens. Values that ALTER SYSTEM has
+        // set at the source would override it.
+        for (const char* name : address_settings) changes[name] = std::nullopt;
+    } else if (fs::exists(place / "postgresql.conf", failed)) {
+        for (const auto& [name, value] : copy.addresses) {
+            const auto own = read_auto_setting(place, name);
+            if (saved.empty() || !own || !*own) changes[name] = value;
+        }
+    }
+    return changes;
+}
+
+// Makes the copy this node's: its configuration and its role. `saved`: the host's configuration;
+// empty if it has none.
+result<void> finish(const fs::path& place, const fs::path& data_directory,
+                    const clone_options& options, const finished_copy& copy,
+                    const fs::path& saved) {
+    for (const char* name : {"recovery.signal", "promote"}) {
+        if (auto gone = platform::remove_file_durably(place / name); !gone) return gone;
+    }
+    if (auto dropped = drop_reservations(place); !dropped) return dropped;
+    const auto archive = options.command.empty() ? result<std::optional<std::string>>(std::nullopt)
+                                                 : restored_command(place, data_directory);
+    if (!archive) return archive.error();
+    auto configured = configure(place, data_directory, copy, saved);
+    if (!configured) return configured.error();
+    setting_changes changes = std::move(*configured);
+    if (*archive) {
+        const auto kept = read_auto_setting(place, "restore_command");
+        if (saved.empty() || copy.replaces_unrelated || !kept || !*kept)
+            changes["restore_command"] = **archive;
+    }
+    if (auto written = write_auto_settings(place, changes); !written) return written;
+    // The copy has the mark of its source, or, if the configuration is kept, the mark of the
+    // replaced server.
+    member_mark mark;
+    if (options.owner) mark.owner = *options.owner;
+    // The source was shut down and is no backup, so its data have not changed since.
+    if (const auto control = stored_control_of(place); options.seed && control)
+        mark.from = *control;
+    auto marked = options.owner ? write_mark(place, mark) : remove_mark(place);
+    if (!marked) return marked;
+    return put_standby_signal(place);
+}
+
+// A new disk may have a postgresql.auto.conf from the failed start of a server that is gone.
+bool has_configuration(const clone_options& options) {
+    std::error_code failed;
+    const auto& from = options.keep_config_from;
+    return from && fs::exists(*from / "PG_VERSION", failed) &&
+           fs::exists(*from / "postgresql.auto.conf", failed);
+}
+
+// What the copy's configuration depends on, determined while the old data is still in place.
+struct config_plan {
+    bool replaces_unrelated = false;
+    adapted_settings addresses{};
+};
+
+result<config_plan> plan_config(const fs::path& data_directory, const clone_source& source,
+                                const clone_options& options) {
+    config_plan plan;
+    plan.replaces_unrelated =
+        stored_system_identifier(data_directory) && !replaces_own(data_directory, source, options);
+    const auto own = conninfo::parse(options.own_conninfo);
+    if (!own) return own.error();
+    const auto local = conninfo::parse(options.local_conninfo);
+    if (!local) return local.error();
+    plan.addresses = adapt_settings(source.settings, *own, *local, local_interfaces());
+    const bool default_conf =
+        plan.replaces_unrelated && is_initdb_default(data_directory, "postgresql.conf");
+    if (conf_outside(data_directory) || (has_configuration(options) && !default_conf))
+        plan.addresses.warning.clear();
+    return plan;
+}
+
+result<void> saved_and_finished(const fs::path& data_directory, const clone_options& options,
+                                const finished_copy& copy) {
+    if (auto free = check_target(data_directory); !free) return free;
+    if (copy.seeded)
+        if (auto same = check_unchanged(*copy.seeded, data_directory); !same) return same;
+    const fs::path place = clone_place(data_directory);
+    const fs::path staging = place.string() + "-config";
+    std::error_code failed;
+    fs::remove_all(staging, failed);
+    fs::path saved;
+    if (has_configuration(options)) {
+        saved = staging;
+        if (auto done = save_local_files(*options.keep_config_from, saved); !done) return done;
+        // Nobody chose initdb's defaults, and they would replace files that somebody did write.
+        for (const char* name : {"postgresql.conf", "pg_hba.conf", "pg_ident.conf"})
+            if (copy.replaces_unrelated && is_initdb_default(*options.keep_config_from, name) &&
+                fs::exists(place / name, failed))
+                fs::remove(saved / name, failed);
+    }
+    // First, so that files written into it later get the same mode.
+    if (auto set = set_mode(place, mode_of_copy(place, data_directory)); !set) return set;
+    auto done = finish(place, data_directory, options, copy, saved);
+    fs::remove_all(staging, failed);
+    if (!done) return done;
+    if (auto aside = set_tablespaces_aside(copy.tablespaces, data_directory); !aside) return aside;
+    if (auto put = put_tablespaces_in_place(copy.tablespaces, place); !put) return put;
+    if (auto moved = exchange_wal(data_directory, place); !moved) return moved;
+    // Before the new data are where a server starts: both have the same files.
+    aside_note lock;
+    if (copy.seeded)
+        lock = [data = real_directory(data_directory)](const fs::path& old) {
+            return old == data ? unlock_old_data(old) : lock_old_data(old);
+        };
+    const auto old = put_clone_in_place(data_directory, lock);
+    if (old) return {};
+    error e = old.error();
+    if (copy.seeded)
+        e.detail +=
+            " If the old data have no global/pg_control, it is global/pg_control.old there.";
+    return e;
+}
+
+// Its tables are links.
+void needs_no_room(clone_source& source) {
+    source.bytes = 0;
+    for (source_tablespace& each : source.tablespaces) each.bytes = 0;
+}
+
+// The copy is also useful without it, if the WAL happens to last.
+task<std::shared_ptr<wal_reservation>> reserve(clone_options options, std::string source) {
+    if (options.upstream_conninfo.empty() || !options.command.empty()) co_return nullptr;
+    auto begun = co_await wal_reservation::begin(options.upstream_conninfo, std::move(source));
+    if (begun) co_return std::move(*begun);
+    if (options.on_warning)
+        options.on_warning("could not keep the WAL that the copy will need: " +
+                           begun.error().message + " " + begun.error().detail);
+    co_return nullptr;
+}
+
+}  // namespace
+
+task<result<finished_copy>> copy_beside(std::string source_conninfo, fs::path data_directory,
+                                        clone_options options) {
+    source_conninfo = under_name(source_conninfo, copy_name);
+    options.upstream_conninfo = under_name(options.upstream_conninfo, copy_name);
+    auto source = co_await ask_clone_source(source_conninfo);
+    if (!source) co_return std::move(source).error();
+    auto programs = co_await server_programs_version(options.bin_directory, programs_limit);
+    if (!programs) co_return std::move(programs).error();
+    fs::path others;
+    std::vector<fs::path> places;
+    if (*programs != source->major && options.other_programs)
+        places = options.other_programs(source->major);
+    if (!places.empty()) {
+        auto found = co_await find_programs(std::move(places), source->major, programs_limit);
+        if (!found) co_return std::move(found).error();
+        options.bin_directory = others = *found;
+    } else if (*programs != source->major) {
+        co_return error{errc::refused, "cannot clone a server of another major version",
+                        "The source is PostgreSQL " + std::to_string(source->major) +
+                            ", the programs here are " + std::to_string(*programs) + "."};
+    }
+    if (options.seed) needs_no_room(*source);
+    const auto to = std::make_shared<copy_target>();
+    const auto plan = std::make_shared<config_plan>();
+    std::function<result<void>()> work = [to, plan, data_directory, options,
+                                          source = *source]() -> result<void> {
+        auto planned = plan_config(data_directory, source, options);
+        if (!planned) return std::move(planned).error();
+        *plan = std::move(*planned);
+        auto made = prepare_target(data_directory, source, options);
+        if (!made) return std::move(made).error();
+        *to = std::move(*made);
+        return {};
+    };
+    auto done = co_await options.disk(std::move(work), finish_limit);
+    finished_copy copy;
+    copy.programs = others;
+    if (done) {
+        copy.tablespaces = to->tablespaces;
+        copy.replaces_unrelated = plan->replaces_unrelated;
+        copy.addresses = plan->addresses.changes;
+        copy.warning = plan->addresses.warning;
+    }
+    if (done && options.seed) {
+        auto seeded =
+            co_await unpack_seed(options, *to, source->system_identifier, unobserved_limit);
+        if (seeded) copy.seeded = std::move(*seeded);
+        if (!seeded) done = std::move(seeded).error();
+    } else if (done) {
+        copy.wal = co_await reserve(options, source_conninfo);
+        // Nothing else keeps the WAL that the copy needs.
+        if (copy.wal && to->without_slot) copy.wal->hold();
+        done = co_await fill(options, source_conninfo, std::move(*source), *to);
+    }
+    if (done) {
+        if (copy.wal) copy.wal->hold();
+        co_return copy;
+    }
+    error why = std::move(done).error();
+    // A restore continues with the files that are there. Half a base backup is useless.
+    if (!options.command.empty() && why.code != errc::refused) {
+        why.detail += " The restored files are kept for the next attempt.";
+        co_return why;
+    }
+    std::function<result<void>()> tidy = [data_directory, to] {
+        remove_growing_tablespaces(to->tablespaces);
+        return clear_clone_place(data_directory);
+    };
+    const auto tidied = co_await options.disk(std::move(tidy), finish_limit);
+    if (!tidied) why.detail += " Half a clone is left: " + tidied.error().message + ".";
+    co_return why;
+}
+
+task<result<void>> put_in_place(finished_copy copy, fs::path data_directory,
+                                clone_options options) {
+    const disk_runner disk = options.disk;
+    const auto wal = std::exchange(copy.wal, nullptr);  // belongs to the event loop
+    const fs::path programs = copy.programs;
+    const auto warn = options.on_warning;
+    const auto home = std::make_shared<server_home>();
+    std::function<result<void>()> work = [copy = std::move(copy), data_directory, home,
+                                          options = std::move(options)] {
+        auto finished = saved_and_finished(data_directory, options, copy);
+        home->data = data_directory;
+        if (const auto file = conf_outside(data_directory))
+            home->configuration = file->parent_path();
+        return finished;
+    };
+    auto done = co_await disk(std::move(work), finish_limit);
+    if (!done || programs.empty()) co_return done;
+    // The configuration that is kept comes from the earlier version.
+    const auto left_out = co_await leave_unknown_out(programs, *home, disk, programs_limit);
+    for (const std::string& setting : left_out.value_or(std::vector<std::string>{}))
+        if (warn) warn(setting + " is no setting of this version any more, and left out");
+    if (!left_out && warn) warn(to_string(left_out.error()));
+    co_return done;
+}
+
+task<result<void>> drop_copy(fs::path data_directory, disk_runner disk) {
+    std::function<result<void>()> work = [data_directory] {
+        return clear_clone_place(data_directory);
+    };
+    co_return co_await disk(std::move(work), finish_limit);
+}
+
+task<result<void>> sweep_copy(fs::path data_directory, disk_runner disk) {
+    std::function<result<void>()> work = [data_directory] {
+        return sweep_clone_place(data_directory);
+    };
+    co_return co_await disk(std::move(work), finish_limit);
+}
+
+task<result<void>> clone(std::string source_conninfo, fs::path data_directory,
+                         clone_options options) {
+    std::function<result<void>()> check = [data_directory] { return check_target(data_directory); };
+    auto free = co_await options.disk(std::move(check), finish_limit);
+    if (!free) co_return free;
+    auto copy = co_await copy_beside(std::move(source_conninfo), data_directory, options);
+    if (!copy) co_return std::move(copy).error();
+    auto done = co_await put_in_place(std::move(*copy), data_directory, options);
+    if (done) co_return done;
+    const auto tidied = co_await drop_copy(data_directory, options.disk);
+    if (!tidied) {
+        error e = std::move(done).error();
+        e.detail += " A clone is left: " + tidied.error().message + ".";
+        co_return e;
+    }
+    co_return done;
+}
+
+}  // namespace repld::postgres

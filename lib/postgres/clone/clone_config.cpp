@@ -1,0 +1,302 @@
+#include "postgres/clone/clone_config.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <map>
+#include <set>
+#include <sstream>
+#include <string>
+#include <system_error>
+
+#include "platform/files.hpp"
+#include "platform/os_error.hpp"
+#include "platform/unique_fd.hpp"
+#include "postgres/clone/clone_paths.hpp"
+#include "postgres/format/conf_files.hpp"
+#include "postgres/format/settings_file.hpp"
+#include "postgres/upgrade/upgrade_seed.hpp"
+
+namespace repld::postgres {
+namespace {
+
+namespace fs = std::filesystem;
+
+// Saved with the files: the paths that their configuration refers to, one per line. Those of
+// directories end in a slash.
+constexpr const char* saved_paths_name = ".repld-paths";
+constexpr std::size_t config_bytes_max = 4 * 1024 * 1024;
+
+bool kept_name(const std::string& name) {
+    constexpr std::array endings{".conf", ".crt", ".key", ".pem", ".crl", "pgpass"};
+    const bool ending = std::any_of(endings.begin(), endings.end(),
+                                    [&](const char* e) { return name.ends_with(e); });
+    // postmaster.opts says how the server was started, for example with a configuration file
+    // elsewhere. The files of repld belong to this host's configuration: some have settings of the
+    // owner that another value replaces for a while.
+    // The seed of an upgrade is data, and large.
+    return ending || name == "postmaster.opts" || (name.starts_with("repld.") && name != seed_name);
+}
+
+bool kept_folder(const std::string& name) {
+    return name == "conf.d" || name.ends_with(".conf.d");
+}
+
+result<std::vector<fs::path>> files_below(const fs::path& root, bool all) {
+    std::vector<fs::path> found;
+    std::error_code failed;
+    fs::directory_iterator it(root, failed);
+    if (failed) return platform::path_error("read directory", root, failed);
+    for (const fs::directory_iterator end; it != end; it.increment(failed)) {
+        if (failed) return platform::path_error("read directory", root, failed);
+        const std::string name = it->path().filename().string();
+        const auto type = it->symlink_status(failed).type();
+        const bool file = type == fs::file_type::regular || type == fs::file_type::symlink;
+        const bool linked_folder = type == fs::file_type::symlink &&
+                                   (kept_folder(name) || name == "log" || name == "pg_log");
+        if (file && (all || linked_folder || kept_name(name))) found.emplace_back(name);
+        if (type != fs::file_type::directory || (!all && !kept_folder(name))) continue;
+        auto inside = files_below(it->path(), true);
+        if (!inside) return inside;
+        for (const auto& path : *inside) found.push_back(fs::path(name) / path);
+    }
+    return found;
+}
+
+// Adds the file or link at `path`, or everything below it if it is a directory.
+result<void> add_files(std::set<fs::path>& to, const fs::path& root, const fs::path& path) {
+    std::error_code failed;
+    const auto type = fs::symlink_status(root / path, failed).type();
+    if (type == fs::file_type::regular || type == fs::file_type::symlink) to.insert(path);
+    if (type != fs::file_type::directory) return {};
+    const auto inside = files_below(root / path, true);
+    if (!inside) return inside.error();
+    for (const fs::path& each : *inside) to.insert(path / each);
+    return {};
+}
+
+// Creates the directories that the saved configuration refers to: PostgreSQL does not start if an
+// include_dir is missing. Returns the files that are now at its paths.
+result<std::set<fs::path>> prepare_saved_paths(const fs::path& from, const fs::path& data) {
+    std::set<fs::path> found;
+    std::istringstream lines(
+        platform::read_file(from / saved_paths_name, config_bytes_max).value_or(""));
+    for (std::string line; std::getline(lines, line);) {
+        std::error_code failed;
+        if (line.ends_with('/')) {
+            line.pop_back();
+            fs::create_directories(data / line, failed);
+            if (failed) return platform::path_error("create directory", data / line, failed);
+        }
+        if (line.empty()) continue;
+        if (auto added = add_files(found, data, line); !added) return added.error();
+    }
+    return found;
+}
+
+result<std::vector<fs::path>> saved_files(const fs::path& from) {
+    auto saved = files_below(from, true);
+    if (saved) std::erase(*saved, fs::path(saved_paths_name));
+    return saved;
+}
+
+// At the top of the file, so that anything that the operator sets later takes precedence.
+result<void> inherit_settings(const fs::path& data, std::map<std::string, std::string> source) {
+    const fs::path file = data / "postgresql.conf";
+    struct stat info {};
+    // A link leads to a file that is managed elsewhere.
+    if (::lstat(file.c_str(), &info) != 0 || !S_ISREG(info.st_mode)) return {};
+    for (const auto& [name, value] : scan_conf(file).values) source.erase(name);
+    for (const char* name : address_settings) source.erase(name);
+    for (const char* name : {"data_directory", "hba_file", "ident_file", "external_pid_file",
+                             "primary_conninfo", "primary_slot_name"})
+        source.erase(name);
+    std::erase_if(source,
+                  [](const auto& set) { return set.second.find('\n') != std::string::npos; });
+    if (source.empty()) return {};
+    const auto own = platform::read_file(file, config_bytes_max);
+    if (!own) return own.error();
+    const std::string inherited = change_settings("", {source.begin(), source.end()});
+    return platform::write_file_durably(
+        file,
+        "# Copied by repld from the server that this one was cloned from.\n" + inherited + "\n" +
+            *own,
+        info.st_mode & 07777);
+}
+
+result<void> copy_link(const fs::path& from, const fs::path& to) {
+    std::error_code failed;
+    const fs::path target = fs::read_symlink(from, failed);
+    if (failed) return platform::path_error("read link", from, failed);
+    // The source may have a folder of this name.
+    fs::remove_all(to, failed);
+    fs::create_symlink(target, to, failed);
+    if (failed) return platform::path_error("create link", to, failed);
+    return platform::sync_directory(to.parent_path());
+}
+
+result<void> copy_list(const std::vector<fs::path>& list, const fs::path& from,
+                       const fs::path& to) {
+    std::error_code failed;
+    fs::create_directories(to, failed);
+    if (failed) return platform::path_error("create directory", to, failed);
+    for (const auto& path : list) {
+        const fs::path target = to / path;
+        fs::create_directories(target.parent_path(), failed);
+        if (failed) return platform::path_error("create directory", target.parent_path(), failed);
+        const bool link = fs::is_symlink(from / path, failed);
+        auto copied =
+            link ? copy_link(from / path, target) : copy_file_durably(from / path, target);
+        if (!copied) return copied;
+        if (auto synced = platform::sync_directory(target.parent_path()); !synced) return synced;
+    }
+    return platform::sync_directory(to);
+}
+
+}  // namespace
+
+result<void> copy_file_durably(const fs::path& from, const fs::path& to) {
+    const platform::unique_fd in(::open(from.c_str(), O_RDONLY | O_CLOEXEC));
+    struct stat info {};
+    if (!in.valid() || ::fstat(in.get(), &info) != 0)
+        return platform::os_error("could not open file \"" + from.string() + "\"", errno);
+    // Written beside and then renamed: a partial copy must not pass for the file.
+    fs::path fresh = to;
+    fresh += ".repld-new";
+    const platform::unique_fd out(::open(
+        fresh.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, S_IRUSR | S_IWUSR));
+    // PostgreSQL accepts a group-readable private key only if root owns it, and the copy is ours.
+    const mode_t mode = info.st_mode & (info.st_uid == ::geteuid() ? 07777 : 0700);
+    if (!out.valid() || ::fchmod(out.get(), mode) != 0)
+        return platform::os_error("could not create file \"" + fresh.string() + "\"", errno);
+    std::vector<char> chunk(1024 * 1024);
+    for (;;) {
+        const ssize_t n = ::read(in.get(), chunk.data(), chunk.size());
+        if (n < 0 && errno == EINTR) continue;
+        if (n < 0)
+            return platform::os_error("could not read file \"" + from.string() + "\"", errno);
+        if (n == 0) break;
+        for (ssize_t done = 0; done < n;) {
+            const ssize_t w =
+                ::write(out.get(), chunk.data() + done, static_cast<std::size_t>(n - done));
+            if (w < 0 && errno == EINTR) continue;
+            if (w < 0) {
+                const int number = errno;
+                ::unlink(fresh.c_str());
+                return platform::os_error("could not write file \"" + fresh.string() + "\"",
+                                          number);
+            }
+            done += w;
+        }
+    }
+    if (::fsync(out.get()) != 0)
+        return platform::os_error("could not fsync file \"" + fresh.string() + "\"", errno);
+    if (::rename(fresh.c_str(), to.c_str()) != 0)
+        return platform::os_error("could not rename file \"" + fresh.string() + "\"", errno);
+    return {};
+}
+
+std::uint64_t directory_size(const fs::path& directory) {
+    constexpr std::uint64_t block_bytes = 512;
+    std::uint64_t total = 0;
+    std::error_code failed;
+    fs::recursive_directory_iterator it(directory, fs::directory_options::follow_directory_symlink,
+                                        failed);
+    for (const fs::recursive_directory_iterator end; !failed && it != end; it.increment(failed))
+        if (struct stat info{}; ::lstat(it->path().c_str(), &info) == 0)
+            total += static_cast<std::uint64_t>(info.st_blocks) * block_bytes;
+    return total;
+}
+
+result<std::vector<fs::path>> local_files(const fs::path& data_directory) {
+    const auto by_name = files_below(data_directory, false);
+    if (!by_name) return by_name.error();
+    std::set<fs::path> found(by_name->begin(), by_name->end());
+    const configured_paths configured = find_configured_paths(data_directory);
+    for (const fs::path& path : configured.configuration)
+        if (auto added = add_files(found, data_directory, path); !added) return added.error();
+    std::error_code failed;
+    for (const fs::path& path : configured.logs)
+        if (fs::is_symlink(data_directory / path, failed)) found.insert(path);
+    return std::vector<fs::path>(found.begin(), found.end());
+}
+
+result<void> save_local_files(const fs::path& data_directory, const fs::path& to) {
+    auto list = local_files(data_directory);
+    if (!list) return std::move(list).error();
+    if (auto copied = copy_list(*list, data_directory, to); !copied) return copied;
+    std::string paths;
+    std::error_code failed;
+    for (const fs::path& path : find_configured_paths(data_directory).configuration) {
+        const bool directory = fs::is_directory(fs::symlink_status(data_directory / path, failed));
+        paths += path.string() + (directory ? "/\n" : "\n");
+    }
+    return platform::write_file_durably(to / saved_paths_name, paths, S_IRUSR | S_IWUSR);
+}
+
+result<void> restore_local_files(const fs::path& from, const fs::path& data_directory) {
+    const auto saved = saved_files(from);
+    if (!saved) return saved.error();
+    // An earlier release saved files by name only, so the others may still be the host's.
+    std::error_code failed;
+    const auto present = fs::exists(from / saved_paths_name, failed)
+                             ? local_files(data_directory)
+                             : files_below(data_directory, false);
+    if (!present) return present.error();
+    auto foreign = prepare_saved_paths(from, data_directory);
+    if (!foreign) return foreign.error();
+    foreign->insert(present->begin(), present->end());
+    // Copies before it removes anything: called again after a crash, it ends the same way.
+    if (auto copied = copy_list(*saved, from, data_directory); !copied) return copied;
+    for (const fs::path& path : *foreign) {
+        // A saved link may have replaced the source's directory. The files behind it are the
+        // host's.
+        const bool own = std::any_of(saved->begin(), saved->end(), [&](const fs::path& kept) {
+            return path == kept || path.string().starts_with(kept.string() + "/");
+        });
+        if (own) continue;
+        if (auto gone = platform::remove_file_durably(data_directory / path); !gone) return gone;
+    }
+    return platform::sync_directory(data_directory);
+}
+
+result<void> merge_local_files(const fs::path& from, const fs::path& data_directory) {
+    static constexpr const char* auto_conf = "postgresql.auto.conf";
+    auto saved = saved_files(from);
+    if (!saved) return saved.error();
+    // repld's own files describe entries of postgresql.auto.conf, so they stay with it.
+    std::erase_if(*saved, [](const fs::path& path) {
+        return path == auto_conf || path.string().starts_with("repld.");
+    });
+    auto source = scan_conf(data_directory / "postgresql.conf").values;
+    if (auto made = prepare_saved_paths(from, data_directory); !made) return made.error();
+    if (auto copied = copy_list(*saved, from, data_directory); !copied) return copied;
+    if (auto added = inherit_settings(data_directory, std::move(source)); !added) return added;
+    const auto altered_at_source = scan_conf(data_directory / auto_conf).values;
+    setting_changes changes;
+    for (const char* name : address_settings) changes[name] = std::nullopt;
+    for (const auto& [name, value] : scan_conf(from / auto_conf).values)
+        if (changes.contains(name) || !altered_at_source.contains(name)) changes[name] = value;
+    return write_auto_settings(data_directory, changes);
+}
+
+// initdb writes the configuration files after PG_VERSION and before the first database. pg_upgrade
+// creates template1 again, so the oldest database counts.
+bool is_initdb_default(const fs::path& data_directory, const char* name) {
+    std::array<std::error_code, 4> failed;
+    const auto begun = fs::last_write_time(data_directory / "PG_VERSION", failed[0]);
+    const auto written = fs::last_write_time(data_directory / name, failed[1]);
+    auto ended = fs::file_time_type::max();
+    for (fs::directory_iterator it(data_directory / "base", failed[2]), end;
+         !failed[2] && it != end; it.increment(failed[2]))
+        if (const auto made = fs::last_write_time(it->path() / "PG_VERSION", failed[3]); !failed[3])
+            ended = std::min(ended, made);
+    return !failed[0] && !failed[1] && ended != fs::file_time_type::max() && begun <= written &&
+           written <= ended;
+}
+
+}  // namespace repld::postgres

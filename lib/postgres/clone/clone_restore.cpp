@@ -1,0 +1,105 @@
+#include "postgres/clone/clone_restore.hpp"
+
+#include <memory>
+
+#include "async/spawn.hpp"
+#include "logging/redact.hpp"
+#include "postgres/clone/clone_config.hpp"
+#include "postgres/format/controldata.hpp"
+#include "postgres/server/server_base.hpp"
+#include "process/runner.hpp"
+
+namespace repld::postgres {
+namespace {
+
+constexpr duration judge_limit = std::chrono::seconds(10);
+
+std::string quoted_for_shell(const std::string& text) {
+    std::string out = "'";
+    for (const char c : text) out += c == '\'' ? std::string("'\\''") : std::string(1, c);
+    return out + "'";
+}
+
+error not_ours(std::string detail) {
+    return {errc::refused, "what the clone command has restored is not of this cluster",
+            std::move(detail), "Check its stanza or backup, and that it restores to %d."};
+}
+
+// Updates `bytes` for as long as somebody else holds it.
+task<void> track_size(disk_runner disk, std::filesystem::path directory, duration interval,
+                      std::weak_ptr<std::uint64_t> bytes) {
+    for (;;) {
+        co_await pause_for(interval);
+        if (bytes.expired()) co_return;
+        const auto total = std::make_shared<std::uint64_t>(0);
+        std::function<result<void>()> measure = [directory, total] {
+            *total = directory_size(directory);
+            return result<void>();
+        };
+        const auto measured = co_await disk(std::move(measure), interval);
+        if (const auto to = bytes.lock(); to && measured) *to = *total;
+    }
+}
+
+}  // namespace
+
+result<std::string> restore_command_line(std::string_view command,
+                                         const std::filesystem::path& folder) {
+    std::string line;
+    bool named = false;
+    for (std::size_t i = 0; i < command.size(); ++i) {
+        if (command[i] != '%') {
+            line += command[i];
+            continue;
+        }
+        const char letter = ++i < command.size() ? command[i] : ' ';
+        if (letter != 'd' && letter != '%')
+            return error{errc::configuration, "invalid clone command",
+                         "It has \"%" + std::string(1, letter) +
+                             "\"; there are %d, the folder to restore to, and %%."};
+        named = named || letter == 'd';
+        line += letter == 'd' ? quoted_for_shell(folder.string()) : "%";
+    }
+    if (!named)
+        return error{errc::configuration, "invalid clone command",
+                     "It does not say where to restore to.",
+                     "Put %d where the data directory belongs."};
+    return line;
+}
+
+task<result<void>> restore_by_command(restore_request request) {
+    const auto line = restore_command_line(request.command, request.folder);
+    if (!line) co_return line.error();
+    process::command what = process::shell_command(*line);
+    // If this daemon ends first, the process is found by its working directory.
+    what.working_dir = request.folder;
+    what.progress_of = process::command::watch::process_tree;
+    // Barman pushes the files through sshd, which is no descendant of the command.
+    const auto restored = std::make_shared<std::uint64_t>(0);
+    what.other_progress = [restored] { return *restored; };
+    const auto executor = co_await asio::this_coro::executor;
+    async::spawn(executor,
+                 track_size(request.disk, request.folder, request.stall_limit / 4, restored));
+    auto outcome = co_await process::run_command(std::move(what), request.stall_limit);
+    const auto done = process::require_success(std::move(outcome), "restore by the clone command");
+    if (!done) {
+        error e = done.error();
+        e.detail = logging::redact(e.detail);
+        co_return e;
+    }
+    const auto control =
+        co_await read_control_data(request.bin_directory, request.folder, judge_limit);
+    if (!control)
+        co_return not_ours("There is no data directory of PostgreSQL in \"" +
+                           request.folder.string() + "\": " + control.error().message + ".");
+    if (control->system_identifier != request.system_identifier)
+        co_return not_ours("Its system identifier is " +
+                           std::to_string(control->system_identifier) + ", the cluster's is " +
+                           std::to_string(request.system_identifier) + ".");
+    const wal_position last{control->timeline, control->checkpoint};
+    if (const std::string why = request.history ? request.history(last) : ""; !why.empty())
+        co_return not_ours(why);
+    co_return result<void>{};
+}
+
+}  // namespace repld::postgres

@@ -1,0 +1,202 @@
+#include "postgres/rewind/rewind_branch.hpp"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <memory>
+#include <optional>
+
+#include "platform/os_error.hpp"
+#include "platform/unique_fd.hpp"
+#include "postgres/client/connection.hpp"
+#include "postgres/format/wal_file.hpp"
+#include "postgres/rewind/rewind_source.hpp"
+#include "postgres/server/server_base.hpp"
+
+namespace repld::postgres {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr std::uint64_t piece_max = 4 * 1024 * 1024;
+constexpr std::uint64_t tail_max = 16 * 1024 * 1024;
+// One page of WAL. Less may be only a header, which is the same on every branch.
+constexpr std::uint64_t page_bytes = 8192;
+
+using bytes_if_there = std::optional<std::string>;
+
+// nullopt: there is no such file, or it is too short.
+result<bytes_if_there> read_piece(const fs::path& path, std::uint64_t offset, std::uint64_t size) {
+    const platform::unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    if (!fd.valid() && errno == ENOENT) return bytes_if_there();
+    if (!fd.valid())
+        return platform::os_error("could not open file \"" + path.string() + "\"", errno);
+    std::string bytes(size, '\0');
+    for (std::size_t done = 0; done < size;) {
+        const ssize_t n =
+            ::pread(fd.get(), bytes.data() + done, size - done, static_cast<off_t>(offset + done));
+        if (n < 0 && errno == EINTR) continue;
+        if (n < 0)
+            return platform::os_error("could not read file \"" + path.string() + "\"", errno);
+        if (n == 0) return bytes_if_there();
+        done += static_cast<std::size_t>(n);
+    }
+    return bytes_if_there(std::move(bytes));
+}
+
+std::vector<std::string> names_of(const wal_piece& piece, const std::vector<timeline_id>& timelines,
+                                  std::uint64_t segment_size) {
+    std::vector<std::string> names;
+    names.reserve(timelines.size());
+    for (const timeline_id t : timelines)
+        names.push_back(segment_name(segment_of(t, piece.from, segment_size), segment_size));
+    return names;
+}
+
+// The first existing one of these segments. The first segment of a later timeline begins with a
+// copy of the WAL before its fork.
+task<result<bytes_if_there>> piece_here(local_server& server, wal_piece piece,
+                                        std::vector<std::string> names, std::uint64_t segment_size,
+                                        boot_time deadline) {
+    const auto found = std::make_shared<bytes_if_there>();
+    std::function<result<void>()> look = [data = server.settings().data_directory, found, piece,
+                                          segment_size, held = std::move(names)]() -> result<void> {
+        for (const auto& name : held) {
+            auto bytes =
+                read_piece(data / "pg_wal" / name, piece.from.value % segment_size, piece.bytes);
+            if (!bytes) return std::move(bytes).error();
+            *found = std::move(*bytes);
+            if (*found) break;
+        }
+        return {};
+    };
+    if (auto looked = co_await server.on_disk(std::move(look), until(deadline)); !looked)
+        co_return std::move(looked).error();
+    co_return std::move(*found);
+}
+
+task<result<bytes_if_there>> piece_there(connection& source, wal_piece piece,
+                                         std::vector<std::string> names, std::uint64_t segment_size,
+                                         boot_time deadline) {
+    for (const auto& name : names) {
+        auto bytes = co_await read_source_wal(source, name, piece.from.value % segment_size,
+                                              piece.bytes, deadline);
+        if (!bytes || bytes->has_value()) co_return bytes;
+    }
+    co_return bytes_if_there();
+}
+
+error cannot_tell(lsn end, bool here) {
+    return error{errc::refused,
+                 "cannot rewind: it cannot be told whether this server and the source were one",
+                 "The WAL before " + to_string(end) + " is no longer " +
+                     (here ? "here." : "at the source.") +
+                     " Timelines of the same number may be different ones.",
+                 "Nothing was changed. Clone this node."};
+}
+
+error another_branch(timeline_id timeline, std::string detail) {
+    const std::string number = std::to_string(timeline);
+    return error{
+        errc::refused,
+        "cannot rewind: timeline " + number + " here is not timeline " + number + " of the source",
+        std::move(detail) +
+            " Two servers were promoted to one number, or one has written without a "
+            "promotion.",
+        "Nothing was changed. Clone this node."};
+}
+
+lsn first_difference(const wal_piece& piece, const std::string& a, const std::string& b) {
+    const auto at = std::mismatch(a.begin(), a.end(), b.begin(), b.end()).first;
+    return lsn{piece.from.value + static_cast<std::uint64_t>(at - a.begin())};
+}
+
+task<result<void>> compare(local_server& server, connection& source, shared_wal shared, bool forked,
+                           std::uint64_t segment_size, boot_time deadline) {
+    std::uint64_t compared = 0;
+    bool missing_here = true;
+    for (const auto& piece : pieces_to_compare(shared, segment_size)) {
+        auto names = names_of(piece, shared.own, segment_size);
+        auto ours = co_await piece_here(server, piece, std::move(names), segment_size, deadline);
+        if (!ours) co_return std::move(ours).error();
+        names = names_of(piece, shared.source, segment_size);
+        auto theirs = co_await piece_there(source, piece, std::move(names), segment_size, deadline);
+        if (!theirs) co_return std::move(theirs).error();
+        if (!*ours || !*theirs) {
+            if (compared == 0) missing_here = !*ours;
+            // Either side may lack older WAL. The fork depends on the newest.
+            if (piece.from.value + piece.bytes == shared.end.value) break;
+            continue;
+        }
+        if (**ours != **theirs) {
+            co_return another_branch(shared.own.front(),
+                                     "The WAL differs at " +
+                                         to_string(first_difference(piece, **ours, **theirs)) +
+                                         ", before " + to_string(shared.end) + ".");
+        }
+        compared += piece.bytes;
+    }
+    // Nobody was ever promoted to the first timeline.
+    const bool unique = forked && !shared.begin.valid();
+    if (!unique && compared < std::min(page_bytes, shared.end.value - shared.begin.value))
+        co_return cannot_tell(shared.end, missing_here);
+    co_return result<void>{};
+}
+
+task<result<lsn>> end_of_source(connection& source, boot_time deadline) {
+    auto rows = co_await source.query_simple(
+        "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn() "
+        "ELSE pg_catalog.pg_current_wal_flush_lsn() END AS wal_end",
+        until(deadline));
+    if (!rows) co_return std::move(rows).error();
+    co_return parse_lsn(rows->text(0, "wal_end")).value_or(lsn{});
+}
+
+}  // namespace
+
+std::vector<wal_piece> pieces_to_compare(const shared_wal& shared, std::uint64_t segment_size) {
+    std::vector<wal_piece> pieces;
+    lsn end = shared.end;
+    while (end > shared.begin && shared.end.value - end.value < tail_max) {
+        const lsn segment{(end.value - 1) / segment_size * segment_size};
+        const lsn from =
+            std::max({shared.begin, segment, lsn{end.value - std::min(end.value, piece_max)}});
+        pieces.push_back({from, end.value - from.value});
+        end = from;
+    }
+    if (end > shared.begin && shared.begin.valid()) {
+        const lsn next{(shared.begin.value / segment_size + 1) * segment_size};
+        const lsn stop = std::min({end, next, lsn{shared.begin.value + page_bytes}});
+        pieces.push_back({shared.begin, stop.value - shared.begin.value});
+    }
+    return pieces;
+}
+
+task<result<void>> check_same_branch(local_server& server, std::string conninfo_text,
+                                     branch_question question, boot_time deadline) {
+    if (const auto other = other_promotion(question.own, question.source); other != 0) {
+        co_return another_branch(other, "The history files tell of different promotions to it.");
+    }
+    auto opened = co_await connection::open(std::move(conninfo_text), until(deadline));
+    if (!opened) co_return std::move(opened).error();
+    lsn limit =
+        question.fork.valid() ? std::min(question.fork, question.own_end) : question.own_end;
+    if (!question.fork.valid() && question.own.timeline == question.source.timeline) {
+        const auto end = co_await end_of_source(**opened, deadline);
+        if (!end) co_return end.error();
+        if (question.own_end > *end) {
+            co_return another_branch(question.own.timeline,
+                                     "The WAL here goes to " + to_string(question.own_end) +
+                                         " at least, at the source to " + to_string(*end) + ".");
+        }
+    }
+    const auto shared = shared_below(question.own, question.source, limit);
+    // pg_rewind finds nothing in common either, and reports that.
+    if (!shared) co_return result<void>{};
+    co_return co_await compare(server, **opened, *shared, question.fork.valid(),
+                               question.segment_size, deadline);
+}
+
+}  // namespace repld::postgres

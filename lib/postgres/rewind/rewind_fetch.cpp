@@ -1,0 +1,101 @@
+#include "postgres/rewind/rewind_fetch.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+
+#include "platform/files.hpp"
+#include "platform/os_error.hpp"
+#include "platform/unique_fd.hpp"
+#include "postgres/client/connection.hpp"
+#include "postgres/format/data_mode.hpp"
+#include "postgres/format/wal_file.hpp"
+#include "postgres/rewind/rewind_source.hpp"
+#include "postgres/server/server_base.hpp"
+
+namespace repld::postgres {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr std::uint64_t chunk_bytes = 4 * 1024 * 1024;
+
+result<void> write_chunk(const fs::path& path, std::uint64_t offset, const std::string& bytes) {
+    const int flags = O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | (offset == 0 ? O_TRUNC : 0);
+    const platform::unique_fd fd(::open(path.c_str(), flags, S_IRUSR | S_IWUSR));
+    if (!fd.valid())
+        return platform::os_error("could not create file \"" + path.string() + "\"", errno);
+    static_cast<void>(::fchmod(fd.get(), file_mode_in(path.parent_path())));
+    std::size_t done = 0;
+    while (done < bytes.size()) {
+        const ssize_t n = ::pwrite(fd.get(), bytes.data() + done, bytes.size() - done,
+                                   static_cast<off_t>(offset + done));
+        if (n < 0 && errno == EINTR) continue;
+        if (n < 0)
+            return platform::os_error("could not write file \"" + path.string() + "\"", errno);
+        done += static_cast<std::size_t>(n);
+    }
+    if (::fsync(fd.get()) != 0)
+        return platform::os_error("could not fsync file \"" + path.string() + "\"", errno);
+    return {};
+}
+
+// Recovery trusts a file with this name, so only a complete segment gets it.
+result<void> name_segment(const fs::path& fresh, const fs::path& path, const fs::path& data,
+                          const wal_fork& where) {
+    if (::rename(fresh.c_str(), path.c_str()) != 0)
+        return platform::os_error("could not rename file \"" + fresh.string() + "\"", errno);
+    if (auto synced = platform::sync_directory(path.parent_path()); !synced) return synced;
+    return keep_common_wal(data, where);
+}
+
+}  // namespace
+
+std::optional<std::string> missing_segment(std::string_view words, const wal_fork& where) {
+    // could not open file "/data/pg_wal/000000010000000000000002": No such file or directory
+    constexpr std::string_view mark = "could not open file \"";
+    const auto at = words.find(mark);
+    if (at == std::string_view::npos || where.timeline == 0) return std::nullopt;
+    words.remove_prefix(at + mark.size());
+    const auto end = words.find('"');
+    if (end == std::string_view::npos || !words.substr(end).starts_with("\": No such file"))
+        return std::nullopt;
+    const std::string name = fs::path(words.substr(0, end)).filename().string();
+    const auto segment = parse_segment_name(name, where.segment_size);
+    const auto fork = segment_of(where.timeline, where.fork, where.segment_size);
+    if (!segment || segment->timeline > where.timeline || segment->number >= fork.number)
+        return std::nullopt;
+    return name;
+}
+
+task<result<void>> fetch_segment(local_server& server, std::string conninfo_text,
+                                 std::string segment, wal_fork where, boot_time deadline) {
+    const fs::path data = server.settings().data_directory;
+    const fs::path path = data / "pg_wal" / segment;
+    const fs::path fresh = data / "pg_wal" / "repld.fetched";
+    auto opened = co_await connection::open(std::move(conninfo_text), until(deadline));
+    if (!opened) co_return std::move(opened).error();
+    for (std::uint64_t offset = 0; offset < where.segment_size; offset += chunk_bytes) {
+        const std::uint64_t wanted = std::min(chunk_bytes, where.segment_size - offset);
+        auto read = co_await read_source_wal(**opened, segment, offset, wanted, deadline);
+        if (!read) co_return std::move(read).error();
+        if (!*read) {
+            co_return error{errc::refused, "cannot get WAL segment \"" + segment + "\"",
+                            "The source does not have it any more either."};
+        }
+        std::function<result<void>()> write = [fresh, offset, held = std::move(**read)] {
+            return write_chunk(fresh, offset, held);
+        };
+        auto written = co_await server.on_disk(std::move(write), until(deadline));
+        if (!written) co_return written;
+    }
+    std::function<result<void>()> name = [fresh, path, data, where] {
+        return name_segment(fresh, path, data, where);
+    };
+    co_return co_await server.on_disk(std::move(name), until(deadline));
+}
+
+}  // namespace repld::postgres

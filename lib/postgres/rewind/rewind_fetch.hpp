@@ -1,0 +1,30 @@
+// Fetches WAL from before the fork that this host has recycled and the source still has. pg_rewind
+// looks for the last common checkpoint only in the local pg_wal, and a checkpoint of the divergent
+// server may have removed it.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "async/asio.hpp"
+#include "core/result.hpp"
+#include "core/time.hpp"
+#include "postgres/rewind/rewind_wal.hpp"
+#include "postgres/server/server.hpp"
+
+namespace repld::postgres {
+
+// Pure. The segment that is missing in the local pg_wal by pg_rewind's output, if it lies before
+// the fork. Otherwise nullopt, since the servers differ from the fork on.
+[[nodiscard]] std::optional<std::string> missing_segment(std::string_view words,
+                                                         const wal_fork& where);
+
+// Copies one segment from the source's pg_wal, with the function that pg_rewind uses to read files,
+// and protects it from pg_rewind as keep_common_wal() does. Errors: refused (the source does not
+// have it), postgres, unreachable, timed_out, io.
+[[nodiscard]] task<result<void>> fetch_segment(local_server& server, std::string conninfo_text,
+                                               std::string segment, wal_fork where,
+                                               boot_time deadline);
+
+}  // namespace repld::postgres

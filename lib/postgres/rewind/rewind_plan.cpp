@@ -1,0 +1,264 @@
+#include "postgres/rewind/rewind_plan.hpp"
+
+#include <algorithm>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "postgres/rewind/rewind_branch.hpp"
+#include "postgres/rewind/rewind_checkpoint.hpp"
+#include "postgres/rewind/rewind_fetch.hpp"
+#include "postgres/rewind/rewind_marker.hpp"
+#include "postgres/rewind/rewind_run.hpp"
+#include "postgres/server/server_base.hpp"
+#include "postgres/server/server_files.hpp"
+
+namespace repld::postgres {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr duration program_limit = 30s;
+constexpr duration links_limit = 30s;  // regardless of the caller's limit
+// Segments of common WAL to fetch from the source. If more are missing, a clone is the better way.
+constexpr int fetched_max = 256;
+
+bool cleanly_stopped(const control_data& c) {
+    return c.state == cluster_state_on_disk::shut_down ||
+           c.state == cluster_state_on_disk::shut_down_in_recovery;
+}
+
+// Undoes an interrupted rewind first: otherwise pg_rewind finds no common ancestor.
+task<result<void>> back_to_before(local_server& server, rewind_plan& p) {
+    auto stopped = co_await server.stop(stop_mode::fast, p.request.limit);
+    if (!stopped) co_return stopped;
+    std::function<result<std::optional<rewind_memory>>()> undo =
+        [data = p.data, state = p.request.state_directory] { return undo_rewind(data, state); };
+    auto undone = co_await server.read_disk(std::move(undo), p.request.limit);
+    if (!undone) co_return std::move(undone).error();
+    if (!*undone) {
+        co_return error{errc::needs_person, "cannot rewind: an earlier rewind was interrupted",
+                        "The files that a second one needs were not kept: there was no room, or "
+                        "it is not known where the histories part.",
+                        clone_hint};
+    }
+    p.earlier = std::move(**undone);
+    co_return result<void>{};
+}
+
+// Copies that an earlier rewind could not remove belong to another divergence.
+task<result<void>> begin(local_server& server, rewind_plan& p) {
+    if (p.resumed) co_return co_await back_to_before(server, p);
+    std::function<result<void>()> clear = [data = p.data, state = p.request.state_directory] {
+        if (auto forgotten = forget_undo(state); !forgotten) return forgotten;
+        return drop_kept_wal(data);
+    };
+    co_return co_await server.on_disk(std::move(clear), p.request.limit);
+}
+
+// Stops the server cleanly and reads the control file. After a crash the server recovers as a
+// standby, which keeps its WAL.
+task<result<control_data>> stop_cleanly(local_server& server, const rewind_plan& p) {
+    auto stopped = co_await server.stop(stop_mode::fast, p.request.limit);
+    if (!stopped) co_return std::move(stopped).error();
+    auto control = co_await read_control_data(p.bin, p.data, program_limit);
+    if (!control || cleanly_stopped(*control)) co_return control;
+    auto started = co_await server.start_as_standby(p.request.limit);
+    if (!started) co_return std::move(started).error();
+    stopped = co_await server.stop(stop_mode::fast, p.request.limit);
+    if (!stopped) co_return std::move(stopped).error();
+    control = co_await read_control_data(p.bin, p.data, program_limit);
+    if (control && !cleanly_stopped(*control)) {
+        co_return error{
+            errc::refused, "cannot rewind: PostgreSQL does not stop cleanly",
+            std::string("The control file says \"") + to_string(control->state) + "\"."};
+    }
+    co_return control;
+}
+
+result<void> check_hints(const control_data& control) {
+    if (control.wal_log_hints || control.data_checksum_version != 0) return {};
+    return error{errc::refused, "cannot rewind: neither wal_log_hints nor data checksums are on",
+                 "Without one of them WAL does not tell every page that was changed.",
+                 "Clone this node, and set wal_log_hints to on in the cluster, or enable data "
+                 "checksums with pg_checksums."};
+}
+
+// pg_rewind looks at the last checkpoint, and up to PostgreSQL 15 at nothing else.
+task<result<control_data>> on_own_timeline(local_server& server, const rewind_plan& p,
+                                           control_data control) {
+    constexpr int knows_both = 16;
+    if (p.resumed || !checkpoint_is_behind(control)) co_return control;
+    std::function<result<int>()> read = [data = p.data] { return data_directory_version(data); };
+    const auto version = co_await server.read_disk(std::move(read), file_limit);
+    if (!version) co_return version.error();
+    if (*version >= knows_both) co_return control;
+    auto written = co_await checkpoint_in_single_user_mode(server, p.request.limit);
+    if (!written) co_return std::move(written).error();
+    co_return co_await read_control_data(p.bin, p.data, program_limit);
+}
+
+// pg_rewind's "no rewind required" must be wrong then: this server has WAL beyond the fork.
+bool must_rewind(const rewind_plan& p) {
+    return p.fork.timeline != 0 &&
+           std::max(p.control.checkpoint, p.control.min_recovery_end) > p.fork.fork;
+}
+
+task<result<std::vector<timeline_switch>>> own_history(local_server& server, const rewind_plan& p) {
+    const auto found = std::make_shared<std::vector<timeline_switch>>();
+    if (p.own_timeline <= 1) co_return *found;
+    std::function<result<void>()> read = [data = p.data, timeline = p.own_timeline,
+                                          found]() -> result<void> {
+        auto lines = timeline_history(data, timeline);
+        if (!lines) return std::move(lines).error();
+        *found = std::move(*lines);
+        return {};
+    };
+    if (auto done = co_await server.on_disk(std::move(read), p.request.limit); !done)
+        co_return std::move(done).error();
+    co_return std::move(*found);
+}
+
+// The fork, from both histories; from the request if the source's history is not available.
+task<result<void>> find_where(local_server& server, rewind_plan& p) {
+    p.own_timeline = std::max(p.control.timeline, p.control.min_recovery_end_timeline);
+    p.fork.segment_size = p.control.wal_segment_size;
+    if (p.request.waits_for)
+        p.request.waits_for("waits for the primary's first checkpoint on timeline " +
+                            std::to_string(p.request.source_timeline));
+    auto source_timeline = co_await wait_for_timeline(p.request.source_conninfo,
+                                                      p.request.source_timeline, p.step_deadline());
+    if (p.request.waits_for) p.request.waits_for("");
+    if (!source_timeline) co_return std::move(source_timeline).error();
+    p.own.timeline = p.own_timeline;
+    p.source.timeline = *source_timeline;
+    auto theirs = co_await read_history(p.request.source_conninfo, *source_timeline,
+                                        std::min<duration>(p.request.limit, 10s));
+    auto ours = co_await own_history(server, p);
+    if (theirs && ours) {
+        p.own.earlier = std::move(*ours);
+        p.source.earlier = std::move(*theirs);
+        if (const auto found = find_fork(p.own, p.source)) {
+            p.fork.timeline = found->timeline;
+            p.fork.fork = found->at;
+        }
+    } else if (p.request.fork.valid()) {
+        p.fork.timeline = p.request.own_timeline != 0 ? p.request.own_timeline : p.own_timeline;
+        p.fork.fork = p.request.fork;
+        const timeline_switch left{p.fork.timeline, p.fork.fork, {}};
+        if (p.own.timeline != p.fork.timeline) p.own.earlier = {left};
+        if (p.source.timeline != p.fork.timeline) p.source.earlier = {left};
+    } else {
+        co_return theirs ? std::move(ours).error() : std::move(theirs).error();
+    }
+    co_return result<void>{};
+}
+
+task<result<void>> check_branch(local_server& server, const rewind_plan& p) {
+    branch_question question;
+    question.own = p.own;
+    question.source = p.source;
+    question.own_end = std::max(p.control.checkpoint, p.control.min_recovery_end);
+    question.fork = p.fork.fork;
+    question.segment_size = p.fork.segment_size;
+    co_return co_await check_same_branch(server, p.request.source_conninfo, std::move(question),
+                                         p.step_deadline());
+}
+
+// pg_rewind stops at the first missing segment. Fetched WAL is also kept for the real run.
+task<result<rewind_outcome>> rehearse(local_server& server, const rewind_plan& p,
+                                      program_conninfo source) {
+    for (int fetched = 0;; ++fetched) {
+        auto ran = co_await run_without_links(server, p, source, rewind_run::rehearsal);
+        if (!ran || ran->succeeded || fetched == fetched_max) co_return ran;
+        const auto segment = missing_segment(ran->words, p.fork);
+        if (!segment) co_return ran;
+        auto got = co_await fetch_segment(server, p.request.source_conninfo, *segment, p.fork,
+                                          p.step_deadline());
+        if (!got) {
+            ran->words +=
+                "\nThe missing WAL could not be fetched from the source: " + got.error().message;
+            co_return ran;
+        }
+    }
+}
+
+// The next attempt writes the blocks that came from another source again only if it begins no
+// later.
+result<void> check_earlier(const rewind_plan& p, const rewind_outcome& rehearsed) {
+    const bool covers = rehearsed.needed && rehearsed.checkpoint.end <= p.earlier.checkpoint.end;
+    if (!p.resumed || covers) return {};
+    return error{errc::needs_person, "cannot finish the rewind that was interrupted",
+                 "It had begun at the checkpoint at " + to_string(p.earlier.checkpoint) +
+                     "; this source " +
+                     (rehearsed.needed ? "parts later, at " + to_string(p.fork.fork)
+                                       : std::string("does not part from here")) +
+                     ", so that not all of its blocks would be written again.",
+                 clone_hint};
+}
+
+// Runs the rehearsal and evaluates it. False: no rewind is required.
+task<result<bool>> find_whether(local_server& server, rewind_plan& p, program_conninfo source) {
+    auto rehearsed = co_await rehearse(server, p, std::move(source));
+    if (!rehearsed) co_return std::move(rehearsed).error();
+    if (!rehearsed->succeeded) {
+        co_return error{
+            p.resumed ? errc::needs_person : errc::refused, "cannot rewind the data directory",
+            rehearsed->words,
+            p.resumed ? "It is not consistent since an earlier rewind was interrupted: it will be "
+                        "rewound again, or clone it."
+                      : "Nothing was changed. Clone this node if that cannot be mended."};
+    }
+    if (auto may = check_earlier(p, *rehearsed); !may) co_return std::move(may).error();
+    if (!rehearsed->needed && must_rewind(p)) {
+        co_return error{errc::refused, "cannot rewind the data directory",
+                        "pg_rewind says that no rewind is required, but the WAL here goes beyond " +
+                            to_string(p.fork.fork) + " on timeline " +
+                            std::to_string(p.fork.timeline) + ", where the histories part.",
+                        "Nothing was changed. Clone this node."};
+    }
+    if (!rehearsed->deletes.empty()) {
+        const std::filesystem::path old = p.data / rehearsed->deletes;
+        co_return error{
+            p.resumed ? errc::needs_person : errc::refused, "cannot rewind the data directory",
+            "pg_rewind would delete \"" + old.string() + "\", which a clone has set aside.",
+            "Delete it if nobody needs it, or move it out of the data directory."};
+    }
+    if (!rehearsed->needed || p.fork.timeline == 0) co_return rehearsed->needed;
+    p.checkpoint = rehearsed->checkpoint;
+    auto redo = co_await redo_of(p.bin, p.data / "pg_wal", p.checkpoint, p.fork.segment_size,
+                                 std::min<duration>(p.request.limit, program_limit));
+    if (!redo) co_return std::move(redo).error();
+    p.redo = *redo;
+    co_return true;
+}
+
+}  // namespace
+
+task<result<rewind_outcome>> run_without_links(local_server& server, const rewind_plan& p,
+                                               program_conninfo source, rewind_run how) {
+    std::function<result<void>()> away = [data = p.data] { return set_links_aside(data); };
+    if (auto moved = co_await server.on_disk(std::move(away), p.request.limit); !moved)
+        co_return std::move(moved).error();
+    auto ran = co_await run_pg_rewind(p.bin, p.data, std::move(source), how, p.request.stall_limit);
+    std::function<result<void>()> back = [data = p.data] { return bring_links_back(data); };
+    if (auto moved = co_await server.on_disk(std::move(back), links_limit); !moved)
+        co_return std::move(moved).error();
+    co_return ran;
+}
+
+task<result<bool>> plan_rewind(local_server& server, rewind_plan& p, program_conninfo source) {
+    if (auto begun = co_await begin(server, p); !begun) co_return std::move(begun).error();
+    auto control = co_await stop_cleanly(server, p);
+    if (!control) co_return std::move(control).error();
+    control = co_await on_own_timeline(server, p, *control);
+    if (!control) co_return std::move(control).error();
+    p.control = *control;
+    if (auto able = check_hints(p.control); !able) co_return std::move(able).error();
+    if (auto found = co_await find_where(server, p); !found) co_return std::move(found).error();
+    if (auto same = co_await check_branch(server, p); !same) co_return std::move(same).error();
+    co_return co_await find_whether(server, p, std::move(source));
+}
+
+}  // namespace repld::postgres

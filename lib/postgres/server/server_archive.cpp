@@ -1,0 +1,229 @@
+// A standby whose restore_command hangs starts without it. Recovery asks the archive before the
+// server accepts connections, and a node whose server is starting can neither vote nor follow. The
+// command comes back when the server streams, since recovery does not use it then; or after a
+// while, since only the archive may have the missing WAL.
+#include "postgres/server/server_archive.hpp"
+
+#include <csignal>
+
+#include "platform/files.hpp"
+#include "postgres/format/conf_files.hpp"
+#include "postgres/format/controldata.hpp"
+#include "postgres/format/data_mode.hpp"
+#include "postgres/format/settings_file.hpp"
+#include "postgres/server/server_files.hpp"
+#include "postgres/server/server_kill.hpp"
+#include "postgres/server/server_start.hpp"
+#include "postgres/server/unborn_timeline.hpp"
+
+namespace repld::postgres {
+namespace {
+
+namespace fs = std::filesystem;
+using namespace std::chrono_literals;
+
+constexpr const char* setting = "restore_command";
+// The earlier value in postgresql.auto.conf: '=' and the command; empty: it was not set.
+constexpr const char* kept_name = "repld.restore_command";
+// Not "": a standby that lacks WAL and has no restore_command is cloned, and the archive may have
+// that WAL.
+constexpr const char* no_archive = "false";
+constexpr std::size_t kept_bytes_max = 64 * 1024;
+constexpr duration archive_end_limit = 3s;
+constexpr duration archive_file_limit = 5s;
+constexpr duration rest_time = 1min;
+
+result<void> take_away(const fs::path& data) {
+    const auto set = read_auto_setting(data, setting);
+    if (!set) return set.error();
+    std::error_code failed;
+    if (*set == no_archive && fs::exists(data / kept_name, failed)) return {};  // it is away
+    const std::string text = *set ? "=" + **set : "";
+    auto kept = platform::write_file_durably(data / kept_name, text, file_mode_in(data));
+    if (!kept) return kept;
+    return write_auto_settings(data, {{setting, no_archive}});
+}
+
+// The outer optional: whether the command was taken away. The inner one: its earlier value, which
+// may have been unset.
+using taken = std::optional<std::optional<std::string>>;
+
+result<taken> read_taken(const fs::path& data) {
+    std::error_code failed;
+    if (!fs::exists(data / kept_name, failed)) return taken();
+    const auto now = read_auto_setting(data, setting);
+    if (!now) return now.error();
+    // A person has set another value since. That one counts.
+    if (*now != no_archive) {
+        if (auto gone = platform::remove_file_durably(data / kept_name); !gone) return gone.error();
+        return taken();
+    }
+    auto text = platform::read_file(data / kept_name, kept_bytes_max);
+    if (!text) return std::move(text).error();
+    if (text->empty()) return taken(std::optional<std::string>());
+    return taken(text->substr(1));
+}
+
+// postgresql.auto.conf counts after the other files. Empty: there is none.
+result<std::string> archive_command(const fs::path& data) {
+    const auto set = read_auto_setting(data, setting);
+    if (!set) return set.error();
+    if (*set) return **set;
+    for (const fs::path& file : conf_candidates(data)) {
+        const auto found = read_conf(file, {setting});
+        if (!found) return found.error();
+        if (found->contains(setting) && !found->at(setting).empty()) return found->at(setting);
+    }
+    return std::string();
+}
+
+result<bool> has_archive(const fs::path& data) {
+    const auto command = archive_command(data);
+    if (!command) return command.error();
+    return !command->empty();
+}
+
+bool was_primary(cluster_state_on_disk state) {
+    return state == cluster_state_on_disk::shut_down ||
+           state == cluster_state_on_disk::shutting_down ||
+           state == cluster_state_on_disk::in_crash_recovery ||
+           state == cluster_state_on_disk::in_production;
+}
+
+// A base backup or a rewound server is none: it may need WAL that only the archive has.
+result<bool> is_former_primary(const fs::path& data) {
+    std::error_code failed;
+    if (fs::exists(data / "backup_label", failed)) return false;
+    const auto control = stored_control_of(data);
+    if (!control) return control.error();
+    return was_primary(control->state);
+}
+
+}  // namespace
+
+result<void> keep_primary_from_archive(const fs::path& data_directory) {
+    const auto primary = is_former_primary(data_directory);
+    if (!primary) return primary.error();
+    if (!*primary) return {};
+    const auto has = has_archive(data_directory);
+    if (!has) return has.error();
+    return *has ? take_away(data_directory) : result<void>{};
+}
+
+result<void> give_archive_back(const fs::path& data_directory) {
+    const auto earlier = read_taken(data_directory);
+    if (!earlier) return earlier.error();
+    if (!*earlier) return {};
+    if (auto put = write_auto_settings(data_directory, {{setting, **earlier}}); !put) return put;
+    return platform::remove_file_durably(data_directory / kept_name);
+}
+
+task<result<void>> server_starter::end_failed_start() {
+    co_return co_await kill_all(server_.looking, server_.settings.data_directory,
+                                server_.known_processes(),
+                                platform::boot_now() + archive_end_limit);
+}
+
+task<result<void>> server_starter::start_without_archive(
+    std::function<result<void>()> prepare_files, duration limit, std::string why) {
+    server_.note(note_level::warning, why + ": starts PostgreSQL without restore_command");
+    const fs::path directory = server_.settings.data_directory;
+    std::function<result<void>()> work = [directory,
+                                          prepare = std::move(prepare_files)]() -> result<void> {
+        if (auto prepared = prepare(); !prepared) return prepared;
+        const auto has = has_archive(directory);
+        if (!has) return has.error();
+        return *has ? take_away(directory) : result<void>{};
+    };
+    auto started = co_await start(std::move(work), limit);
+    archive_.begin();
+    if (started) co_return started;
+    // The server may need WAL that only the archive has before it accepts connections.
+    std::function<result<void>()> back = [directory] { return give_archive_back(directory); };
+    if (const auto given = co_await server_.disk.run(std::move(back), archive_file_limit); !given)
+        co_return given.error();
+    const auto told = co_await server_.signal(SIGHUP, archive_file_limit);
+    static_cast<void>(told.has_value());  // the error of the start says more
+    co_return started;
+}
+
+task<std::string> server_starter::command_of_start(duration limit) {
+    std::function<result<std::string>()> read =
+        [data = server_.settings.data_directory]() -> result<std::string> {
+        // It starts without the archive anyway.
+        const auto primary = is_former_primary(data);
+        if (!primary) return primary.error();
+        if (*primary) return std::string();
+        // An earlier start may have taken it away. This one gives it back.
+        const auto away = read_taken(data);
+        if (!away) return away.error();
+        return *away && **away ? result<std::string>(***away) : archive_command(data);
+    };
+    auto command = co_await server_.looking.run(std::move(read), limit);
+    co_return command ? std::move(*command) : std::string();
+}
+
+task<std::optional<server_starter::shunning>> server_starter::why_without_archive(duration limit) {
+    const bool ended = std::exchange(promotion_ended_, false);
+    std::string command = co_await command_of_start(limit);
+    if (command.empty()) co_return std::nullopt;
+    std::function<result<timeline_id>()> look = [data = server_.settings.data_directory] {
+        return newest_with_wal(data);
+    };
+    const auto own = co_await server_.looking.run(std::move(look), limit);
+    shunning found;
+    if (own && server_.settings.dead_end)
+        found.timeline = co_await server_.settings.dead_end(std::move(command), *own);
+    if (found.timeline != 0)
+        found.why = "the archive ends with timeline " + std::to_string(found.timeline) +
+                    ", which the cluster does not go on with";
+    else if (ended)
+        found.why = "its promotion ended PostgreSQL, as half a file in the archive does";
+    else
+        co_return std::nullopt;
+    co_return found;
+}
+
+// Recovery keeps the history file of its target timeline (readTimeLineHistory in timeline.c). It
+// fails if the server has left that timeline's history.
+task<bool> server_starter::led_astray(control_data control, duration limit) {
+    std::function<result<bool>()> look = [data = server_.settings.data_directory,
+                                          control]() -> result<bool> {
+        if (newest_history(data) <= control.timeline) return false;
+        if (has_archive(data).value_or(false)) return true;
+        return has_left_newest_timeline(data, control);
+    };
+    const auto seen = co_await server_.looking.run(std::move(look), limit);
+    co_return seen&&* seen;
+}
+
+void archive_rest::cut_short() {
+    if (lasts()) since_ = platform::boot_now() - rest_time;
+}
+
+task<result<void>> archive_rest::give_back(boot_time deadline) {
+    std::function<result<taken>()> look = [directory = server_.settings.data_directory] {
+        return read_taken(directory);
+    };
+    const auto earlier = co_await server_.looking.run(std::move(look), until(deadline));
+    if (!earlier) co_return earlier.error();
+    if (!*earlier) {
+        since_ = {};
+        co_return result<void>{};
+    }
+    if (!lasts()) begin();
+    const auto seen = co_await inside_.answer(deadline);
+    if (!seen) co_return seen.error();
+    if (seen->in_recovery && seen->walreceiver_status != "streaming" && !passed(since_ + rest_time))
+        co_return result<void>{};
+    setting_changes command{{setting, **earlier}};
+    auto changed = co_await running_.change(std::move(command), deadline);
+    if (!changed) co_return changed;
+    since_ = {};
+    std::function<result<void>()> forget = [directory = server_.settings.data_directory] {
+        return platform::remove_file_durably(directory / kept_name);
+    };
+    co_return co_await server_.disk.run(std::move(forget), archive_file_limit);
+}
+
+}  // namespace repld::postgres

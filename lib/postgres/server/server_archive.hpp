@@ -1,0 +1,30 @@
+// Takes restore_command away from a server for a while, because it hangs or leads to a wrong
+// timeline.
+#pragma once
+
+#include "postgres/server/server_inside.hpp"
+#include "postgres/server/server_settings.hpp"
+
+namespace repld::postgres {
+
+class archive_rest {
+public:
+    archive_rest(server_base& server, inside_view& inside, running_settings& running)
+        : server_(server), inside_(inside), running_(running) {}
+
+    void begin() { since_ = platform::boot_now(); }
+    [[nodiscard]] bool lasts() const { return since_ != boot_time{}; }
+    // The next give_back() does not wait.
+    void cut_short();
+    // Restores the command once the server streams, or after a while. Errors: those of a statement,
+    // io.
+    task<result<void>> give_back(boot_time deadline);
+
+private:
+    server_base& server_;
+    inside_view& inside_;
+    running_settings& running_;
+    boot_time since_{};  // zero: the command is in use
+};
+
+}  // namespace repld::postgres

@@ -1,0 +1,172 @@
+// fence().
+#include "postgres/server/server_fence.hpp"
+
+#include <algorithm>
+#include <csignal>
+#include <tuple>
+
+#include "postgres/server/server_files.hpp"
+#include "postgres/server/server_kill.hpp"
+#include "postgres/server/server_state.hpp"
+#include "process/proc_table.hpp"
+
+namespace repld::postgres {
+namespace {
+
+using namespace std::chrono_literals;
+using asio::experimental::awaitable_operators::operator&&;
+
+// Time for SIGKILL beyond the deadline. It takes effect within milliseconds, and a fence that gives
+// up has failed.
+constexpr duration kill_time = 1s;
+constexpr duration exits_look_again = 10ms;
+
+// True: standby.signal was there since before the last look, so a server that was started after it
+// is a standby.
+result<bool> still_standby(const std::filesystem::path& data_directory, earlier_signal before) {
+    std::error_code failed;
+    const bool stood =
+        before.put && std::filesystem::exists(data_directory / "standby.signal", failed);
+    // Only a promotion removes it. Without one, and without `promote`, both are on disk as they
+    // are.
+    if (stood && !before.promoting &&
+        !std::filesystem::exists(data_directory / "promote", failed) && !failed)
+        return true;
+    if (auto left = leave_as_standby(data_directory); !left) return std::move(left).error();
+    return stood;
+}
+
+// The living processes that can be found without waiting for the data directory.
+task<std::vector<server_process>> note_processes(async::disk_worker& looking,
+                                                 std::filesystem::path directory,
+                                                 std::vector<server_process> known,
+                                                 duration limit) {
+    auto all = co_await living_server_processes(looking, directory, limit);
+    if (all) {
+        for (const auto& p : *all) {
+            const bool there = std::any_of(known.begin(), known.end(),
+                                           [&](const server_process& k) { return k.pid == p.pid; });
+            if (!there) known.push_back(p);
+        }
+    }
+    co_return known;
+}
+
+process_life postmaster_among(const std::vector<server_process>& all) {
+    for (const auto& p : all) {
+        if (p.kind == server_process_kind::postmaster) return {p.pid, p.start_ticks};
+    }
+    return {};
+}
+
+// A fast stop, then an immediate one. True: no process lives any more.
+task<bool> stop_in_order(server_base& server, process_life postmaster, boot_time begun,
+                         duration time) {
+    const auto& directory = server.settings.data_directory;
+    // A fast stop ends in a checkpoint. A slot keeps the WAL before the fork, which a rewind of
+    // this server needs (rewind_slot.hpp).
+    static_cast<void>(signal_process(server.executor, postmaster, SIGINT).has_value());
+    if (co_await wait_for_end(server.looking, directory, begun + time * 2 / 5)) co_return true;
+    server.note(note_level::warning, "fast stop takes too long, stopping immediately");
+    static_cast<void>(signal_process(server.executor, postmaster, SIGQUIT).has_value());
+    if (co_await wait_for_end(server.looking, directory, begun + time * 7 / 10)) co_return true;
+    server.note(note_level::warning, "immediate stop takes too long, killing");
+    co_return false;
+}
+
+bool exits(const server_process& p) {
+    return p.exits;
+}
+
+// Ends a server that was started since the last look.
+task<result<void>> end_late_start(async::disk_worker& looking, std::filesystem::path directory,
+                                  boot_time deadline) {
+    auto late = co_await living_server_processes(looking, directory, kill_look_limit);
+    if (late) std::erase_if(*late, exits);
+    if (late && late->empty()) co_return result<void>{};
+    co_return co_await kill_all(looking, directory, {}, deadline);
+}
+
+}  // namespace
+
+task<result<void>> leave_fenced(async::disk_worker& disk, async::disk_worker& looking,
+                                std::filesystem::path directory, earlier_signal before,
+                                boot_time deadline) {
+    std::function<result<bool>()> last = [directory, before] {
+        return still_standby(directory, before);
+    };
+    const auto stood = co_await disk.run(std::move(last), kill_time);
+    if (!stood) co_return stood.error();
+    if (*stood) co_return result<void>{};
+    co_return co_await end_late_start(looking, directory, deadline);
+}
+
+task<result<void>> local_server::fence(boot_time deadline, std::string why, ended_when orphans) {
+    const auto held = state_;
+    const auto& directory = held->settings.data_directory;
+    held->note(note_level::warning, "fencing PostgreSQL: " + why);
+    const boot_time begun = platform::boot_now();
+    const duration time = until(deadline);
+    const duration share = std::max<duration>(time / 10, 50ms);
+
+    auto noted = held->known_processes();
+    // The children of a killed postmaster are ended before any search: they end sooner that way
+    // than by themselves, and write no more WAL that has to be salvaged.
+    if (noted.empty() || postmaster_among(noted).pid != 0)
+        noted = co_await note_processes(held->looking, directory, std::move(noted), share);
+    // A disk that hangs must not delay the killing. The file is written again afterwards.
+    auto put_signal = held->raise_standby_signal(share);
+    result<void> first;
+    result<void> killed;
+    if (postmaster_among(noted).pid == 0) {
+        // Nothing is left that could be stopped in order.
+        held->orphans_exit |= orphans == ended_when::exiting;
+        auto both = std::move(put_signal) &&
+                    kill_all(held->looking, directory, std::move(noted), deadline + kill_time,
+                             second_look::of_caller, orphans);
+        std::tie(first, killed) = co_await std::move(both);
+        // The last look comes after the file: a server that was started before that was on disk may
+        // be a primary.
+        if (killed)
+            killed = co_await end_late_start(held->looking, directory, deadline + kill_time);
+    } else {
+        first = co_await std::move(put_signal);
+        const bool hangs = !first && first.error().code == errc::timed_out;
+        // A fast stop ends in a checkpoint, which would only waste the time on a disk that hangs.
+        // The postmaster may be another one by now.
+        auto now =
+            co_await note_processes(held->looking, directory, held->known_processes(), share);
+        const process_life postmaster = postmaster_among(now);
+        for (auto& p : now) noted.push_back(std::move(p));
+        if (postmaster.pid != 0 && time > duration::zero() && !hangs)
+            static_cast<void>(co_await stop_in_order(*held, postmaster, begun, time));
+        // Children that were forked meanwhile. A stopped postmaster creates no more.
+        static_cast<void>(
+            signal_process(held->executor, held->last_postmaster, SIGSTOP).has_value());
+        for (auto& p : held->known_processes()) noted.push_back(std::move(p));
+        killed =
+            co_await kill_all(held->looking, directory, std::move(noted), deadline + kill_time);
+    }
+    if (!first) held->note(note_level::warning, first.error().message);
+    const earlier_signal before{first.has_value(), held->promoting.pid != 0};
+    const auto left =
+        co_await leave_fenced(held->disk, held->looking, directory, before, deadline + kill_time);
+    held->promoting = {};
+    if (!killed) co_return killed;
+    if (left) held->note(note_level::info, "PostgreSQL is fenced: nothing of it runs");
+    co_return left;
+}
+
+task<void> local_server::await_exits(duration limit) {
+    const auto held = state_;
+    const boot_time deadline = platform::boot_now() + limit;
+    while (held->orphans_exit && !passed(deadline)) {
+        const auto left = co_await living_server_processes(
+            held->looking, held->settings.data_directory, until(deadline));
+        if (!left || std::none_of(left->begin(), left->end(), exits)) break;
+        co_await pause_for(exits_look_again);
+    }
+    held->orphans_exit = false;
+}
+
+}  // namespace repld::postgres

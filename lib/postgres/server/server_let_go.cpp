@@ -1,0 +1,84 @@
+// let_go(): gives the server back to its owner after its node has left the cluster.
+#include "postgres/format/conf_files.hpp"
+#include "postgres/format/settings_file.hpp"
+#include "postgres/server/server_files.hpp"
+#include "postgres/server/server_state.hpp"
+
+namespace repld::postgres {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr duration files_back_limit = 5s;
+
+// Keeps the first error.
+void note_first(result<void>& outcome, result<void> done) {
+    if (outcome && !done) outcome = std::move(done);
+}
+
+// Fails if the owner's own files set an upstream, or cannot be read. postgresql.auto.conf hides
+// such an upstream, and the server would stream again as soon as the entry there is gone.
+result<void> no_upstream_below(const std::filesystem::path& data_directory,
+                               const std::string& config_file) {
+    const std::string name = "primary_conninfo";
+    std::vector<std::filesystem::path> files{config_file};
+    if (config_file.empty()) files = conf_candidates(data_directory);
+    for (const auto& file : files) {
+        const auto set = read_conf(file, {name});
+        if (set && (!set->contains(name) || set->at(name).empty())) continue;
+        return error{
+            errc::refused, name + " stays empty in postgresql.auto.conf",
+            set ? "The server would stream again, since " + file.string() + " sets it."
+                : "The other files with settings cannot be read: " + set.error().message + ".",
+            "Remove it there, then type ALTER SYSTEM RESET " + name + "."};
+    }
+    return {};
+}
+
+}  // namespace
+
+task<result<void>> local_server::state::take_settings_back(boot_time deadline) {
+    setting_changes changes{{"primary_conninfo", std::nullopt},
+                            {"primary_slot_name", std::nullopt}};
+    std::function<result<void>()> look = [directory = settings.data_directory, file = config_file] {
+        return no_upstream_below(directory, file);
+    };
+    const auto alone = co_await looking.run(std::move(look), until(deadline));
+    if (!alone) changes["primary_conninfo"] = "";
+    for (const auto& [name, value] : settings.standby) changes[name] = std::nullopt;
+    // While the server still streams.
+    result<void> outcome = co_await return_kept_wal(deadline);
+    note_first(outcome, co_await running.change(std::move(changes), deadline));
+    archive_away.cut_short();
+    note_first(outcome, co_await archive_away.give_back(deadline));
+    if (auto given = co_await rule.give_back(deadline); !given && outcome)
+        outcome = std::move(given).error();
+    note_first(outcome, alone);
+    co_return outcome;
+}
+
+task<result<void>> local_server::let_go(duration limit) {
+    const auto held = state_;
+    const boot_time deadline = platform::boot_now() + limit;
+    auto rows = co_await held->statement_until("SELECT pg_is_in_recovery() AS rec", deadline);
+    if (!rows) co_return std::move(rows).error();
+    if (!rows->flag(0, "rec"))
+        co_return error{errc::refused, "PostgreSQL is no standby, and is not let go"};
+    auto outcome = co_await held->take_settings_back(deadline);
+    std::vector<std::string> no_slots;
+    std::map<std::string, lsn> no_positions;
+    note_first(outcome, co_await ensure_slots(std::move(no_slots), std::move(no_positions)));
+    std::function<result<void>()> files = [directory = held->settings.data_directory] {
+        auto gone = drop_spare_signal(directory);
+        if (auto dropped = drop_reservations(directory); gone && !dropped) gone = dropped;
+        // Last: from here on repld no longer keeps the server from being a primary.
+        auto unmarked = remove_mark(directory);
+        return unmarked ? gone : unmarked;
+    };
+    held->mark.begin_epoch();
+    note_first(outcome, co_await held->disk.run(std::move(files), files_back_limit));
+    held->mark.removed();
+    co_return outcome;
+}
+
+}  // namespace repld::postgres

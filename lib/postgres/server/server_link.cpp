@@ -1,0 +1,182 @@
+#include "postgres/server/server_link.hpp"
+
+#include <csignal>
+
+#include "postgres/client/conninfo.hpp"
+#include "postgres/client/session_settings.hpp"
+#include "postgres/format/controldata.hpp"
+#include "postgres/server/server_sql.hpp"
+#include "process/proc_table.hpp"
+
+namespace repld::postgres {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr duration link_pause_min = 5ms;
+constexpr duration link_pause_max = 500ms;
+constexpr duration abandoned_pause = 1ms;
+// A longer login waits for something, and callers do not wait with it.
+constexpr duration login_patience = 1s;
+
+error login_under_way(const login_attempt& login) {
+    const auto age = (platform::boot_now() - login.begun()) / 1s;
+    return error{errc::timed_out, "PostgreSQL does not let repld log in",
+                 "A login has waited for " + std::to_string(age) + " s."};
+}
+
+}  // namespace
+
+void kept_link::drop() {
+    // After the end of the connection its backend may still have an unread statement.
+    std::erase_if(abandoned_, [](const process_life& backend) { return !lives(backend); });
+    if (link_ && lives(backend_)) {
+        abandoned_.push_back(backend_);
+        static_cast<void>(signal_process(server_.executor, backend_, SIGTERM).has_value());
+    }
+    backend_ = {};
+    link_.reset();
+}
+
+task<result<void>> kept_link::wait_for_abandoned(boot_time deadline) {
+    for (const auto& backend : abandoned_)
+        static_cast<void>(signal_process(server_.executor, backend, SIGTERM).has_value());
+    for (;;) {
+        std::erase_if(abandoned_, [](const process_life& backend) { return !lives(backend); });
+        if (abandoned_.empty()) co_return result<void>{};
+        if (passed(deadline)) {
+            co_return time_is_up("end an earlier session of repld",
+                                 "Process " + std::to_string(abandoned_.front().pid) +
+                                     " lives and may still carry out its last statement.");
+        }
+        co_await pause_for(abandoned_pause);
+    }
+}
+
+task<result<void>> kept_link::end_abandoned(std::string setting, boot_time deadline) {
+    if (link_ && !link_->usable()) drop();
+    auto gone = co_await wait_for_abandoned(deadline);
+    if (!gone || server_.is_shut_out()) co_return gone;
+    for (;;) {
+        auto ended = co_await statement_until(
+            "SELECT count(pg_terminate_backend(pid)) AS number FROM pg_stat_get_activity(NULL)"
+            " WHERE pid <> pg_backend_pid() AND state = 'active' AND query ~ " +
+                quote_literal("^ALTER SYSTEM (SET|RESET) " + setting),
+            deadline);
+        if (!ended) co_return std::move(ended).error();
+        if (ended->number(0, "number") == 0) co_return result<void>{};
+        if (passed(deadline)) {
+            co_return time_is_up("change the configuration of PostgreSQL",
+                                 "An earlier ALTER SYSTEM does not end.");
+        }
+        co_await pause_for(abandoned_pause);
+    }
+}
+
+task<result<conninfo>> kept_link::target(boot_time deadline) {
+    result<conninfo> made = conninfo();
+    if (server_.settings.local_conninfo && !server_.settings.local_conninfo->empty()) {
+        made = conninfo::parse(*server_.settings.local_conninfo);
+        if (!made) co_return made;
+    } else {
+        auto alive = co_await server_.find(until(deadline));
+        if (!alive) co_return std::move(alive).error();
+        if (!alive->has_value()) {
+            co_return error{errc::unreachable, "PostgreSQL does not run on data directory \"" +
+                                                   server_.settings.data_directory.string() + "\""};
+        }
+        if ((*alive)->file.port == 0) {
+            co_return error{errc::unreachable, "PostgreSQL has not opened its socket yet"};
+        }
+        made = local_conninfo((*alive)->file);
+    }
+    made->set_default("dbname", "postgres");
+    made->set("application_name", "repld");
+    if (major_ == 0) {
+        std::function<result<int>()> look = [directory = server_.settings.data_directory] {
+            return data_directory_version(directory);
+        };
+        major_ = (co_await server_.looking.run(std::move(look), until(deadline))).value_or(0);
+    }
+    log_in_plainly(*made, major_);
+    co_return made;
+}
+
+// Opens a new kept connection. Precondition: this coroutine has the turn.
+task<result<void>> kept_link::open(boot_time deadline) {
+    drop();
+    process_life now{};
+    auto alive = co_await server_.find(until(deadline));
+    if (alive && alive->has_value()) now = {(*alive)->file.pid, (*alive)->start_ticks};
+    if (now != life_) {
+        life_ = now;
+        major_ = 0;
+        login_.reset();
+        retry_pause_ = {};
+        retry_at_ = {};
+    }
+    if (!login_) {
+        // If repld cannot log in, files tell enough. Callers do not wait for the next refusal.
+        if (last_failure_ &&
+            (retry_at_ > deadline || (server_.is_shut_out() && !passed(retry_at_))))
+            co_return *last_failure_;
+        if (until(retry_at_) > duration::zero()) co_await pause_for(until(retry_at_));
+        auto where = co_await target(deadline);
+        if (!where) co_return std::move(where).error();
+        login_ = login_attempt::begin(server_.executor, where->to_string(), session_sql());
+    }
+    const boot_time patience = std::min(deadline, login_->begun() + login_patience);
+    if (!co_await login_attempt::wait(login_, patience)) co_return login_under_way(*login_);
+    auto opened = login_->take();
+    login_.reset();
+    if (!opened) {
+        retry_pause_ = std::clamp<duration>(retry_pause_ * 2, link_pause_min, link_pause_max);
+        retry_at_ = platform::boot_now() + retry_pause_;
+        last_failure_ = opened.error();
+        co_return std::move(opened).error();
+    }
+    retry_pause_ = {};
+    last_failure_.reset();
+    server_.shut_out = {};
+    link_ = std::move(*opened);
+    if (const auto backend = process::look_up(link_->backend_pid()))
+        backend_ = {backend->pid, backend->start_ticks};
+    co_return result<void>{};
+}
+
+task<result<void>> kept_link::check_login(duration limit) {
+    const boot_time deadline = platform::boot_now() + limit;
+    if (login_) co_return login_under_way(*login_);
+    if (trial_of_ != server_.last_postmaster) trial_.reset();
+    if (!trial_) {
+        auto where = co_await target(deadline);
+        if (!where) co_return std::move(where).error();
+        trial_ = login_attempt::begin(server_.executor, where->to_string(), {});
+        trial_of_ = server_.last_postmaster;
+    }
+    const auto trial = trial_;
+    const boot_time patience = std::min(deadline, trial->begun() + login_patience);
+    if (!co_await login_attempt::wait(trial, patience)) co_return login_under_way(*trial);
+    const auto opened = trial->take();
+    trial_.reset();
+    if (!opened) co_return opened.error();
+    co_return result<void>{};
+}
+
+task<result<row_set>> kept_link::statement_until(std::string sql, boot_time deadline) {
+    auto turn = co_await turns_.take(until(deadline));
+    if (!turn) co_return time_is_up("reach PostgreSQL", "An earlier statement has not come back.");
+
+    // Twice: the first failure may only mean that the connection was ended since its last use (a
+    // backend crash, a restart).
+    for (int attempt = 0; attempt < 2; ++attempt) {
+        const bool fresh = !link_ || !link_->usable();
+        if (fresh)
+            if (auto opened = co_await open(deadline); !opened) co_return std::move(opened).error();
+        auto rows = co_await link_->query_simple(sql, until(deadline));
+        if (rows || fresh || link_->usable() || passed(deadline)) co_return rows;
+    }
+    co_return error{errc::unreachable, "could not keep a connection to PostgreSQL"};
+}
+
+}  // namespace repld::postgres

@@ -1,0 +1,349 @@
+// One look at the server: its state, and all facts that can be seen in that state.
+#include <unistd.h>
+
+#include <algorithm>
+#include <csignal>
+#include <filesystem>
+#include <utility>
+
+#include "platform/boottime.hpp"
+#include "postgres/client/conninfo.hpp"
+#include "postgres/client/not_up.hpp"
+#include "postgres/format/settings_file.hpp"
+#include "postgres/server/server_files.hpp"
+#include "postgres/server/server_rule.hpp"
+#include "postgres/server/server_state.hpp"
+#include "postgres/server/server_title.hpp"
+#include "process/proc_table.hpp"
+
+namespace repld::postgres {
+namespace {
+
+namespace fs = std::filesystem;
+using namespace std::chrono_literals;
+
+// The time for a look at the processes after the limit has passed.
+constexpr duration last_look = 100ms;
+// The least time for the data directory when the server has taken the rest. No disk that works
+// takes so long.
+constexpr duration folder_least = 250ms;
+constexpr std::uint64_t start_is_young = 10;  // seconds
+
+// The logger outlives the postmaster to write the last messages. It can change nothing.
+bool is_logger(const server_process& p) {
+    const auto words = process::command_line(p.pid);
+    return !words.empty() && words.front().starts_with("postgres: ") &&
+           short_title(words.front()).starts_with("logger");
+}
+
+// After primary_conninfo was changed, the walreceiver streams from the former upstream for a
+// moment.
+bool is_from_its_upstream(const observation& seen, conninfo_memory& known) {
+    const auto wanted = known.parse(seen.primary_conninfo);
+    return !wanted || may_lead_to(*wanted, seen.sender_host, seen.sender_port);
+}
+
+// True for a postmaster that has not written its postmaster.pid yet, the first thing that it does
+// in the folder.
+bool server_being_started(const std::vector<server_process>& there) {
+    static const auto ticks_per_second = static_cast<std::uint64_t>(::sysconf(_SC_CLK_TCK));
+    const auto now = static_cast<std::uint64_t>(platform::boot_now().time_since_epoch() / 1s);
+    bool young = false;
+    for (const server_process& p : there) {
+        const auto words = process::command_line(p.pid);
+        // A new postmaster has no children yet, so this is a backend of a dead one.
+        if (words.empty() || words.front().starts_with("postgres: ")) return false;
+        young = young || p.start_ticks / ticks_per_second + start_is_young >= now;
+    }
+    return young;
+}
+
+observation silent_folder(const error& why) {
+    observation seen;
+    seen.core.reason = words_of(why);
+    if (why.code == errc::timed_out)
+        seen.core.reason = "the data directory does not answer: " + seen.core.reason;
+    return seen;
+}
+
+signal_files signals_in(const fs::path& directory) {
+    std::error_code failed;
+    if (fs::exists(directory / "promote", failed)) return {true, false};
+    // A server in recovery that accepts clients has standby.signal or recovery.signal. The end of
+    // recovery removes the file some time before pg_is_in_recovery() turns false.
+    const bool standby = fs::exists(directory / "standby.signal", failed);
+    const bool recovery = fs::exists(directory / "recovery.signal", failed);
+    return {!failed && !standby && !recovery, !failed && !standby && recovery};
+}
+
+}  // namespace
+
+// No postmaster lives. A backend can outlive it by seconds and still commit.
+task<observation> local_server::state::without_postmaster(duration limit) {
+    observation seen;
+    auto left = co_await living(limit);
+    if (!left) {
+        seen.core.reason = words_of(left.error());
+        co_return seen;
+    }
+    std::erase_if(*left, is_logger);
+    // A postmaster removes its file at its very end, when all its children are gone. A process
+    // without a command line is freeing its memory, and a start has to wait for that.
+    const bool alone = left->size() == 1;
+    const bool all_end =
+        !left->empty() && std::all_of(left->begin(), left->end(), [&](const server_process& p) {
+            return process::command_line(p.pid).empty() ||
+                   (alone && process_life{p.pid, p.start_ticks} == last_postmaster);
+        });
+    if (all_end) {
+        seen.core.reason = "PostgreSQL is shutting down";
+        seen.core.position_unknown = seen.core.reason;
+        co_return seen;
+    }
+    if (server_being_started(*left)) {
+        seen.core.state = server_state::starting;
+        seen.core.reason = "PostgreSQL is being started";
+        seen.core.position_unknown = seen.core.reason;
+        co_return seen;
+    }
+    if (!left->empty()) {
+        seen.core.state = server_state::orphaned;
+        seen.core.reason = "the postmaster is dead and " + std::to_string(left->size()) +
+                           " of its processes still live";
+        co_return seen;
+    }
+    seen.core.state = server_state::stopped;
+    seen.core.reason = "PostgreSQL does not run";
+    seen.core.position_unknown = "PostgreSQL does not run";
+    std::function<result<bool>()> look = [directory = settings.data_directory] {
+        std::error_code failed;
+        return result<bool>(!fs::exists(directory / "postmaster.pid", failed) && !failed);
+    };
+    const auto in_order = co_await looking.run(std::move(look), limit);
+    seen.shut_down = in_order && *in_order;
+    co_return seen;
+}
+
+// The postmaster lives and did not answer the statement.
+bool local_server::state::tells_itself(const error& failure, const postmaster_process& alive,
+                                       observation& seen) {
+    const auto status = alive.file.status;
+    const bool early = status == postmaster_status::starting && failure.code != errc::timed_out;
+    seen.postmaster = alive.file.pid;
+    seen.core.reason = words_of(failure);
+    seen.core.position_unknown = "PostgreSQL does not answer";
+    if (status == postmaster_status::stopping) {
+        seen.shutting_down = true;
+        seen.core.reason = "PostgreSQL is shutting down";
+    } else if (status == postmaster_status::standby) {
+        seen.core.state = server_state::starting;
+        seen.core.reason = "PostgreSQL is in recovery and hot_standby is off";
+    } else if (is_not_up(failure) || early) {
+        seen.core.state = server_state::starting;
+    } else {
+        // While the server is starting no client can write, and the control file still shows its
+        // last life.
+        return status != postmaster_status::ready;
+    }
+    return true;
+}
+
+// In one piece of work, since each wakes another thread and then this one. Errors: those of
+// find_postmaster(); timed_out.
+task<result<folder_view>> local_server::state::look_into_folder(duration limit) {
+    std::function<result<folder_view>()> read =
+        [directory = settings.data_directory]() -> result<folder_view> {
+        auto alive = find_postmaster(directory);
+        if (!alive) return std::move(alive).error();
+        return folder_view{std::move(*alive), signals_in(directory), read_mark(directory)};
+    };
+    co_return co_await looking.run(std::move(read), limit);
+}
+
+task<observation> local_server::state::look(duration limit) {
+    const boot_time deadline = platform::boot_now() + limit;
+    const std::uint64_t epoch = mark.epoch();
+    // Before the look at the files, so that later changes are reported.
+    co_await file_events.arm(limit / 4);
+    bool mark_is_read = false;
+    observation seen = co_await look_at_server(deadline, mark_is_read);
+    const duration left = mark_is_read ? duration::zero() : until(deadline);
+    co_await mark.look(seen, epoch, promoting.pid != 0, left);
+    seen_following = {};
+    if (seen.core.state == server_state::standby && !seen.primary_conninfo.empty())
+        seen_following = {last_postmaster, platform::boot_now()};
+    co_return seen;
+}
+
+task<observation> local_server::state::without_answer(postmaster_process alive, error failure,
+                                                      boot_time deadline) {
+    observation seen;
+    const process_life life = last_postmaster;
+    // The postmaster may have died meanwhile.
+    if (!lives(life)) co_return co_await without_postmaster(last_look);
+    if (!tells_itself(failure, alive, seen)) {
+        seen = co_await outside.look(alive, failure, deadline);
+        if (!lives(life)) co_return co_await without_postmaster(last_look);
+        co_await inside.add_ancestors(seen.core, last_look);
+    } else if (is_not_up(failure)) {
+        seen.core.wants_upstream = co_await halts.waits_for_upstream(life, last_look);
+    }
+    if (seen.shutting_down)
+        seen.core.advances = co_await has_advanced(server_work::shutdown);
+    else if (seen.core.state == server_state::starting)
+        seen.core.advances = co_await has_advanced(server_work::recovery);
+    co_return seen;
+}
+
+task<bool> local_server::state::has_advanced(server_work work) {
+    if (!passed(unanswered_sample_due)) co_return false;
+    unanswered_sample_due = platform::boot_now() + progress_interval;
+    auto sample = co_await sample_activity(*this);
+    if (!sample) co_return false;
+    co_return unanswered_work.advanced(work, std::move(*sample));
+}
+
+task<observation> local_server::state::look_at_server(boot_time deadline, bool& mark_is_read) {
+    const duration whole = until(deadline);
+    const auto for_folder = [deadline] { return std::max(until(deadline), folder_least); };
+    // A server in which repld has a session is asked first. The data directory then tells all the
+    // rest together, and nothing that is older than the answer.
+    const bool has_session = !stopping.ending() && link.is_open() &&
+                             link.life() == last_postmaster && lives(last_postmaster);
+    std::optional<result<observation>> answered;
+    if (has_session) {
+        death.arm(last_postmaster);
+        answered = co_await inside.answer(deadline);
+    }
+    if (!answered || !answered->has_value()) {
+        auto alive = co_await find(for_folder());
+        if (!alive) co_return silent_folder(alive.error());
+        if (stopping.ending()) {
+            observation ending;
+            ending.core.reason = "PostgreSQL is shutting down";
+            ending.core.position_unknown = ending.core.reason;
+            co_return ending;
+        }
+        if (!alive->has_value()) co_return co_await without_postmaster(for_folder());
+        death.arm(last_postmaster);
+        if (!answered) answered = co_await inside.answer(deadline);
+        if (!answered->has_value())
+            co_return co_await without_answer(std::move(**alive), answered->error(), deadline);
+    }
+    shut_out = {};
+    observation seen = std::move(**answered);
+    last_senders = seen.senders;
+    last_wal_end = seen.wal_end;
+    unanswered_work = {};
+    // However late the answer was, the server lives.
+    auto folder = co_await look_into_folder(whole);
+    if (!folder) co_return silent_folder(folder.error());
+    mark.learn(std::move(folder->mark));
+    mark_is_read = true;
+    if (!folder->postmaster) co_return co_await without_postmaster(for_folder());
+    const process_life life{folder->postmaster->file.pid, folder->postmaster->start_ticks};
+    last_postmaster = life;
+    death.arm(life);
+    seen.postmaster = life.pid;
+    seen.core.commits_wait =
+        co_await rule.is_own_list(seen.synchronous_standby_names, until(deadline));
+    rule.note_lists_soon(seen.synchronous_standby_names);
+    seen.core.streaming = seen.walreceiver != 0 && seen.walreceiver_status == "streaming" &&
+                          is_from_its_upstream(seen, upstreams);
+    if (seen.core.streaming && stream_end.pid() != seen.walreceiver)
+        stream_end.arm({seen.walreceiver, process::start_ticks(seen.walreceiver).value_or(0)});
+    if (!seen.in_recovery) {
+        death.arm_closely(life);
+        promoting = {};
+        seen.core.state = server_state::primary;
+        seen.core.standbys = members_seen(seen.senders, members);
+        co_await waits.find(seen, life, deadline);
+    } else {
+        if (promoting.pid != 0 && promoting == life) folder->signals = {true, false};
+        co_await judge_standby(seen, folder->signals, deadline);
+    }
+    co_await inside.add_ancestors(seen.core, until(deadline));
+    // If the postmaster is stopped, the kept connection still works, but no new one is accepted.
+    if (folder->postmaster->held) {
+        seen.core = {};
+        seen.core.reason = "the postmaster is stopped by a signal or a debugger";
+        seen.core.position_unknown = "PostgreSQL does not let anybody in";
+    }
+    const bool left = mark.wish().mark == mark_wish::kind::remove;
+    if (spare_ready != life && !left && !passed(deadline)) {
+        if (co_await keep_spare_signal(until(deadline))) spare_ready = life;
+    }
+    co_return seen;
+}
+
+task<void> local_server::state::judge_standby(observation& seen, signal_files files,
+                                              boot_time deadline) {
+    seen.core.restores = files.restores;
+    result<bool> signalled = files.promotes;
+    // Recovery that waits for WAL from a walreceiver has not taken up a promotion.
+    if (!*signalled && inside.startup_wait() != "RecoveryWalStream") {
+        signalled = co_await inside.promotion_taken_up(deadline);
+        if (!signalled) {
+            seen.core.reason = "it cannot be told whether a promotion is under way: " +
+                               words_of(signalled.error());
+            seen.core.position_unknown = seen.core.reason;
+            co_return;
+        }
+    }
+    seen.promotion_under_way = *signalled;
+    seen.core.state = *signalled ? server_state::primary : server_state::standby;
+    if (*signalled) seen.core.reason = "a promotion is under way";
+    co_await inside.locate(seen, deadline);
+    seen.core.replay_time = replay_pace.estimate(
+        {platform::boot_now(), seen.replay, seen.wal_end, inside.startup_wait()});
+    co_await halts.explain_pause(seen, inside.startup(), deadline);
+    co_await end_rest(seen, deadline);
+    if (seen.core.streaming || seen.primary_conninfo.empty() || !seen.core.position) co_return;
+    // Replay that is held up is reason enough not to stream, and a start would end a person's
+    // pause.
+    if (seen.replay_paused || inside.startup_wait() == "RecoveryApplyDelay") co_return;
+    std::function<result<std::vector<timeline_id>>()> read = [directory = settings.data_directory,
+                                                              own = seen.core.position->timeline] {
+        return result<std::vector<timeline_id>>(later_histories(directory, own));
+    };
+    auto later = co_await looking.run(std::move(read), until(deadline));
+    if (later) seen.core.heard_of = std::move(*later);
+}
+
+// At the end of a timeline the walreceiver waits to be told the next one. Recovery tells it at once
+// only if it has just heard of a newer one. If that is several timelines on, it first rests for
+// wal_retrieve_retry_interval (5 s) at the end of each in between, and nobody has the new primary's
+// WAL meanwhile. Once per timeline: where recovery cannot go on to the next, it may rest.
+task<void> local_server::state::end_rest(const observation& seen, boot_time deadline) {
+    if (seen.walreceiver_status != "waiting" ||
+        inside.startup_wait() != "RecoveryRetrieveRetryInterval")
+        co_return;
+    const std::pair place{inside.startup(), seen.received_timeline};
+    if (std::exchange(roused, place) == place) co_return;
+    static_cast<void>(co_await signal(SIGHUP, until(deadline)));
+}
+
+void local_server::know_members(member_names names) {
+    state_->members = std::move(names);
+}
+
+task<observation> local_server::observe(duration limit) {
+    const auto held = state_;
+    co_return co_await held->look(limit);
+}
+
+task<result<void>> local_server::state::raise_standby_signal(duration limit) {
+    std::function<result<void>()> work = [directory = settings.data_directory] {
+        return put_standby_signal(directory);
+    };
+    co_return co_await disk.run(std::move(work), limit);
+}
+
+task<result<void>> local_server::state::keep_spare_signal(duration limit) {
+    std::function<result<void>()> work = [directory = settings.data_directory] {
+        return put_spare_signal(directory);
+    };
+    co_return co_await disk.run(std::move(work), limit);
+}
+
+}  // namespace repld::postgres

@@ -1,0 +1,96 @@
+#include "postgres/server/server_progress.hpp"
+
+#include "postgres/server/server_reload.hpp"
+#include "process/proc_table.hpp"
+
+namespace repld::postgres {
+namespace {
+
+constexpr duration activity_limit = std::chrono::milliseconds(500);
+
+process_activity activity_of(const process::process_info& child, const std::string& title) {
+    process_activity found;
+    found.pid = child.pid;
+    found.start_ticks = child.start_ticks;
+    found.role = role_of_title(title);
+    if (found.role == server_role::session || found.role == server_role::other) return found;
+    found.segment = segment_in_title(title);
+    // The counters of the whole process include its children's, such as a restore_command that
+    // fetches the same file at every retry.
+    const std::string counters = "task/" + std::to_string(child.pid) + "/io";
+    parse_io_counters(process::read_proc(child.pid, counters.c_str()), found);
+    const process_rest rest = rest_of(child.pid).value_or(process_rest{});
+    found.sleeps = rest.sleeps;
+    found.in_disk_wait = rest.state == 'D';
+    if (rest.state == 'S') {
+        // The kernel function in which it sleeps; some kernels do not name it.
+        const std::string where = process::read_proc(child.pid, "wchan");
+        found.idle = where.size() <= 1 || where.find("poll") != std::string::npos ||
+                     where.find("select") != std::string::npos || where.starts_with("do_wait");
+    }
+    return found;
+}
+
+result<server_activity> activity_of_children(pid_t postmaster) {
+    const auto children = process::children_of(postmaster);
+    if (!children) return children.error();
+    server_activity all;
+    for (const auto& child : *children) {
+        const auto words = process::command_line(child.pid);
+        if (!words.empty()) all.push_back(activity_of(child, words.front()));
+    }
+    return all;
+}
+
+}  // namespace
+
+task<std::optional<server_activity>> sample_activity(server_base& server) {
+    if (!lives(server.last_postmaster)) co_return server_activity();
+    std::function<result<server_activity>()> read = [pid = server.last_postmaster.pid] {
+        return activity_of_children(pid);
+    };
+    auto sample = co_await server.looking.run(std::move(read), activity_limit);
+    if (!sample) co_return std::nullopt;
+    co_return std::move(*sample);
+}
+
+void progress_deadline::extend() {
+    if (!fixed_) at_ = platform::boot_now() + stall_limit_;
+}
+
+task<void> progress_deadline::poll() {
+    if (!passed(next_sample_)) co_return;
+    next_sample_ = platform::boot_now() + progress_interval;
+    // A service command may have started it just now.
+    if (!lives(server_.last_postmaster)) static_cast<void>(co_await server_.find(activity_limit));
+    const auto sample = co_await sample_activity(server_);
+    if (!sample) co_return;
+    const bool advanced = meter_.advanced(work_, *sample);
+    if (advanced) extend();
+    co_await examine(*sample, advanced);
+}
+
+task<void> progress_deadline::examine(const server_activity&, bool) {
+    co_return;
+}
+
+task<void> progress_deadline::expiry() {
+    while (!passed(at_)) {
+        co_await pause_for(until(std::min(at_, next_sample_)));
+        co_await poll();
+    }
+}
+
+task<result<void>> progress_deadline::run(service_command command) {
+    using asio::experimental::awaitable_operators::operator||;
+    constexpr duration unlimited = std::chrono::hours(24 * 7);
+    error late{errc::io, "could not " + command.purpose,
+               "postgres.service." + command.name +
+                   " did not end in time, and PostgreSQL made no progress."};
+    auto either = server_.run_service(std::move(command), unlimited) || expiry();
+    auto first = co_await std::move(either);
+    if (first.index() != 0) co_return late;
+    co_return std::get<0>(std::move(first));
+}
+
+}  // namespace repld::postgres

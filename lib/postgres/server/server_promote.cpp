@@ -1,0 +1,217 @@
+// R26: ends recovery, on exactly the timeline that the register has assigned.
+#include <csignal>
+#include <utility>
+
+#include "platform/files.hpp"
+#include "postgres/archive/archive_status.hpp"
+#include "postgres/archive/archive_watch.hpp"
+#include "postgres/server/server_files.hpp"
+#include "postgres/server/server_kill.hpp"
+#include "postgres/server/server_state.hpp"
+#include "postgres/server/server_title.hpp"
+#include "process/proc_table.hpp"
+
+namespace repld::postgres {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr duration promote_look_again = 2ms;
+// A promotion that nothing blocks is often finished by then. The search costs more CPU than all
+// other statements here, and recovery needs it.
+constexpr duration between_conflicts = 30ms;
+// Frequent polls would slow a long replay down.
+constexpr duration long_promotion = 1s;
+constexpr duration long_promotion_poll = 20ms;
+constexpr int summarizer_version = 170000;
+
+// PostgreSQL forces its own removal of these files to disk.
+result<void> remove_if_there(const std::filesystem::path& path) {
+    std::error_code failed;
+    if (!std::filesystem::exists(path, failed) && !failed) return {};
+    return platform::remove_file_durably(path);
+}
+
+error took_another(timeline_id wanted, timeline_id taken) {
+    return error{errc::needs_person,
+                 "PostgreSQL was promoted to timeline " + std::to_string(taken) + ", not " +
+                     std::to_string(wanted),
+                 "A history file in pg_wal or in the archive kept the number from being taken.",
+                 "Fence this server; it has to be rewound or cloned."};
+}
+
+}  // namespace
+
+// Without a service command the promotion is triggered by file and signal, as pg_ctl does it.
+// pg_promote() would need one more round trip and backend, and a lock or a full connection table
+// could delay it.
+task<result<void>> local_server::state::trigger_promotion(const observation& seen,
+                                                          timeline_id wanted, boot_time deadline) {
+    const timeline_id current = seen.timeline;
+    std::optional<promotion_archive> archive;
+    if (seen.archive_mode == "on") {
+        const timeline_id known = settings.archived_history ? settings.archived_history() : 0;
+        // A higher one belongs to another history, before a restore.
+        archive = promotion_archive{
+            {current, seen.wal_end}, seen.wal_segment_size, known <= current ? known : 0, wanted};
+    }
+    std::function<result<void>()> reserve = [directory = settings.data_directory, current, wanted,
+                                             archive, owner = mark.owner()]() -> result<void> {
+        // Before the server may write: writes on a server whose mark says standby count as
+        // straying.
+        if (owner)
+            if (auto marked = mark_as_primary(directory, *owner); !marked) return marked;
+        // A restore may have left it beside standby.signal, and it would outlive the promotion.
+        if (auto gone = remove_if_there(directory / "recovery.signal"); !gone) return gone;
+        if (auto reserved = reserve_timelines(directory, current, wanted); !reserved)
+            return reserved;
+        return archive ? prepare_archive(directory, *archive) : result<void>{};
+    };
+    auto reserved = co_await disk.run(std::move(reserve), until(deadline));
+    if (!reserved || !settings.service.promote.empty()) co_return reserved;
+    co_return co_await signal_promotion(deadline);
+}
+
+task<result<void>> local_server::state::signal_promotion(boot_time deadline) {
+    // A separate job: it is skipped if this promotion was cancelled before its turn.
+    std::function<result<void>()> work = [directory = settings.data_directory] {
+        return put_promote(directory);
+    };
+    auto written = co_await disk.run(std::move(work), until(deadline));
+    if (!written) co_return written;
+    co_return co_await signal(SIGUSR1, until(deadline));
+}
+
+task<process_life> local_server::state::find_summarizer() {
+    if (!may_summarize) co_return process_life();
+    const auto sample = co_await sample_activity(*this);
+    process_life found;
+    if (sample)
+        for (const process_activity& p : *sample)
+            if (p.role == server_role::summarizer) found = {p.pid, p.start_ticks};
+    co_return found;
+}
+
+task<result<void>> local_server::state::wait_until_writable(
+    progress_deadline& deadline, std::function<task<result<void>>()> look) {
+    std::optional<error> last;
+    archive_watch archive;
+    const boot_time begun = platform::boot_now();
+    boot_time in_the_way = begun + between_conflicts;
+    std::string replayed;
+    const process_life summarizer = co_await find_summarizer();
+    for (;;) {
+        if (archive.due())
+            if (auto hangs = co_await archive.look(looking, last_postmaster.pid))
+                co_return error{errc::timed_out,
+                                "could not promote PostgreSQL: its restore_command hangs",
+                                std::move(*hangs)};
+        co_await deadline.poll();
+        if (passed(deadline.at())) {
+            const std::string stalled = "Replay makes no progress at " + replayed + ".";
+            co_return time_is_up("promote PostgreSQL", last ? last->message : stalled);
+        }
+        auto rows = co_await statement_until(
+            "SELECT pg_is_in_recovery(), pg_last_wal_replay_lsn() AS replayed", deadline.at());
+        if (rows && !rows->flag(0, "pg_is_in_recovery")) co_return result<void>{};
+        if (rows) {
+            const std::string before = std::exchange(replayed, rows->text(0, "replayed"));
+            if (!before.empty() && before != replayed) {
+                deadline.extend();
+            } else if (passed(in_the_way)) {
+                const bool found = co_await end_conflict(deadline.at());
+                if (!found) in_the_way = platform::boot_now() + between_conflicts;
+            }
+        } else {
+            last = rows.error();
+            auto alive = co_await find(until(deadline.at()));
+            if (alive && !alive->has_value()) {
+                starter.promotion_ended();
+                co_return error{errc::io, "PostgreSQL ended while it was promoted"};
+            }
+            if (alive && is_shut_out()) {
+                const observation seen = co_await outside.look(**alive, *last, deadline.at());
+                if (seen.core.state == server_state::primary && !seen.promotion_under_way)
+                    co_return result<void>{};
+            }
+        }
+        // With archiving, the end of recovery waits for the summarizer (CleanupAfterArchiveRecovery
+        // in xlog.c) and does not wake it from a sleep of up to 30 s. SIGUSR1 sets its latch.
+        if (summarizer.pid != 0)
+            static_cast<void>(signal_process(executor, summarizer, SIGUSR1).has_value());
+        if (look)
+            if (auto goes_on = co_await look(); !goes_on) co_return goes_on;
+        const duration pause =
+            passed(begun + long_promotion) ? long_promotion_poll : promote_look_again;
+        co_await pause_for(pause);
+    }
+}
+
+// Nothing has come in since the freeze, so its last look still holds, unless somebody else has
+// promoted the server meanwhile: one short question tells that.
+task<observation> local_server::state::look_before_promotion(boot_time deadline) {
+    const auto last = std::exchange(frozen_look, std::nullopt);
+    const bool young = last && platform::boot_now() - last->second < frozen_look_counts;
+    if (young && frozen == last_postmaster && lives(frozen)) {
+        const auto rows = co_await statement_until("SELECT pg_is_in_recovery()", deadline);
+        if (rows && rows->flag(0, "pg_is_in_recovery")) co_return last->first;
+    }
+    co_return co_await look(until(deadline));
+}
+
+task<result<promotion>> local_server::promote(timeline_id timeline, boot_time deadline) {
+    const auto held = state_;
+    observation seen = co_await held->look_before_promotion(deadline);
+    if (seen.core.state != server_state::standby) {
+        co_return error{
+            errc::refused, "cannot promote PostgreSQL, which is no standby",
+            seen.core.reason.empty() ? std::string() : "State: " + seen.core.reason + "."};
+    }
+    if (seen.timeline == 0) {
+        co_return error{errc::refused, "cannot promote PostgreSQL",
+                        "Its timeline is not known: " + seen.core.position_unknown + "."};
+    }
+    if (timeline <= seen.timeline) {
+        co_return error{errc::refused, "cannot promote to timeline " + std::to_string(timeline),
+                        "The server is on timeline " + std::to_string(seen.timeline) + "."};
+    }
+    if (seen.replay_paused) {
+        auto resumed = co_await held->statement_until("SELECT pg_wal_replay_resume()", deadline);
+        if (!resumed) co_return std::move(resumed).error();
+    }
+    held->promoting = held->last_postmaster;
+    held->mark.begin_epoch();
+    auto told = co_await held->trigger_promotion(seen, timeline, deadline);
+    if (!told) co_return std::move(told).error();
+    held->may_summarize = seen.server_version >= summarizer_version;
+    progress_deadline moving(*held, server_work::promotion, until(deadline));
+    result<void> writable{};
+    if (held->settings.service.promote.empty())
+        writable = co_await held->wait_until_writable(moving, nullptr);
+    else
+        writable = co_await held->promote_by_service(moving);
+    if (!writable) co_return std::move(writable).error();
+    moving.extend();
+    deadline = moving.at();
+
+    observation now;
+    if (auto answered = co_await held->inside.answer(deadline))
+        now = std::move(*answered);
+    else if (held->is_shut_out())
+        now = co_await held->look(until(deadline));
+    else
+        co_return std::move(answered).error();
+    if (now.timeline != timeline) co_return took_another(timeline, now.timeline);
+    std::function<result<lsn>()> last = [directory = held->settings.data_directory, timeline] {
+        // A file that is left would turn the next backend crash into a demotion.
+        auto removed = remove_if_there(directory / "standby.signal");
+        if (!removed) return result<lsn>(removed.error());
+        return timeline_begin(directory, timeline);
+    };
+    auto fork = co_await held->disk.run(std::move(last), std::max<duration>(until(deadline), 1s));
+    if (!fork) co_return std::move(fork).error();
+    held->promoting = {};
+    co_return promotion{timeline, *fork, now.wal_end};
+}
+
+}  // namespace repld::postgres

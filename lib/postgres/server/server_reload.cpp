@@ -1,0 +1,93 @@
+#include "postgres/server/server_reload.hpp"
+
+#include <fcntl.h>
+#include <unistd.h>
+#include <csignal>
+
+#include <array>
+#include <charconv>
+#include <string>
+
+#include "platform/unique_fd.hpp"
+#include "process/pidfd.hpp"
+
+namespace repld::postgres {
+namespace {
+
+// From this version on a signal ends the pause of a spread checkpoint. Before, a process that
+// sleeps there may have received the signal during its sleep.
+constexpr int pause_ends_with_signal = 150000;
+
+std::string_view field(std::string_view status, std::string_view name) {
+    std::size_t at = 0;
+    while (at < status.size()) {
+        const auto end = std::min(status.find('\n', at), status.size());
+        auto line = status.substr(at, end - at);
+        if (line.starts_with(name) && line.size() > name.size() && line[name.size()] == ':') {
+            line.remove_prefix(name.size() + 1);
+            while (!line.empty() && (line.front() == ' ' || line.front() == '\t'))
+                line.remove_prefix(1);
+            return line;
+        }
+        at = end + 1;
+    }
+    return {};
+}
+
+std::optional<std::uint64_t> number(std::string_view text, int base) {
+    std::uint64_t value = 0;
+    const auto read = std::from_chars(text.data(), text.data() + text.size(), value, base);
+    if (read.ec != std::errc() || text.empty()) return std::nullopt;
+    return value;
+}
+
+}  // namespace
+
+std::optional<process_rest> parse_rest(std::string_view status) {
+    const auto state = field(status, "State");
+    const auto own = number(field(status, "SigPnd"), 16);
+    const auto shared = number(field(status, "ShdPnd"), 16);
+    const auto sleeps = number(field(status, "voluntary_ctxt_switches"), 10);
+    if (state.empty() || !own || !shared || !sleeps) return std::nullopt;
+    constexpr std::uint64_t hangup = std::uint64_t{1} << (SIGHUP - 1);
+    return process_rest{state.front(), ((*own | *shared) & hangup) != 0, *sleeps};
+}
+
+std::optional<process_rest> rest_of(pid_t pid) {
+    const std::string path = "/proc/" + std::to_string(pid) + "/status";
+    const platform::unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    if (!fd.valid()) return std::nullopt;
+    std::string text;
+    std::array<char, 4096> chunk{};
+    for (;;) {
+        const ssize_t n = ::read(fd.get(), chunk.data(), chunk.size());
+        if (n <= 0) break;
+        text.append(chunk.data(), static_cast<std::size_t>(n));
+    }
+    return parse_rest(text);
+}
+
+result<reload_watch> reload_watch::begin(const asio::any_io_executor& executor, pid_t pid) {
+    auto handle = process::process_watch::open(executor, pid);
+    if (!handle) return std::move(handle).error();
+    reload_watch watch;
+    watch.pid_ = pid;
+    if (const auto now = rest_of(pid)) watch.sleeps_ = now->sleeps;
+    if (auto sent = handle->send(SIGHUP); !sent) return std::move(sent).error();
+    return watch;
+}
+
+bool reload_watch::taken_up(std::string_view wait_event, int server_version) const {
+    const bool waits =
+        wait_event == "CheckpointerMain" ||
+        (wait_event == "CheckpointWriteDelay" && server_version >= pause_ends_with_signal);
+    const auto after = rest_of(pid_);
+    if (!waits || !before_ || !after) return false;
+    // The same sleep before and after means that it was asleep when the wait event was read. The
+    // sleep must also have begun after the signal.
+    const bool asleep = before_->state == 'S' && after->state == 'S';
+    return asleep && !before_->hangup_pending && before_->sleeps == after->sleeps &&
+           before_->sleeps > sleeps_;
+}
+
+}  // namespace repld::postgres

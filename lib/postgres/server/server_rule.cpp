@@ -1,0 +1,157 @@
+#include "postgres/server/server_rule.hpp"
+
+#include <algorithm>
+
+#include "postgres/client/conninfo.hpp"
+
+namespace repld::postgres {
+namespace {
+
+// PostgreSQL cuts application_name there, and replaces everything but printable ASCII with question
+// marks.
+constexpr std::size_t name_bytes_max = 63;
+// Stands before the owner's value in a hold.
+constexpr std::string_view kept_prefix = "_repld_kept ";
+
+char lower_case(char c) noexcept {
+    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+}
+
+bool usable(std::string_view name) noexcept {
+    if (name.empty() || name.size() > name_bytes_max || name == "*") return false;
+    for (const auto taken : {hold_name, list_mark, catch_up_name, copy_name})
+        if (same_name(name, taken)) return false;
+    return std::all_of(name.begin(), name.end(), [](char c) { return c >= ' ' && c <= '~'; });
+}
+
+std::string in_quotes(std::string_view name) {
+    std::string out = "\"";
+    for (const char c : name) {
+        if (c == '"') out += c;
+        out += c;
+    }
+    out += '"';
+    return out;
+}
+
+// Removes `"name"` from the beginning of the text and unquotes it. False: there is none.
+bool take_name(std::string_view& text, std::string& name) {
+    if (!text.starts_with('"')) return false;
+    name.clear();
+    for (std::size_t i = 1; i < text.size(); ++i) {
+        if (text[i] == '"' && !text.substr(i + 1).starts_with('"')) {
+            text.remove_prefix(i + 1);
+            return true;
+        }
+        if (text[i] == '"') ++i;
+        name += text[i];
+    }
+    return false;
+}
+
+// The names in a list that rule_setting() or hold_setting() wrote: 'ANY 1 ("a","b")'. Empty: the
+// list has another form.
+std::vector<std::string> names_of_list(std::string_view setting) {
+    constexpr std::string_view any = "ANY ";
+    if (!setting.starts_with(any)) return {};
+    setting.remove_prefix(any.size());
+    const auto digits = setting.find_first_not_of("0123456789");
+    if (digits == 0 || digits == std::string_view::npos) return {};
+    setting.remove_prefix(digits);
+    if (!setting.starts_with(" (")) return {};
+    setting.remove_prefix(1);
+    std::vector<std::string> names;
+    while (setting.starts_with(names.empty() ? '(' : ',')) {
+        setting.remove_prefix(1);
+        if (!take_name(setting, names.emplace_back())) return {};
+    }
+    return setting == ")" ? names : std::vector<std::string>{};
+}
+
+error cannot(std::string detail) {
+    return error{errc::refused, "cannot write the commit rule for PostgreSQL", std::move(detail)};
+}
+
+}  // namespace
+
+bool same_name(std::string_view left, std::string_view right) noexcept {
+    return std::equal(left.begin(), left.end(), right.begin(), right.end(),
+                      [](char a, char b) { return lower_case(a) == lower_case(b); });
+}
+
+std::string under_name(const std::string& conninfo_text, std::string_view name) {
+    auto parsed = conninfo::parse(conninfo_text);
+    if (conninfo_text.empty() || !parsed) return conninfo_text;
+    parsed->remove("fallback_application_name");
+    parsed->set("application_name", name);
+    return parsed->to_string();
+}
+
+std::string hold_setting(const std::optional<std::string>& kept) {
+    std::string out = "ANY 1 (" + in_quotes(hold_name);
+    if (kept) out += "," + in_quotes(std::string(kept_prefix) + *kept);
+    return out + ")";
+}
+
+bool is_hold(std::string_view setting) {
+    const auto names = names_of_list(setting);
+    return !names.empty() && names.front() == hold_name;
+}
+
+std::optional<std::string> kept_by_hold(std::string_view setting) {
+    const auto names = names_of_list(setting);
+    if (names.size() != 2 || names[0] != hold_name || !names[1].starts_with(kept_prefix))
+        return std::nullopt;
+    return names[1].substr(kept_prefix.size());
+}
+
+bool is_own_rule(std::string_view setting) {
+    const auto names = names_of_list(setting);
+    return !names.empty() && (names.front() == hold_name || names.back() == list_mark);
+}
+
+bool is_unmarked_list(std::string_view setting) {
+    return !names_of_list(setting).empty() && !is_own_rule(setting);
+}
+
+result<std::string> rule_setting(const commit_rule& rule, const member_names& names) {
+    if (rule.hold) return hold_setting();
+    if (rule.needed == 0) return std::string();
+    std::string out = "ANY " + std::to_string(rule.needed) + " (";
+    for (const node_id id : rule.standbys) {
+        const auto found = names.find(id);
+        if (found == names.end() || !usable(found->second))
+            return cannot("Node " + std::to_string(id) + " has no name that can stand in it.");
+        for (const auto& [other, name] : names) {
+            if (other != id && same_name(name, found->second))
+                return cannot("Nodes " + std::to_string(id) + " and " + std::to_string(other) +
+                              " have the same name to PostgreSQL.");
+        }
+        out += in_quotes(found->second) + ",";
+    }
+    return out + in_quotes(list_mark) + ")";
+}
+
+std::vector<std::string> names_in(const commit_rule& rule, const member_names& names) {
+    std::vector<std::string> out;
+    if (rule.hold || rule.needed == 0) return out;
+    for (const node_id id : rule.standbys) out.push_back(names.at(id));
+    return out;
+}
+
+std::vector<standby_seen> members_seen(const std::vector<sender_facts>& senders,
+                                       const member_names& names) {
+    std::vector<standby_seen> out;
+    for (const auto& [id, name] : names) {
+        standby_seen member{id, lsn{}, 0};
+        for (const auto& sender : senders) {
+            if (!same_name(sender.application_name, name)) continue;
+            ++member.connections;
+            member.flushed = std::max(member.flushed, sender.flush);
+        }
+        if (member.connections > 0) out.push_back(member);
+    }
+    return out;
+}
+
+}  // namespace repld::postgres

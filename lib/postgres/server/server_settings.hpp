@@ -1,0 +1,36 @@
+// Changes settings of a running server durably, and makes it read them.
+#pragma once
+
+#include "postgres/format/settings_file.hpp"
+#include "postgres/server/server_link.hpp"
+
+namespace repld::postgres {
+
+class running_settings {
+public:
+    running_settings(server_base& server, kept_link& link) : server_(server), link_(link) {}
+
+    // With a session or without. Errors: those of a statement, io, refused (a value that cannot be
+    // written), timed_out, configuration (an error in a file blocks the reload, and repld cannot
+    // comment it out).
+    task<result<void>> change(setting_changes changes, boot_time deadline);
+    // The two halves of change(), but a blocked reload is no error here.
+    task<result<void>> store(setting_changes changes, boot_time deadline);
+    task<result<void>> reload(boot_time deadline);
+    // For an operator: edits no file. Errors: those of a statement, configuration.
+    task<result<void>> reload_unedited(boot_time deadline);
+
+private:
+    task<result<void>> alter_system(setting_changes changes, boot_time deadline);
+    // server_reload_errors.cpp
+    task<result<void>> force_reload(boot_time deadline);
+    task<result<bool>> disable_blocking_lines(boot_time deadline);
+    task<result<void>> keep_running_values(boot_time deadline);
+    task<result<bool>> alter_system_works(boot_time deadline);
+
+    server_base& server_;
+    kept_link& link_;
+    std::string edited_file_;  // a line was disabled there, and its running value is yet to be kept
+};
+
+}  // namespace repld::postgres

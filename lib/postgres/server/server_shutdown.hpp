@@ -1,0 +1,47 @@
+// The wait for a fast shutdown (R42).
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+
+#include "postgres/server/server_progress.hpp"
+
+namespace repld::postgres {
+
+// A walsender at the last look before the shutdown.
+struct known_sender {
+    node_id member = 0;   // 0: its client is no member
+    bool behind = false;  // it had a backlog to send
+};
+using known_senders = std::map<pid_t, known_sender>;
+
+// Also ends walsenders that hold the shutdown up. PostgreSQL waits until their clients have
+// confirmed all WAL, which some never do. Nothing is lost: a client resumes from its slot.
+class shutdown_deadline final : public progress_deadline {
+public:
+    // The walsender of `successor` is never ended; 0: there is none.
+    shutdown_deadline(server_base& server, duration stall_limit, known_senders senders,
+                      node_id successor = 0)
+        : progress_deadline(server, server_work::shutdown, stall_limit),
+          senders_(std::move(senders)),
+          successor_(successor) {}
+
+    // The processes that the shutdown is waiting for, as a phrase.
+    [[nodiscard]] task<std::string> blockers();
+
+private:
+    task<void> examine(const server_activity& sample, bool advanced) override;
+    task<bool> awaits_walsenders(const server_activity& sample);
+    [[nodiscard]] known_sender sender_of(pid_t pid) const;
+    void terminate(const process_activity& walsender);
+    [[nodiscard]] server_activity next_to_end(server_activity sample) const;
+
+    known_senders senders_;
+    node_id successor_;
+    bool others_ended_ = false;  // the walsenders that serve no member
+    std::set<pid_t> terminated_;
+    boot_time awaited_since_ = platform::boot_now();
+};
+
+}  // namespace repld::postgres

@@ -1,0 +1,199 @@
+// ensure_slots(): slots that keep WAL for other nodes, and for a rewind of this server.
+#include <algorithm>
+#include <limits>
+
+#include "postgres/server/server_state.hpp"
+
+namespace repld::postgres {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr duration slots_limit = 10s;
+constexpr std::string_view own_prefix = "repld_";
+constexpr int knows_idle_slots = 180000;
+
+struct slot_work {
+    std::vector<std::string> create{};
+    std::vector<std::string> drop{};
+    std::vector<std::pair<std::string, lsn>> advance{};
+    std::vector<std::pair<std::string, lsn>> renew{};
+    bool create_own = false;  // for a rewind, after all others
+    bool no_room = false;     // for the slot of the rewind
+};
+
+// True if this server and the others have one history. If it has parted from them, their positions
+// say nothing about its WAL, and it keeps the WAL that its rewind needs.
+bool shares_history(const observation& seen) {
+    return !seen.in_recovery || seen.walreceiver_status == "streaming";
+}
+
+// The slot for a rewind must not use up a slot that a node needs.
+void plan_own_slot(const observation& seen, slot_work& out) {
+    const auto own = std::find_if(seen.slots.begin(), seen.slots.end(),
+                                  [](const slot_facts& s) { return s.name == rewind_slot; });
+    const bool dropped = std::find(out.drop.begin(), out.drop.end(), rewind_slot) != out.drop.end();
+    const bool there = own != seen.slots.end() && !dropped;
+    const std::size_t others =
+        seen.slots.size() - out.drop.size() + out.create.size() - (there ? 1 : 0);
+    out.no_room = others >= static_cast<std::size_t>(seen.max_replication_slots);
+    out.create_own = !there && !out.no_room;
+    if (there && out.no_room && !own->active) out.drop.emplace_back(rewind_slot);
+}
+
+slot_work plan_slots(const observation& seen, const std::vector<std::string>& names,
+                     const std::map<std::string, lsn>& advance_to) {
+    slot_work out;
+    for (const auto& name : names) {
+        const bool there = std::any_of(seen.slots.begin(), seen.slots.end(),
+                                       [&](const slot_facts& s) { return s.name == name; });
+        if (!there && name != rewind_slot) out.create.push_back(name);
+    }
+    for (const auto& slot : seen.slots) {
+        if (!slot.physical || !slot.name.starts_with(own_prefix)) continue;
+        const bool wanted = std::find(names.begin(), names.end(), slot.name) != names.end();
+        const bool lost = slot.wal_status == "lost";
+        if ((!wanted || lost) && !slot.active) out.drop.push_back(slot.name);
+        // A slot that has lost its WAL is useless, even for WAL that is still there.
+        if (wanted && lost && !slot.active && slot.name != rewind_slot)
+            out.create.push_back(slot.name);
+        const auto target = advance_to.find(slot.name);
+        if (!wanted || lost || slot.active || target == advance_to.end() || !shares_history(seen))
+            continue;
+        // Beyond replay the slot would release WAL that this server needs after a promotion.
+        const lsn to = std::min(target->second, seen.in_recovery ? seen.replay : seen.wal_end);
+        if (to > slot.restart && slot.restart.valid()) out.advance.emplace_back(slot.name, to);
+        if (slot.holds_rows) out.renew.emplace_back(slot.name, to);
+    }
+    if (std::find(names.begin(), names.end(), rewind_slot) != names.end()) plan_own_slot(seen, out);
+    return out;
+}
+
+// The position that the slowest of the others has received, by its slot; nullopt: a slot is
+// missing.
+std::optional<lsn> slowest(const observation& seen, const std::vector<std::string>& names) {
+    lsn least{std::numeric_limits<std::uint64_t>::max()};
+    for (const auto& name : names) {
+        if (name == rewind_slot) continue;
+        const auto slot = std::find_if(seen.slots.begin(), seen.slots.end(),
+                                       [&](const slot_facts& s) { return s.name == name; });
+        if (slot == seen.slots.end() || !slot->restart.valid()) return std::nullopt;
+        least = std::min(least, slot->restart);
+    }
+    return least;
+}
+
+// Several nodes that join at a time make each other's slots, too, so one may be there since the
+// look. Likewise one to be dropped may be gone.
+std::string create_statement(const std::string& name) {
+    return "SELECT pg_create_physical_replication_slot(" + quote_literal(name) +
+           ", true) WHERE NOT EXISTS (SELECT FROM pg_get_replication_slots() WHERE slot_name = " +
+           quote_literal(name) + ")";
+}
+
+std::vector<std::string> statements_for(const slot_work& work) {
+    std::vector<std::string> statements;
+    // Dropped first, since max_replication_slots may otherwise leave no room.
+    for (const auto& name : work.drop)
+        statements.push_back(
+            "SELECT pg_drop_replication_slot(slot_name) FROM pg_get_replication_slots() WHERE "
+            "slot_name = " +
+            quote_literal(name));
+    for (const auto& name : work.create) statements.push_back(create_statement(name));
+    for (const auto& [name, to] : work.advance)
+        statements.push_back("SELECT pg_replication_slot_advance(" + quote_literal(name) + ", '" +
+                             to_string(to) + "')");
+    // A slot keeps the xmin of a standby that streams from elsewhere now. Only a new slot has none.
+    // It begins at the redo position of the last checkpoint (ReplicationSlotReserveWal in slot.c).
+    for (const auto& [name, to] : work.renew) {
+        statements.push_back(
+            "SELECT pg_drop_replication_slot(slot_name) FROM pg_get_replication_slots() WHERE NOT "
+            "active "
+            "AND (SELECT redo_lsn FROM pg_control_checkpoint()) <= '" +
+            to_string(to) + "' AND slot_name = " + quote_literal(name));
+        statements.push_back(create_statement(name));
+    }
+    return statements;
+}
+
+// Some slots are unused by design, and would reach idle_replication_slot_timeout. Advancing a slot
+// to its own position acquires it and restarts that time.
+std::string touch_idle_slots() {
+    return std::string(
+               "SELECT count(pg_replication_slot_advance(slot_name, restart_lsn)) FROM "
+               "pg_get_replication_slots() WHERE slot_type = 'physical' AND NOT active AND "
+               "restart_lsn "
+               "IS NOT NULL AND wal_status <> 'lost' AND "
+               "current_setting('idle_replication_slot_timeout') <> '0' AND "
+               "starts_with(slot_name, 'repld_') AND (pg_is_in_recovery() OR slot_name = '") +
+           rewind_slot + "')";
+}
+
+}  // namespace
+
+task<result<void>> rewind_slot_keeper::move(observation seen, std::vector<std::string> names,
+                                            boot_time deadline) {
+    const auto own = std::find_if(seen.slots.begin(), seen.slots.end(),
+                                  [](const slot_facts& s) { return s.name == rewind_slot; });
+    const auto others = slowest(seen, names);
+    if (own == seen.slots.end() || own->wal_status == "lost" || !others || !shares_history(seen))
+        co_return result<void>{};
+    if (!(waiting_in_ == server_.last_postmaster)) waiting_ = {};
+    waiting_in_ = server_.last_postmaster;
+    auto rows = co_await link_.statement_until(
+        "SELECT redo_lsn, checkpoint_lsn FROM pg_control_checkpoint()", deadline);
+    if (!rows) co_return std::move(rows).error();
+    const checkpoint_place latest{parse_lsn(rows->text(0, "redo_lsn")).value_or(lsn{}),
+                                  parse_lsn(rows->text(0, "checkpoint_lsn")).value_or(lsn{})};
+    const auto next = next_rewind_place(latest, *others, waiting_);
+    if (!next || *next <= own->restart) co_return result<void>{};
+    auto moved = co_await link_.statement_until("SELECT pg_replication_slot_advance('" +
+                                                    std::string(rewind_slot) + "', '" +
+                                                    to_string(*next) + "')",
+                                                deadline);
+    if (!moved) co_return std::move(moved).error();
+    co_return result<void>{};
+}
+
+void rewind_slot_keeper::tell(std::string trouble) {
+    if (!trouble.empty() && trouble != told_)
+        server_.note(note_level::warning,
+                     "no slot keeps the WAL that a rewind of this server needs: " + trouble +
+                         "; it may have to be cloned instead");
+    told_ = std::move(trouble);
+}
+
+task<result<void>> local_server::ensure_slots(std::vector<std::string> names) {
+    return ensure_slots(std::move(names), std::map<std::string, lsn>());
+}
+
+task<result<void>> local_server::ensure_slots(std::vector<std::string> names,
+                                              std::map<std::string, lsn> advance_to) {
+    const auto held = state_;
+    const boot_time deadline = platform::boot_now() + slots_limit;
+    auto seen = co_await held->inside.answer(deadline);
+    if (!seen) co_return std::move(seen).error();
+    const slot_work work = plan_slots(*seen, names, advance_to);
+    auto statements = statements_for(work);
+    if (seen->server_version >= knows_idle_slots) statements.push_back(touch_idle_slots());
+    result<void> outcome;
+    for (auto& statement : statements) {
+        auto done = co_await held->statement_until(std::move(statement), deadline);
+        if (!done && outcome) outcome = std::move(done).error();
+    }
+    std::string trouble;
+    if (work.no_room)
+        trouble = "max_replication_slots (" + std::to_string(seen->max_replication_slots) +
+                  ") leaves no room for it";
+    result<void> own;
+    if (work.create_own) {
+        auto made = co_await held->statement_until(create_statement(rewind_slot), deadline);
+        if (!made) own = std::move(made).error();
+    }
+    if (own) own = co_await held->own_slot.move(std::move(*seen), std::move(names), deadline);
+    if (!own) trouble = own.error().message + " " + own.error().detail;
+    held->own_slot.tell(std::move(trouble));
+    co_return outcome;
+}
+
+}  // namespace repld::postgres

@@ -1,0 +1,35 @@
+// Recovery that makes no progress, and the reason.
+#pragma once
+
+#include <string>
+
+#include "postgres/server/server_link.hpp"
+
+namespace repld::postgres {
+
+class halted_recovery {
+public:
+    halted_recovery(server_base& server, kept_link& link) : server_(server), link_(link) {}
+
+    // True if recovery has waited for a while on a server that accepts no connections
+    // (server_starting.cpp).
+    task<bool> waits_for_upstream(process_life postmaster, duration limit);
+    // Fills core.start_again if replay is paused because a setting is too low (server_limits.cpp).
+    task<void> explain_pause(observation& seen, pid_t startup, boot_time deadline);
+
+private:
+    server_base& server_;
+    kept_link& link_;
+    struct {
+        pid_t startup = 0;
+        std::uint64_t sleeps = 0;
+        boot_time since{};
+    } asleep_{};
+    struct {
+        pid_t startup = 0;
+        lsn replay{};
+        std::string why{};
+    } paused_{};  // the last pause that was examined
+};
+
+}  // namespace repld::postgres

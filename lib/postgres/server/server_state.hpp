@@ -1,0 +1,146 @@
+// The inside of local_server, only for its server_*.cpp files: the parts that own something, and
+// the steps that need several of them.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "postgres/format/settings_file.hpp"
+#include "postgres/server/server.hpp"
+#include "postgres/server/server_archive.hpp"
+#include "postgres/server/server_base.hpp"
+#include "postgres/server/server_commit_rule.hpp"
+#include "postgres/server/server_handover.hpp"
+#include "postgres/server/server_inside.hpp"
+#include "postgres/server/server_link.hpp"
+#include "postgres/server/server_mark.hpp"
+#include "postgres/server/server_outside.hpp"
+#include "postgres/server/server_settings.hpp"
+#include "postgres/server/server_shutdown.hpp"
+#include "postgres/server/server_slots.hpp"
+#include "postgres/server/server_start.hpp"
+#include "postgres/server/server_starting.hpp"
+#include "postgres/server/server_sync_waits.hpp"
+#include "postgres/server/server_watch.hpp"
+#include "process/pidfd.hpp"
+
+namespace repld::postgres {
+
+struct signal_files {
+    bool promotes = false;  // told to leave recovery
+    bool restores = false;  // recovery.signal alone: ends as a primary at its target
+};
+
+// The data directory beside the server's answer.
+struct folder_view {
+    std::optional<postmaster_process> postmaster{};
+    signal_files signals{};
+    result<std::optional<member_mark>> mark;
+};
+
+struct local_server::state : server_base {
+    using server_base::server_base;
+
+    [[nodiscard]] std::shared_ptr<state> self() {
+        return std::static_pointer_cast<state>(shared_from_this());
+    }
+
+    // Each part knows only parts above it.
+    kept_link link{*this};
+    mark_keeper mark{*this};
+    death_watch death{*this};
+    death_watch stream_end{*this};  // of a walreceiver that streams
+    files_watch file_events{*this};
+    running_settings running{*this, link};
+    cancelled_waits waits{link};
+    rewind_slot_keeper own_slot{*this, link};
+    outside_view outside{*this, link};
+    inside_view inside{*this, link, outside};
+    halted_recovery halts{*this, link};
+    rule_keeper rule{*this, link, running};
+    watched_stop stopping{*this, death};
+    archive_rest archive_away{*this, inside, running};
+    server_starter starter{*this, link, mark, stopping, archive_away};
+
+    bool orphans_exit = false;  // the last fence has not waited until they were gone
+    process_life frozen{};      // frozen by us in this life, and given no upstream since
+    // The look at the end of that freeze, unless WAL was salvaged since, and its moment. From there
+    // to the promotion it takes some milliseconds.
+    std::optional<std::pair<observation, boot_time>> frozen_look{};
+    static constexpr duration frozen_look_counts = std::chrono::seconds(1);
+    // The server and the moment of the last look, if that showed a standby with an upstream.
+    std::pair<process_life, boot_time> seen_following{};
+    bool may_summarize = false;  // the server that is being promoted has a version that can
+    process_life spare_ready{};  // spare file of standby.signal checked in this life
+    std::pair<pid_t, timeline_id> roused{};  // recovery whose rest at that timeline's end was ended
+    member_names members{};
+    conninfo_memory upstreams{};
+    std::vector<sender_facts> last_senders{};  // at the last answer
+    lsn last_wal_end{};                        // likewise
+    replay_estimator replay_pace{};
+    work_meter unanswered_work{};  // between two looks at a server that recovers or shuts down
+    boot_time unanswered_sample_due{};
+
+    task<result<row_set>> statement_until(std::string sql, boot_time deadline) {
+        return link.statement_until(std::move(sql), deadline);
+    }
+
+    // Looking (server_observe.cpp).
+    task<observation> look(duration limit);
+    // `mark_is_read`: set if the mark was read, after the server's answer.
+    task<observation> look_at_server(boot_time deadline, bool& mark_is_read);
+    // No answer to the statement, though the postmaster lives.
+    task<observation> without_answer(postmaster_process alive, error failure, boot_time deadline);
+    task<observation> without_postmaster(duration limit);
+    task<bool> has_advanced(server_work work);
+    task<result<folder_view>> look_into_folder(duration limit);
+    task<void> judge_standby(observation& seen, signal_files files, boot_time deadline);
+    task<void> end_rest(const observation& seen, boot_time deadline);
+    // Judges the server by the way in which it does not answer. False: that says nothing.
+    bool tells_itself(const error& failure, const postmaster_process& alive, observation& seen);
+
+    // Signal files (server_files.hpp), off the event loop.
+    task<result<void>> raise_standby_signal(duration limit);
+    task<result<void>> keep_spare_signal(duration limit);
+
+    // The upstream that the server uses, which may differ from its file (server_follow.cpp).
+    // Errors: refused (no standby), those of a statement.
+    task<result<upstream_target>> upstream_now(boot_time deadline);
+
+    // The position of a server that was frozen a moment ago and still is (server_freeze.cpp).
+    task<std::optional<wal_position>> still_frozen(boot_time deadline);
+    task<result<wal_position>> frozen_position(boot_time deadline);
+
+    // Salvage (server_salvage.cpp).
+    task<std::string> fetch_wal(wal_position& at, wal_position target, wal_giver give,
+                                boot_time deadline);
+    task<result<void>> take_up(wal_position before, boot_time deadline);
+
+    // Removes everything that ALTER SYSTEM has set for repld (server_let_go.cpp). Does all of it,
+    // then returns the first error.
+    task<result<void>> take_settings_back(boot_time deadline);
+    // Restores wal_keep_size, which earlier versions raised (server_kept_wal.cpp).
+    task<result<void>> return_kept_wal(boot_time deadline);
+
+    // Steps of promote() (server_promote.cpp).
+    task<observation> look_before_promotion(boot_time deadline);
+    task<result<void>> trigger_promotion(const observation& seen, timeline_id wanted,
+                                         boot_time deadline);
+    task<result<void>> signal_promotion(boot_time deadline);
+    task<process_life> find_summarizer();
+    // `look`: called whenever the server is not writable yet. Its error ends the wait.
+    task<result<void>> wait_until_writable(progress_deadline& deadline,
+                                           std::function<task<result<void>>()> look);
+    // server_service.cpp
+    task<result<void>> promote_by_service(progress_deadline& deadline);
+    // server_shutdown.cpp
+    [[nodiscard]] known_senders describe_senders() const;
+    // Ends one of the sessions that hold up replay (server_conflicts.cpp). False: there is none.
+    task<bool> end_conflict(boot_time deadline);
+};
+
+}  // namespace repld::postgres

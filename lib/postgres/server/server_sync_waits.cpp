@@ -1,0 +1,85 @@
+#include "postgres/server/server_sync_waits.hpp"
+
+#include <algorithm>
+
+#include "postgres/server/sync_waits.hpp"
+
+namespace repld::postgres {
+namespace {
+
+constexpr std::size_t suspects_max = 100;
+
+// The look itself reads no catalogue, so it has only the oids.
+std::string names_sql(const sync_wait& wait) {
+    const auto oid = [](const std::string& text) { return quote_literal(text) + "::oid"; };
+    return "SELECT pg_get_userbyid(" + oid(wait.user) +
+           ") AS role, (SELECT datname FROM pg_database WHERE oid = " + oid(wait.database) +
+           ") AS database";
+}
+
+// Everything that can release a commit, as text to compare. Positions are not enough: a walsender
+// releases commits only when its standby replies, which may be long after the flush, as when it was
+// still catching up then or has read a new list since (ProcessStandbyReplyMessage in walsender.c).
+std::string release_state(const observation& seen) {
+    std::string state = seen.synchronous_standby_names;
+    for (const sender_facts& s : seen.senders)
+        if (s.sync_priority > 0)
+            state += "\n" + std::to_string(s.pid) + " " + s.state + " " + to_string(s.flush) + " " +
+                     s.last_reply;
+    return state;
+}
+
+bool waits(const observation& seen, const sync_wait& before) {
+    return std::any_of(seen.sync_waits.begin(), seen.sync_waits.end(), [&](const sync_wait& w) {
+        return w.session == before.session && w.statement == before.statement;
+    });
+}
+
+}  // namespace
+
+// A session that was ended shows its last statement until it is gone. One whose wait was cancelled
+// goes on to something else. So a suspect is kept until one of the two is clear.
+task<void> cancelled_waits::find(observation& seen, process_life life, boot_time deadline) {
+    const bool same_primary = !seen.in_recovery && life == waited_in_;
+    std::string state = release_state(seen);
+    const bool quiet = same_primary && state == release_state_;
+    if (!same_primary) suspects_.clear();
+    // The interval before must have been quiet too: a session that was released just before a look
+    // still shows its wait in that look.
+    if (quiet && was_quiet_)
+        for (sync_wait& w : waiting_)
+            if (!waits(seen, w) && suspects_.size() < suspects_max)
+                suspects_.push_back(std::move(w));
+    waited_in_ = life;
+    was_quiet_ = quiet;
+    release_state_ = std::move(state);
+    waiting_ = seen.sync_waits;
+    if (suspects_.empty()) co_return;
+    std::string pids;
+    for (const auto& s : suspects_) pids += (pids.empty() ? "" : ",") + std::to_string(s.pid);
+    const auto rows = co_await link_.statement_until(
+        "SELECT pid || '@' || extract(epoch FROM backend_start) AS session,"
+        " extract(epoch FROM query_start) AS statement, state FROM "
+        "pg_stat_get_activity(NULL) WHERE pid IN (" +
+            pids + ")",
+        deadline);
+    if (!rows) co_return;  // asked again at the next look
+    std::vector<sync_wait> undecided;
+    for (auto& s : suspects_) {
+        for (std::size_t row = 0; row < rows->size(); ++row) {
+            if (rows->text(row, "session") != s.session) continue;
+            const bool same =
+                rows->text(row, "state") == "active" && rows->text(row, "statement") == s.statement;
+            (same ? undecided : seen.cancelled_waits).push_back(s);
+        }
+    }
+    suspects_ = std::move(undecided);
+    for (auto& cancelled : seen.cancelled_waits) {
+        const auto names = co_await link_.statement_until(names_sql(cancelled), deadline);
+        if (!names) continue;
+        cancelled.user = names->text(0, "role");
+        cancelled.database = names->text(0, "database");
+    }
+}
+
+}  // namespace repld::postgres

@@ -1,0 +1,195 @@
+// The settings of local_server, and the results of its looks at the server.
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstdint>
+#include <filesystem>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/server.hpp"
+#include "core/types.hpp"
+#include "postgres/format/member_mark.hpp"
+#include "postgres/server/sync_waits.hpp"
+
+namespace repld::postgres {
+
+enum class note_level { debug, info, warning, error };
+// One-line texts without secrets. May be empty. Called on the event loop; must not block or throw.
+using note_sink = std::function<void(note_level, std::string)>;
+
+// The mark that the data directory should have (member_mark.hpp).
+struct mark_wish {
+    enum class kind {
+        leave_alone,  // the owner of the server is unknown
+        keep,         // it belongs to `owner`
+        remove        // `owner` is no longer a member
+    };
+    kind mark = kind::leave_alone;
+    mark_owner owner{};
+    bool leads = false;      // its daemon leads, or is about to
+    bool may_write = false;  // its server is the primary under a lease
+};
+
+struct server_settings {
+    std::filesystem::path data_directory{};
+    std::filesystem::path bin_directory{};
+    // Folders that may have programs of another major version. If the data were upgraded (R40),
+    // those are used from then on. May be empty.
+    std::function<std::vector<std::filesystem::path>(int version)> other_programs{};
+    // A local superuser's connection string. Without it: the socket directory and port in
+    // postmaster.pid.
+    std::optional<std::string> local_conninfo{};
+    // Shell command lines that replace pg_ctl, signals and SQL; empty: no replacement. A fence, and
+    // a change of settings by repld, never use them.
+    struct service_commands {
+        std::string start{};
+        std::string stop{};
+        std::string restart{};
+        std::string reload{};
+        std::string promote{};
+    } service{};
+    // The output of a server that pg_ctl starts, before its log collector runs or without one.
+    // Empty: "<data_directory>.log", beside the data directory, so that neither base backups nor
+    // pg_rewind copy it; in the data directory if that place is not writable.
+    std::filesystem::path log_file{};
+    note_sink note{};
+    // Called when the answer is needed, on the event loop. May be empty.
+    std::function<mark_wish()> membership{};
+    // The archive has the history files up to this timeline's; 0: not known. May be empty.
+    std::function<timeline_id()> archived_history{};
+    // The timeline that recovery would find as the newest after `own` by this restore_command, if
+    // the cluster does not go on with that one; 0: none. May be empty.
+    std::function<task<timeline_id>(std::string restore_command, timeline_id own)> dead_end{};
+    // Written to postgresql.auto.conf before each start as a standby; see also keep_settings().
+    std::map<std::string, std::string> standby{};
+};
+
+// A row of pg_stat_replication. Positions are invalid (0) where the server says NULL.
+struct sender_facts {
+    pid_t pid = 0;
+    std::string application_name{};
+    std::string state{};  // "streaming", "catchup", "backup", ...
+    std::string client_address{};
+    lsn sent{};
+    lsn flush{};
+    lsn replay{};
+    std::string sync_state{};
+    int sync_priority = 0;
+    std::string last_reply{};  // by the standby's clock; only compared
+    bool operator==(const sender_facts&) const = default;
+};
+
+struct slot_facts {
+    std::string name{};
+    bool active = false;
+    bool physical = true;
+    lsn restart{};
+    std::string wal_status{};  // "reserved", "extended", "unreserved", "lost"; may be empty
+    bool holds_rows = false;   // its last user's hot_standby_feedback: VACUUM waits for it
+    bool operator==(const slot_facts&) const = default;
+};
+
+// Facts of a server in recovery.
+struct recovery_facts {
+    bool in_recovery = false;
+    bool promotion_under_way = false;  // in recovery, and told to leave it
+    lsn receive{};                     // pg_last_wal_receive_lsn
+    lsn replay{};                      // pg_last_wal_replay_lsn
+    timeline_id received_timeline = 0;
+    pid_t walreceiver = 0;
+    std::string walreceiver_status{};  // "streaming", "waiting", ...
+    std::string sender_host{};
+    int sender_port = 0;
+    bool replay_paused = false;
+    std::optional<double> last_replay_age_seconds{};  // since the commit time of the last replayed
+};
+
+struct server_parameters {
+    int server_version = 0;  // 150004
+    std::uint64_t system_identifier = 0;
+    bool wal_log_hints = false;
+    bool data_checksums = false;
+    std::uint64_t wal_segment_size = 0;  // bytes
+    int max_wal_senders = 0;
+    int max_replication_slots = 0;
+    std::string wal_level{};
+    std::string primary_conninfo{};  // may hold a password: never log it
+    std::string primary_slot_name{};
+    std::string synchronous_standby_names{};
+    std::string restore_command{};
+    std::string archive_mode{};
+    std::string apply_delay{};  // recovery_min_apply_delay, with its unit; "0": none
+};
+
+// `core`, `postmaster` and `shut_down` are set in every state. The rest comes from the answer that
+// made core.state standby or primary, and is otherwise zero or empty.
+struct observation : recovery_facts, server_parameters {
+    // The facts for the core's decisions. `upstream` stays 0, since only the caller knows node ids.
+    server_observation core{};
+    pid_t postmaster = 0;        // 0: none lives
+    bool shut_down = false;      // stopped in order: it removed its postmaster.pid
+    bool shutting_down = false;  // the postmaster lives, and was told to stop
+    // No session was accepted, for the reason in `shut_out`. Everything comes from files and
+    // processes, and core.standbys is not known.
+    bool by_files = false;
+    std::string shut_out{};
+    lsn wal_end{};             // primary: flushed; standby: the larger of receive and replay
+    lsn insert{};              // primary: pg_current_wal_insert_lsn
+    timeline_id timeline = 0;  // primary: current; standby: of the last replayed record
+    std::vector<sender_facts> senders{};
+    std::vector<slot_facts> slots{};
+    std::vector<sync_wait> sync_waits{};       // primary: commits that wait for standbys
+    std::vector<sync_wait> cancelled_waits{};  // found by this look; each is reported once
+};
+
+// The application_name with which each member streams.
+using member_names = std::map<node_id, std::string>;
+
+// A commit rule that is in effect.
+struct rule_effect {
+    // Primary: the end of flushed WAL, read after the rule took effect. Invalid on a standby.
+    lsn position{};
+    // The earlier rule acknowledged no commit after this moment. Zero: that was already so before
+    // the call.
+    boot_time earlier_ended{};
+};
+
+// The result of a planned stop.
+struct stop_report {
+    bool stopped = false;
+    // Stopped: where the shutdown checkpoint's record starts, and on which timeline.
+    wal_position checkpoint{};
+    std::string kept_by{};  // not stopped: the reason, for people
+};
+
+// A promotion that succeeded.
+struct promotion {
+    timeline_id timeline = 0;
+    lsn fork{};     // where the timeline begins: the switch point in its history file
+    lsn wal_end{};  // flushed, right after the promotion
+};
+
+// The result of a salvage.
+struct salvage_report {
+    wal_position position{};  // of this server now
+    std::uint64_t bytes = 0;  // fetched
+    std::string missing{};    // the reason if some WAL is missing, for people
+};
+
+// The upstream of a standby; empty: none.
+struct upstream_target {
+    std::string conninfo{};
+    std::string slot{};
+};
+
+enum class stop_mode { fast, immediate };
+// The kernel takes a process apart after its last instruction. That lasts long if it has used
+// gigabytes of shared buffers, and no server can start in the data directory meanwhile.
+enum class ended_when { gone, exiting };
+
+}  // namespace repld::postgres

@@ -1,0 +1,27 @@
+#include "postgres/server/upstream_wal.hpp"
+
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "postgres/format/wal_file.hpp"
+
+namespace repld::postgres {
+
+task<result<bool>> lacks_wal(connection& upstream, lsn from, std::uint64_t segment_size,
+                             duration limit) {
+    const std::string name = segment_name(segment_of(1, from, segment_size), segment_size);
+    std::vector<std::optional<std::string>> values{name.substr(8), to_string(from),
+                                                   std::to_string(segment_size)};
+    const auto rows = co_await upstream.query(
+        "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn() "
+        "ELSE pg_catalog.pg_current_wal_lsn() END - $2::pg_lsn > $3::numeric AND NOT EXISTS "
+        "(SELECT FROM pg_catalog.pg_ls_waldir() WHERE length(name) = 24 AND substr(name, 9) = $1) "
+        "AS lacks",
+        std::move(values), limit);
+    if (!rows) co_return rows.error();
+    co_return rows->flag(0, "lacks");
+}
+
+}  // namespace repld::postgres
