@@ -11,9 +11,9 @@ if [ "${1:-}" = --all ]; then
     shift
 fi
 
-tests/tools/deps.sh --neighbours
+tests/tools/deps.sh --neighbours debhelper debootstrap
 if [ $everything = ON ]; then
-    tests/tools/deps.sh barman chromium debhelper debootstrap lintian pgbackrest repmgr rpm
+    tests/tools/deps.sh ansible-core barman chromium lintian pgbackrest repmgr rpm
     tests/tools/postgres_versions.sh
 fi
 cmake --preset release -D REPLD_TEST_VERSIONS=$everything

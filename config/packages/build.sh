@@ -1,11 +1,11 @@
 #!/bin/bash
 # Builds the packages repld and repld-witness for this release of this system, into build/packages.
 # From a fresh clone: config/packages/build.sh [deb|rpm]     (default: the kind that this system installs)
-# REPLD_BUILD names another build directory, whose programs are there already.
+# REPLD_BUILD names another build directory, whose programs are there already; REPLD_PACKAGES another output directory.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 here=config/packages
-into=$PWD/build/packages
+into=${REPLD_PACKAGES:-$PWD/build/packages}
 
 kind=${1:-}
 if [ -z "$kind" ]; then

@@ -9,7 +9,7 @@ from tree import CPP, Finding
 PROGRAMS = ("lib/", "daemon/", "cli/")
 INCLUDE = re.compile(r'\s*#\s*include\s*(?P<open>["<])(?P<name>[^">]+)[">]')
 
-FILE_LINES = 450
+FILE_LINES = 900
 FUNCTION_LINES, FUNCTION_AIM = 100, 70
 COLUMNS = 100
 

@@ -1,0 +1,92 @@
+"""Root file systems for booted hosts: a minimal Debian of this machine's release, cached between runs."""
+import fcntl
+import hashlib
+import os
+import shutil
+import subprocess
+
+CACHE = os.environ.get("REPLD_HOST_IMAGES", "/var/cache/repld-hosts")
+INSTALLED = "systemd,systemd-sysv,dbus,libpam-systemd,sudo,iproute2,ifupdown,procps,logrotate"
+# Hosts have no route to a mirror, so whatever a test installs is downloaded beforehand.
+PLAIN = r"""
+echo 'APT::Install-Recommends no; APT::Get::Assume-Yes yes; DPkg::Options { --force-unsafe-io; };
+Binary::apt::APT::Keep-Downloaded-Packages yes;' > /etc/apt/apt.conf.d/test-host
+printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d
+apt-get update; apt-get upgrade
+apt-get --download-only install postgresql pgbouncer needrestart python3 adduser rpm \
+    $(apt-cache depends libyaml-cpp-dev libspdlog-dev | grep -oE 'lib(yaml-cpp|spdlog)[0-9][0-9.]*')
+systemctl mask getty.target console-getty timers.target
+: > /etc/machine-id; mkdir -p /var/log/journal
+"""
+# The oldest minor version on the mirrors, so that `apt upgrade` installs a newer one where there is one.
+POSTGRES = r"""
+apt-get install postgresql-common
+echo 'create_main_cluster = false' >> /etc/postgresql-common/createcluster.conf
+major=$(apt-cache depends postgresql | sed -n 's/.*Depends: postgresql-//p')
+oldest=$(apt-cache madison "postgresql-$major" | tail -n 1 | cut -d '|' -f 2 | tr -d ' ')
+apt-get install "postgresql-$major=$oldest" "postgresql-client-$major=$oldest"
+"""
+
+
+class Unavailable(Exception):
+    """This machine cannot boot hosts; the message says why."""
+
+
+def run(*command, timeout=1800, **options):
+    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=timeout, check=False, **options)
+    if done.returncode:
+        raise RuntimeError(f"{' '.join(command)}: {(done.stdout + done.stderr)[-3000:]}")
+    return done.stdout
+
+
+def release():
+    with open("/etc/os-release", encoding="utf-8") as file:
+        return dict(line.rstrip().split("=", 1) for line in file if "=" in line).get("VERSION_CODENAME", "")
+
+
+def mirrors():
+    """Suite -> URI, for the Debian repositories that apt uses on this machine."""
+    lines = run("apt-get", "indextargets", "--format", "$(CODENAME) $(REPO_URI)", "Created-By: Packages", "Origin: Debian")
+    found = dict(line.split() for line in lines.splitlines())
+    if release() not in found:
+        raise Unavailable("apt has no package list of this Debian release; run apt-get update")
+    return found
+
+
+def chroot(image, script):
+    environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
+    return run("chroot", image, "/bin/sh", "-ec", script, env=environment)
+
+
+def path(name):
+    """Image "plain" has no PostgreSQL; "postgres" has its packages but no cluster."""
+    recipe = hashlib.sha256((release() + INSTALLED + PLAIN + POSTGRES).encode()).hexdigest()[:12]
+    return os.path.join(CACHE, recipe, name)
+
+
+def major_version():
+    return os.listdir(path("postgres") + "/usr/lib/postgresql")[0]
+
+
+def build():
+    """Builds both images unless they are cached."""
+    os.makedirs(CACHE, exist_ok=True)
+    with open(os.path.join(CACHE, "lock"), "w", encoding="ascii") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if os.path.exists(path("complete")):
+            return
+        plain, postgres, suites = path("plain"), path("postgres"), mirrors()
+        run("rm", "-rf", "--one-file-system", plain, postgres)
+        run("debootstrap", "--variant=minbase", f"--include={INSTALLED}", release(), plain, suites[release()])
+        with open(f"{plain}/etc/apt/sources.list", "w", encoding="utf-8") as file:
+            file.writelines(f"deb {uri} {suite} main\n" for suite, uri in suites.items())
+        with open(f"{plain}/etc/apt/apt.conf.d/proxy", "w", encoding="utf-8") as file:
+            file.write(run("apt-config", "dump", "Acquire::http", "Acquire::https"))
+        shutil.copy("/etc/resolv.conf", f"{plain}/etc/resolv.conf")
+        chroot(plain, PLAIN)
+        run("cp", "-a", plain, postgres)
+        chroot(postgres, POSTGRES)
+        for image in (plain, postgres):
+            os.unlink(f"{image}/usr/sbin/policy-rc.d")
+        with open(path("complete"), "w", encoding="ascii"):
+            pass
