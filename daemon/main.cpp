@@ -14,7 +14,6 @@
 #include "guard/mark.hpp"
 #include "net/at_exit.hpp"
 #include "net/control_client.hpp"
-#include "net/tls_memory.hpp"
 #include "platform/boottime.hpp"
 #include "platform/host.hpp"
 #include "platform/no_core.hpp"
@@ -265,7 +264,6 @@ int run_folder(const std::filesystem::path& folder) {
 }  // namespace
 
 int main(int argc, char** argv) {
-    repld::net::keep_tls_buffer();
     CLI::App app{"repld: keeps one PostgreSQL primary alive"};
     std::string file;
     app.add_option("--config,-f", file,

@@ -27,9 +27,6 @@ node_daemon::node_daemon(asio::io_context& loop, daemon_start start, logging::lo
 node_hooks node_daemon::hooks() {
     node_hooks h(ending_);
     h.core_changed = [this](const node_view& now) { core_changed(now); };
-    h.on_register = [this](node_id from, message_received received) {
-        on_register_message(from, std::move(received));
-    };
     h.on_message = [this](node_id from, const json& body) { on_peer_message(from, body); };
     h.on_link = [this](node_id to, const net::hello& remote) {
         node_.rounds.met(to, remote.asks_for_status);

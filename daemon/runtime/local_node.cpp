@@ -155,13 +155,6 @@ net::mesh_callbacks local_node::callbacks_for(const node_hooks& hooks) {
     calls.admit = [this](const net::hello& caller, const net::link_origin& origin) {
         return admit(caller, origin);
     };
-    calls.on_text = [this, on = hooks.on_register](node_id from, std::string_view text) {
-        auto received = protocol::decode_usual(text);
-        if (!received) return false;
-        on(from, std::move(*received));
-        changes.notify();
-        return true;
-    };
     calls.on_message = [this, on = hooks.on_message](node_id from, const json& body) {
         on(from, body);
         changes.notify();

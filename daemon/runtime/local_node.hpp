@@ -60,7 +60,6 @@ struct node_hooks {
     explicit node_hooks(const daemon_ending& of) : ending(of) {}
     const daemon_ending& ending;
     std::function<void(const node_view& now)> core_changed;
-    std::function<void(node_id from, message_received)> on_register;
     std::function<void(node_id from, const json&)> on_message;
     std::function<void(node_id to, const net::hello& remote)> on_link;
     // Data nodes whose server refused this one as a standby.

@@ -28,7 +28,6 @@ add_library(repld_net STATIC
   tcp_listen.cpp
   tls.cpp
   tls_context.cpp
-  tls_memory.cpp
 )
 target_link_libraries(repld_net
   PUBLIC repld_options repld_core repld_async repld_platform Boost::headers nlohmann_json::nlohmann_json OpenSSL::SSL OpenSSL::Crypto

@@ -45,7 +45,7 @@ void connection::start() {
     async::spawn(executor_, watch_loop(shared_from_this()));
 }
 
-task<result<envelope>> connection::receive(const text_taker* first) {
+task<result<envelope>> connection::receive() {
     for (;;) {
         if (why_rejected_) co_return *why_rejected_;
         if (why_closed_) co_return *why_closed_;
@@ -64,10 +64,6 @@ task<result<envelope>> connection::receive(const text_taker* first) {
         if (payload->has_value()) {
             if (intake_) intake_->take((*payload)->size(), clock::now());
             if (**payload == ping_text()) continue;
-            if (first != nullptr) {
-                const auto message = unwrap_message(**payload);
-                if (message && (*first)(*message)) continue;
-            }
             auto decoded = decode_envelope(**payload, limits_.receive_values_max);
             if (!decoded) {
                 reject(decoded.error());

@@ -48,14 +48,10 @@ public:
     // Call it once, right after construction.
     void start();
 
-    // Takes the body of a message, not yet parsed (unwrap_message). False: receive() shall parse
-    // it.
-    using text_taker = std::function<bool(std::string_view body)>;
     // Returns the next envelope other than a ping. One caller at a time, which holds a shared_ptr.
     // After an error (errc::unreachable, timed_out, protocol, or the reason given to close()) the
-    // connection is closed. What `first` takes is not returned. It must outlive the call; null:
-    // there is none.
-    task<result<envelope>> receive(const text_taker* first = nullptr);
+    // connection is closed.
+    task<result<envelope>> receive();
 
     // Never waits. Messages and progress reports may be dropped later to make room. Everything else
     // is sent, or the connection ends. errc::refused: too large for a frame. errc::unreachable: the

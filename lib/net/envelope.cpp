@@ -110,14 +110,6 @@ std::string wrap_message(std::string_view body) {
     return text.append(envelope_head).append(body).append(message_tail());
 }
 
-std::optional<std::string_view> unwrap_message(std::string_view text) {
-    if (text.size() < envelope_head.size() + message_tail().size() ||
-        !text.starts_with(envelope_head) || !text.ends_with(message_tail()))
-        return std::nullopt;
-    return text.substr(envelope_head.size(),
-                       text.size() - envelope_head.size() - message_tail().size());
-}
-
 const std::string& ping_text() {
     static const std::string text = encode_envelope(envelope{});
     return text;

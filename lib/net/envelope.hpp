@@ -54,8 +54,6 @@ inline constexpr std::size_t json_values_max_client = 5000;
 [[nodiscard]] const std::string& ping_text();
 // The envelope of a message whose body is JSON text already.
 [[nodiscard]] std::string wrap_message(std::string_view body);
-// The body, if the text can be from wrap_message(). Nothing in it was checked.
-[[nodiscard]] std::optional<std::string_view> unwrap_message(std::string_view text);
 // errc::protocol for everything that is not an envelope of this version.
 [[nodiscard]] result<envelope> decode_envelope(std::string_view text,
                                                std::size_t values_max = json_values_max);

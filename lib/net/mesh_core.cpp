@@ -308,13 +308,8 @@ task<void> mesh_core::drain(self_ptr self, link_ptr link) {
 }
 
 task<void> mesh_core::run_link(self_ptr self, link_ptr link) {
-    const connection::text_taker take = [&](std::string_view message) {
-        if (self->stopped_) return true;
-        const auto& on_text = self->callbacks_.on_text;
-        return on_text && on_text(link->remote.node, message);
-    };
     for (;;) {
-        auto received = co_await link->stream->receive(&take);
+        auto received = co_await link->stream->receive();
         if (!received) {
             self->remove_link(link, received.error());
             break;

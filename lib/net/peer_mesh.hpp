@@ -86,9 +86,6 @@ struct mesh_callbacks {
     // same reason in the same words, since the log is limited to one line a minute per reason.
     std::function<result<void>(const hello&, const link_origin&)> admit{};
     std::function<void(node_id, json)> on_message{};
-    // Sees the JSON text of a message first, unchecked. True: it has understood the whole text, and
-    // on_message is not called. Of most messages nothing has to be parsed then.
-    std::function<bool(node_id, std::string_view)> on_text{};
     // The first live link to a process of a peer came up, or the last one went down. A peer that
     // was restarted goes down before it comes up again.
     std::function<void(node_id, bool up, const hello&)> on_link{};

@@ -221,28 +221,6 @@ message read_message(const json& body, std::size_t kind) {
     }
 }
 
-// The text of a message, for text_codec.hpp in both directions.
-template <class Codec, class M>
-void whole(Codec c, const char* place, std::string_view kind,
-           typename Codec::template of<envelope>& from, M& m) {
-    c.object(place, m, [&](Codec inside, M& body) {
-        inside.constant("kind", kind);
-        fields(inside, body);
-        inside.object("from", from, part);
-    });
-}
-
-template <class M>
-std::optional<message_received> read_as(std::string_view text) {
-    if (!text.starts_with('{')) return std::nullopt;
-    text.remove_prefix(1);
-    message_received got{{}, M{}};
-    whole(text_reader(text), "register", kinds.at(got.body.index()), got.from,
-          std::get<M>(got.body));
-    if (text != "}") return std::nullopt;
-    return got;
-}
-
 }  // namespace
 
 std::string encode_message(const envelope& from, const message& body) {
@@ -251,18 +229,12 @@ std::string encode_message(const envelope& from, const message& body) {
         std::holds_alternative<postmaster_lost>(body) || std::holds_alternative<era_notice>(body);
     std::string text = "{";
     text.reserve(usual_bytes);
-    std::visit(
-        [&](const auto& m) {
-            whole(text_writer(text), hint ? "hint" : "register", kinds.at(body.index()), from, m);
-        },
-        body);
+    text_writer(text).object(hint ? "hint" : "register", body, [&](text_writer c, const message&) {
+        c("kind", std::string_view(kinds.at(body.index())));
+        std::visit([&](const auto& m) { fields(c, m); }, body);
+        c.object("from", from, part);
+    });
     return text += '}';
-}
-
-std::optional<message_received> decode_usual(std::string_view text) {
-    auto received = read_as<heartbeat>(text);
-    if (!received) received = read_as<grant_answer>(text);
-    return received;
 }
 
 result<message_received> decode_message(const json& body) {

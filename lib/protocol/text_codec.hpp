@@ -1,6 +1,5 @@
-// The codecs of codec.hpp for JSON text, without a tree of values in between. The reader knows only
-// what the writer makes of the same fields. An element is the first of its object or list if the
-// bracket is the last character before it.
+// Writes the field lists of codec.hpp as JSON text, in the order in which they are listed. An
+// element is the first of its object or list if the bracket is the last character before it.
 #pragma once
 
 #include <algorithm>
@@ -124,8 +123,6 @@ public:
         });
     }
     void require(bool, const char*) const {}
-    // The reader expects the same text.
-    void constant(const char* key, std::string_view text) const { (*this)(key, text); }
 
 private:
     void separate() const {
@@ -157,116 +154,6 @@ private:
     }
 
     std::string* text_;
-};
-
-// Takes field after field from the front of the text, in the order of the writer. At anything else
-// (another order, an unknown field, a space, an escaped character, a number out of range) it drops
-// the whole rest, and the values read are worth nothing. Then field_reader has to judge the text.
-class text_reader {
-public:
-    template <class T>
-    using of = T;
-
-    // Precondition: the character before `rest` belongs to the same text.
-    explicit text_reader(std::string_view& rest) : rest_(&rest) {}
-
-    template <class T>
-    void operator()(const char* key, T& value) const {
-        if (begins(key))
-            get(value);
-        else
-            drop();
-    }
-    template <class T>
-    void operator()(const char* key, std::optional<T>& value) const {
-        if (begins(key)) get(value.emplace());
-    }
-    template <class T>
-    void if_set(const char* key, T& value) const {
-        if (begins(key)) get(value);
-    }
-    void nanoseconds(const char* key, duration& value, duration most) const {
-        std::uint64_t count = 0;
-        (*this)(key, count);
-        if (count > static_cast<std::uint64_t>(most.count())) return drop();
-        value = duration(count);
-    }
-    template <class T, class Entry>
-    void object(const char* key, T& value, Entry entry) const {
-        if (!begins(key)) return drop();
-        expect("{");
-        entry(*this, value);
-        expect("}");
-    }
-    void constant(const char* key, std::string_view text) const {
-        if (!begins(key)) return drop();
-        expect("\"");
-        expect(text);
-        expect("\"");
-    }
-
-private:
-    void drop() const { rest_->remove_prefix(rest_->size()); }
-    void expect(std::string_view text) const {
-        if (rest_->starts_with(text))
-            rest_->remove_prefix(text.size());
-        else
-            drop();
-    }
-    // Takes the key if it comes next.
-    [[nodiscard]] bool begins(std::string_view key) const {
-        std::string_view ahead = *rest_;
-        for (const std::string_view part :
-             {std::string_view(*(ahead.data() - 1) == '{' ? "\"" : ",\""), key,
-              std::string_view("\":")}) {
-            if (!ahead.starts_with(part)) return false;
-            ahead.remove_prefix(part.size());
-        }
-        *rest_ = ahead;
-        return true;
-    }
-
-    template <std::unsigned_integral T>
-    void get(T& value) const {
-        const char* const end = rest_->data() + rest_->size();
-        const auto [after, failed] = std::from_chars(rest_->data(), end, value);
-        const auto digits = static_cast<std::size_t>(after - rest_->data());
-        if (failed != std::errc() || (digits > 1 && rest_->front() == '0')) return drop();
-        rest_->remove_prefix(digits);
-    }
-    void get(bool& value) const {
-        value = rest_->starts_with("true");
-        expect(value ? "true" : "false");
-    }
-    void get(std::string& text) const {
-        expect("\"");
-        const auto* const end = std::find_if_not(rest_->begin(), rest_->end(), is_plain);
-        text.assign(rest_->begin(), end);
-        rest_->remove_prefix(text.size());
-        expect("\"");
-    }
-    void get(node_set& ids) const {
-        expect("[");
-        while (!rest_->empty() && !rest_->starts_with(']')) {
-            if (!ids.empty()) expect(",");
-            node_id id = 0;
-            get(id);
-            ids.insert(id);
-        }
-        expect("]");
-    }
-    void get(ballot& b) const { pair(b.term, b.node); }
-    void get(wal_position& p) const { pair(p.timeline, p.end.value); }
-    template <class A, class B>
-    void pair(A& first, B& second) const {
-        expect("[");
-        get(first);
-        expect(",");
-        get(second);
-        expect("]");
-    }
-
-    std::string_view* rest_;
 };
 
 }  // namespace repld::protocol

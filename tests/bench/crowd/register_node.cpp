@@ -63,12 +63,6 @@ net::mesh_callbacks register_node::callbacks() {
         return error{errc::refused, "another cluster"};
     };
     calls.on_message = [this](node_id from, const net::json& body) { hear(from, body); };
-    calls.on_text = [this](node_id from, std::string_view text) {
-        auto received = protocol::decode_usual(text);
-        if (!received) return false;
-        if (received->from.from == from) feed(std::move(*received));
-        return true;
-    };
     return calls;
 }
 

@@ -7,24 +7,7 @@
 
 namespace repld::fuzz {
 
-namespace {
-
-// What is read without a tree must be what the tree gives.
-void try_usual(std::string_view input) {
-    const auto usual = protocol::decode_usual(input);
-    if (!usual) return;
-    const auto body = net::json::parse(input, nullptr, false);
-    require(body.is_object() && body.contains("register"), "a usual message is JSON");
-    const auto received = protocol::decode_message(body["register"]);
-    require(received.has_value(), "a usual message is one in its other form, too");
-    require(same(usual->from, received->from), "both forms have the same sender");
-    require(same(usual->body, received->body), "both forms have the same content");
-}
-
-}  // namespace
-
 void try_input(std::string_view input) {
-    try_usual("{\"register\":" + std::string(input) + "}");
     const auto carried =
         net::decode_envelope(R"({"v":1,"t":"message","id":0,"b":)" + std::string(input) + "}");
     if (!carried) return;
@@ -41,7 +24,6 @@ void try_input(std::string_view input) {
     require(second.has_value(), "an encoded message is understood");
     require(same(first->from, second->from), "the sender comes back as it was");
     require(same(first->body, second->body), "a message comes back as it was");
-    try_usual(wire);
 }
 
 }  // namespace repld::fuzz

@@ -26,12 +26,6 @@ TEST_CASE("a message that is text already has the same envelope") {
     const envelope sent{.type = envelope_type::message, .id = 0, .body = {{"k", "v"}}};
     const std::string text = encode_envelope(sent);
     CHECK(wrap_message(sent.body.dump()) == text);
-    CHECK(unwrap_message(text) == sent.body.dump());
-    CHECK_FALSE(unwrap_message(encode_envelope({.type = envelope_type::ping})));
-    CHECK_FALSE(unwrap_message(
-        encode_envelope({.type = envelope_type::message, .id = 1, .body = sent.body})));
-    for (std::size_t length = 0; length < text.size(); ++length)
-        CHECK_FALSE(unwrap_message(text.substr(0, length)));
 }
 
 TEST_CASE("what is not an envelope of this version is refused") {

@@ -72,25 +72,16 @@ TEST_CASE("simultaneous dials leave one link and lose no message") {
     CHECK(loop.drains());
 }
 
-TEST_CASE("a node may take a message as text; the others are parsed") {
+TEST_CASE("a message that is sent as text arrives as JSON") {
     event_loop loop;
-    std::vector<std::string> taken;
-    const auto take = [&](node_id, std::string_view text) {
-        if (!text.starts_with("[1")) return false;
-        taken.emplace_back(text);
-        return true;
-    };
     test_node a(loop, {.id = 1});
-    test_node b(loop, {.id = 2, .on_text = take});
+    test_node b(loop, {.id = 2});
     CHECK_FALSE(a.mesh->send_text(2, "[]"));
     a.set_peers({&b});
     REQUIRE(loop.until([&] { return both_linked(a, b); }));
-    REQUIRE(a.mesh->send_text(2, "[1,2]"));
     REQUIRE(a.mesh->send_text(2, "[3,\"four\"]"));
-    REQUIRE(a.mesh->send(2, json{1}));
     REQUIRE(a.mesh->send(2, 5));
     REQUIRE(loop.until([&] { return b.messages.size() == 2; }));
-    CHECK(taken == std::vector<std::string>{"[1,2]", "[1]"});
     CHECK(b.messages[0].second == json::array({3, "four"}));
     CHECK(b.messages[1].second == 5);
 }

@@ -59,7 +59,6 @@ test_node::test_node(event_loop& loop, options wanted) : chosen(std::move(wanted
     callbacks.on_message = [this](node_id from, json body) {
         messages.emplace_back(from, std::move(body));
     };
-    callbacks.on_text = chosen.on_text;
     callbacks.on_link = [this](node_id peer, bool up, const hello&) {
         changes.emplace_back(peer, up);
     };

@@ -69,8 +69,7 @@ public:
         own_certificate_ptr certificate{};
         bool has_key = true;
         std::function<result<void>(const repld::net::certificate&)> judge{};
-        shared_port* shares = nullptr;  // null: it has a port of its own
-        std::function<bool(node_id, std::string_view)> on_text{};
+        shared_port* shares = nullptr;         // null: it has a port of its own
         std::optional<int> quiet_seconds = 0;  // as in the hello
     };
 

@@ -1,5 +1,4 @@
 // Bytes over TLS after the handshake.
-#include <malloc.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/crypto.h>
@@ -8,7 +7,6 @@
 
 #include "catch.hpp"
 #include "net/tcp_connect.hpp"
-#include "net/tls_memory.hpp"
 #include "tls_pair.hpp"
 
 using namespace repld;
@@ -18,12 +16,6 @@ namespace ssl = asio::ssl;
 using tcp = asio::ip::tcp;
 
 namespace {
-
-// Before main(), as in the daemon: nothing has used OpenSSL yet.
-const bool tls_buffer_is_kept = [] {
-    keep_tls_buffer();
-    return true;
-}();
 
 struct transfer {
     std::string text{};
@@ -197,18 +189,4 @@ TEST_CASE("the kernel looks twice before it gives an idle connection up") {
     look_rarely(socket);
     CHECK(option(TCP_KEEPIDLE) == 3);
     CHECK(looks_twice());
-}
-
-TEST_CASE("OpenSSL gets the buffer of one record for the next one") {
-    REQUIRE(tls_buffer_is_kept);
-    void* const first = OPENSSL_malloc(16700);
-    // By itself malloc() would often give the same block again, but a smaller one.
-    CHECK(::malloc_usable_size(first) >= 18 * 1024);
-    OPENSSL_free(first);
-    void* const second = OPENSSL_malloc(16500);
-    CHECK(second == first);
-    void* const beside = OPENSSL_malloc(16700);
-    CHECK(beside != second);
-    OPENSSL_free(second);
-    OPENSSL_free(beside);
 }
