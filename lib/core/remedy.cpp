@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "core/assert.hpp"
 #include "core/promises.hpp"
 #include "core/quorum.hpp"
 #include "core/sync_set.hpp"
@@ -61,6 +62,7 @@ private:
 
 // R16, R20, R25, R37. Precondition: a majority can vote, and `at` has a position.
 step situation::step_with_majority(node_id at) const {
+    REPLD_ASSERT(reports_.at(at).position.has_value());
     const node_report& own = reports_.at(at);
     const lineage place = locate(value(), by_history(value(), own.ancestors, *own.position));
     const auto agrees = [&](node_id id) {

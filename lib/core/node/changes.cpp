@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/admission.hpp"
+#include "core/assert.hpp"
 #include "core/quorum.hpp"
 #include "core/restored.hpp"
 #include "core/units.hpp"
@@ -100,6 +101,7 @@ void changes::request(std::uint64_t id, const remove_member& r) {
 
 // A member that leaves is dropped when neither a vote nor S depends on it.
 bool changes::finish_removal() {
+    REPLD_ASSERT(rounds_.committed() && !rounds_.proposal());
     const cluster_state& agreed = *rounds_.committed();
     for (const member& m : agreed.members) {
         if (!m.leaving || m.id == config_.id || agreed.is_voter(m.id) ||
@@ -138,6 +140,7 @@ void changes::request(std::uint64_t id, const choose_voter& r) {
 
 // R22, R23: true when a change was proposed.
 bool changes::change_voters() {
+    REPLD_ASSERT(rounds_.committed() && !rounds_.proposal());
     if (!in_force(rule::odd_voters) || rounds_.committed()->switchover) return false;
     const voter_set wanted = wanted_voters(
         *rounds_.committed(), [this](node_id id) { return rounds_.answered_lately(id); });

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/assert.hpp"
 #include "core/units.hpp"
 
 namespace repld {
@@ -228,6 +229,7 @@ void election::prepare_frozen(candidacy& c) {
 
 // Precondition: the server's position is the one after it.
 void election::tell_salvaged(const salvage_wal& task, const server_task_done& e) {
+    REPLD_ASSERT(server_.position.has_value());
     const std::vector<std::pair<std::string, std::string>> evidence{
         {"bytes", std::to_string(e.salvaged)},
         {"position", to_string(*server_.position)},

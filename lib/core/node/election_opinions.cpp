@@ -2,6 +2,7 @@
 // candidate, and the WAL to fetch from a node that cannot lead (R16).
 #include <algorithm>
 
+#include "core/assert.hpp"
 #include "core/node/election.hpp"
 #include "core/promises.hpp"
 #include "core/ranking.hpp"
@@ -235,6 +236,7 @@ bool election::catch_up_first(candidacy& c) {
 // Precondition: a fence_command may be run, the opinions of `c` are in, and this node would be the
 // one to lead.
 bool election::fence_the_silent(const candidacy& c) {
+    REPLD_ASSERT(voter_.lease());
     const node_id holder = voter_.lease()->to.node;
     ballot closed = voter_.lease()->to;
     const auto silent = [&](node_id id) {

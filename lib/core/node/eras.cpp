@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/assert.hpp"
+
 namespace repld {
 
 namespace {
@@ -40,6 +42,7 @@ era_id overridden_by(const message& body) {
 }  // namespace
 
 std::string describe_other_era(const durable_state& state) {
+    REPLD_ASSERT(state.other_era.has_value());
     const std::string other = "\"" + state.other_era->leader + "\"";
     if (includes(state.other_era->era, state.era()))
         return "a quorum was forced without this node, and the cluster continues with " + other;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/assert.hpp"
 #include "core/restored.hpp"
 
 namespace repld {
@@ -334,6 +335,7 @@ void keeper::follow_leader() {
 // Clones the server, if the setting `rejoin` allows that. `why`: the reason why only a clone helps.
 // Precondition: there is a leader to follow, and its newest value has been accepted.
 void keeper::clone_only(const cluster_state& known, const std::string& why) {
+    REPLD_ASSERT(others_.leader_to_follow() != 0 && others_.knows_its_value());
     if (keeps_old_era_data("replctl standby clone")) return;
     // A rewind has discarded this server's own WAL already, so the setting has nothing to protect.
     const bool nothing_to_lose = durable_.rejoining && lacks_for_good();

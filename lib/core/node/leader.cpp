@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "core/assert.hpp"
+
 namespace repld {
 
 namespace {
@@ -248,6 +250,7 @@ void leader::arm_guard() {
 }
 
 start_verdict leader::may_start(boot_time now) const {
+    REPLD_ASSERT(reign_.leads());
     const auto no = [](std::string why) { return start_verdict{false, std::move(why), {}}; };
     if (reign_.is(reign::phase::electing) || reign_.is(reign::phase::promoting))
         return no("this node is being promoted and was not the primary before");

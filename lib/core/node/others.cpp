@@ -1,5 +1,7 @@
 #include "core/node/others.hpp"
 
+#include "core/assert.hpp"
+
 namespace repld {
 
 namespace {
@@ -45,6 +47,7 @@ node_id others::leader_to_follow() const {
 }
 
 bool others::knows_its_value() const {
+    REPLD_ASSERT(contact_.has_value());
     return durable_.accepted && durable_.accepted->under == contact_->under &&
            durable_.accepted->value.version >= contact_->version;
 }

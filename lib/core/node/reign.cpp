@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/assert.hpp"
 #include "core/quorum.hpp"
 
 namespace repld {
@@ -142,6 +143,8 @@ void reign::end(std::string why, node_id successor, std::optional<wal_position> 
 // No other node has accepted anything or could, so this node's own write is the commit. Afterwards
 // this node counts as one that has left.
 void reign::end_cluster(std::uint64_t request) {
+    REPLD_ASSERT(rounds_.committed() && !rounds_.proposal());
+    REPLD_ASSERT(rounds_.committed()->members.size() == 1);
     const auto refuse = [&](const std::string& why, const std::string& hint) {
         out_.put(reply{request, error{errc::refused, "cannot end the cluster", why, hint}});
     };

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/assert.hpp"
+
 namespace repld {
 
 namespace {
@@ -62,6 +64,7 @@ void standing::count_failover() {
 
 // Until the first of the last `count` failovers is older than the window.
 duration standing::failovers_rest() const {
+    REPLD_ASSERT(out_.durable().state() != nullptr);
     const auto& limit = out_.durable().state()->settings.failover_limit;
     if (limit.count == 0 || failovers_.size() < limit.count) return duration::zero();
     const boot_time first = failovers_[failovers_.size() - limit.count];

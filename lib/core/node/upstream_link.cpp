@@ -1,5 +1,7 @@
 #include "core/node/upstream_link.hpp"
 
+#include "core/assert.hpp"
+
 namespace repld {
 
 upstream_link::upstream_link(const node_config& config, outbox& out, const standing& role,
@@ -45,6 +47,7 @@ void upstream_link::time_passes() {
 }
 
 upstream_choice upstream_link::choose() const {
+    REPLD_ASSERT(leader_ && durable_.state() != nullptr);
     const cluster_state& s = *durable_.state();
     upstream_view view{s, own_mark(), config_.id};
     view.leader = leader_->leader;

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/assert.hpp"
 #include "core/node/voter.hpp"
 #include "core/units.hpp"
 
@@ -87,6 +88,7 @@ void voter::hear_refused() {
 }
 
 void voter::hear(const envelope& from, const accept& m) {
+    REPLD_ASSERT(m.under.node == from.from);
     if (!raise_promise({from, m}, m.under, m.attempt, m.token)) return;
     if (in_force(rule::rounds_only_go_up) && last_round_.first == m.under &&
         m.round <= last_round_.second)
@@ -161,6 +163,7 @@ void voter::tell_failover_limit(node_id leader_before) {
 }
 
 void voter::hear(const envelope& from, const heartbeat& m) {
+    REPLD_ASSERT(m.under.node == from.from);
     if (!durable_.accepted) return refuse_grant(from.from, m.under, m.round, "it has no value yet");
     if (!raise_promise({from, m}, m.under, m.attempt, m.token)) return;
     if (in_force(rule::rounds_only_go_up) && last_round_.first == m.under &&
