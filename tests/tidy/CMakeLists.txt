@@ -12,3 +12,4 @@ add_test(NAME tidy.alerts COMMAND ${REPLD_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}
 # It takes every core.
 set_tests_properties(tidy.clang PROPERTIES RUN_SERIAL TRUE)
 set_tests_properties(tidy.rules tidy.format tidy.self tidy.clang tidy.alerts PROPERTIES LABELS tidy TIMEOUT 300 SKIP_RETURN_CODE 77)
+set_tests_properties(tidy.clang PROPERTIES TIMEOUT 1320)

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""Runs clang-tidy on the C++ files that changed. Usage: clang_tidy.py [--build DIR] [--since COMMIT] [FILE...]
+"""Runs clang-tidy on new C++ code, tests included. Usage: clang_tidy.py [--build DIR] [--since COMMIT] [FILE...]
 
-Read are the files of the commits since the upstream branch and of the working tree; without any, of the last commit.
-A changed header is read through a file that includes it. Exit code 77: nothing could be judged.
+New are the lines that differ from --since (default: $TIDY_SINCE, else the upstream branch, else the previous commit).
+Files are read in the units that the build compiles. Exit code 77: nothing could be checked.
 """
 import argparse
 import concurrent.futures
@@ -21,13 +21,14 @@ from tree import CPP, Tree
 
 MAJOR = 14
 SKIPPED = 77
-FILES = 20
-SECONDS = 50
-# The analyzer doubles the time, and clang 14 misjudges coroutines with it. Whole builds run it.
-LEFT_OUT = "-clang-analyzer-*"
+SECONDS = 1200
+# The analyzer doubles the time, and clang 14 misjudges coroutines with it; whole builds run it. A unity batch includes .cpp files.
+LEFT_OUT = "-clang-analyzer-*,-bugprone-suspicious-include"
+WHOLE_FILE = [[1, 1_000_000]]
+HUNK = re.compile(r"@@ -\S+ \+(\d+)(?:,(\d+))? @@")
 INCLUDE = re.compile(r'^\s*#\s*include\s*"([^"]+)"', re.MULTILINE)
 # Options that only the build of g++ needs: its precompiled headers, the launcher, the output.
-WITH_VALUE = {"-include", "-o", "-c"}
+WITH_VALUE = {"-include", "-o", "-c", "-Xclang"}
 WITHOUT_VALUE = {"-Winvalid-pch"}
 
 
@@ -48,34 +49,34 @@ def git(root, *words):
 
 
 def changed(root, since=None):
-    """C++ files that differ from the base, the most changed first; None when the history does not tell."""
+    """path -> ranges of new lines, for C++ files; None when the history does not have the base."""
     base = [since] if since else git(root, "merge-base", "HEAD", "@{upstream}")
-    counts = base and _counts(root, base[0])
-    if not counts and not since:
-        counts = _counts(root, "HEAD~1")
-    return None if counts is None else sorted(counts, key=lambda path: (-counts[path], path))
+    found = base and _new_lines(root, base[0])
+    return found if found or since else _new_lines(root, "HEAD~1")
 
 
-def _counts(root, base):
-    """path -> number of changed lines, also of files that git does not know yet; None without that base."""
-    lines = git(root, "diff", "--numstat", "--no-renames", "--diff-filter=d", base, "--")
+def _new_lines(root, base):
+    lines = git(root, "diff", "--unified=0", "--find-renames", "-l0", "--no-prefix", base, "--", *(f"*{suffix}" for suffix in CPP))
     if lines is None:
         return None
-    counts = {path: int(added) + int(removed)
-              for added, removed, path in (line.split("\t") for line in lines) if added != "-"}
-    for path in git(root, "ls-files", "--others", "--exclude-standard") or []:
-        counts[path] = len((root / path).read_bytes().splitlines())
-    return {path: count for path, count in counts.items() if path.endswith(CPP)}
+    found, path = {}, None
+    for line in lines:
+        if line.startswith("+++ "):
+            path = line[4:]
+        elif (hunk := HUNK.match(line)) and hunk[2] != "0":
+            found.setdefault(path, []).append([int(hunk[1]), int(hunk[1]) + int(hunk[2] or 1) - 1])
+    untracked = git(root, "ls-files", "--others", "--exclude-standard") or []
+    return found | {path: WHOLE_FILE for path in untracked if path.endswith(CPP)}
 
 
 def commands(build):
-    """source -> (directory, arguments) with which clang reads it alone, also where the build compiles several as one."""
+    """source -> the entry with which clang reads the unit that contains it."""
     found = {}
     for entry in json.loads((build / "compile_commands.json").read_text(encoding="utf-8")):
-        compiled = pathlib.Path(entry["directory"], entry["file"])
-        sources = [compiled]
-        if compiled.parent.name == "Unity":
-            sources = [pathlib.Path(name) for name in INCLUDE.findall(compiled.read_text(encoding="utf-8"))]
+        unit = pathlib.Path(entry["directory"], entry["file"])
+        sources = [unit]
+        if unit.parent.name == "Unity":
+            sources = [pathlib.Path(name) for name in INCLUDE.findall(unit.read_text(encoding="utf-8"))]
         words = shlex.split(entry["command"])
         options = iter(words[next(i for i, word in enumerate(words) if word.startswith("-")):])
         kept = []
@@ -85,83 +86,82 @@ def commands(build):
             elif word not in WITHOUT_VALUE:
                 kept.append(word)
         for source in sources:
-            found.setdefault(source, (entry["directory"], ["c++", *kept, "-c", str(source)]))
+            found.setdefault(source, {"directory": entry["directory"], "file": str(unit), "arguments": ["c++", *kept, "-c", str(unit)]})
     return found
 
 
-def readers(tree, paths, known):
-    """The compiled files through which clang reads the paths, each once. A header's own .cpp comes before others."""
+def units(tree, paths, known):
+    """unit -> the paths for which it is read. A header is read with its own .cpp file, else with one that includes it."""
+    included_by = {}
+    for each in tree.having(CPP):
+        for name in INCLUDE.findall(tree.text(each)):
+            included_by.setdefault(name, []).append(each)
     found = {}
     for path in paths:
-        if path.endswith(".cpp"):
-            candidates = [path]
-        else:
-            name = path.removeprefix("lib/")
-            candidates = [path.removesuffix(".hpp") + ".cpp"] + [
-                each for each in tree.having([".cpp"]) if {name, pathlib.Path(path).name} & set(INCLUDE.findall(tree.text(each)))]
-        reader = next((each for each in candidates if tree.root / each in known), None)
-        if reader:
-            found[reader] = None
-    return list(found)
+        candidates = [path, path.removesuffix(".hpp") + ".cpp"]
+        for candidate in candidates:
+            if tree.root / candidate in known:
+                found.setdefault(known[tree.root / candidate]["file"], []).append(path)
+                break
+            candidates += [each for name, files in included_by.items() if f"/{candidate}".endswith(f"/{name}")
+                           for each in files if each not in candidates]
+    return found
 
 
-def judge(tree, paths, known, checker, seconds):
-    """(output for each file with findings, files for which there was no time)."""
-    end, said, late = time.monotonic() + seconds, {}, []
+def judge(tree, new_lines, known, checker, seconds):
+    """(output for each unit with findings, paths for which there was no time)."""
+    end, findings, late = time.monotonic() + seconds, {}, []
+    wanted = units(tree, new_lines, known)
     with tempfile.TemporaryDirectory(prefix="repld-tidy-") as place:
-        entries = [{"directory": directory, "arguments": arguments, "file": arguments[-1]}
-                   for directory, arguments in (known[tree.root / path] for path in paths)]
-        pathlib.Path(place, "compile_commands.json").write_text(json.dumps(entries), encoding="utf-8")
+        entries = {entry["file"]: entry for entry in known.values()}
+        pathlib.Path(place, "compile_commands.json").write_text(json.dumps(list(entries.values())), encoding="utf-8")
 
-        command = [checker, "--quiet", f"--checks={LEFT_OUT}", "-p", place]
-
-        def one(path):
-            left = end - time.monotonic()
+        def one(unit):
+            lines = [{"name": str(tree.root / path), "lines": new_lines[path]} for path in wanted[unit]]
+            command = [checker, "--quiet", f"--config-file={tree.root}/.clang-tidy", f"--checks={LEFT_OUT}", "--header-filter=.*",
+                       f"--line-filter={json.dumps(lines)}", "-p", place, unit]
             try:
-                if left <= 0:
-                    raise subprocess.TimeoutExpired(checker, seconds)
-                done = subprocess.run([*command, str(tree.root / path)], cwd=tree.root, capture_output=True, text=True,
-                                      errors="replace", timeout=left, check=False)
+                done = subprocess.run(command, cwd=tree.root, capture_output=True, text=True, errors="replace",
+                                      timeout=max(0, end - time.monotonic()), check=False)
             except subprocess.TimeoutExpired:
-                late.append(path)
+                late.extend(wanted[unit])
                 return
             if done.returncode:
-                said[path] = done.stdout or done.stderr
+                findings[unit] = done.stdout or done.stderr
 
         with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-            list(pool.map(one, paths))
-    return said, late
+            list(pool.map(one, sorted(wanted, key=lambda unit: -len(wanted[unit]))))
+    return findings, late
 
 
 def main(arguments):
     root = pathlib.Path(__file__).resolve().parents[2]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--build", type=pathlib.Path, default=root / "build/release", help="has compile_commands.json")
-    parser.add_argument("--since", metavar="COMMIT", help="files that differ from this commit")
-    parser.add_argument("--files", type=int, default=FILES, help="at most so many (%(default)s)")
+    parser.add_argument("--since", metavar="COMMIT", help="lines that differ from this commit")
     parser.add_argument("--seconds", type=float, default=SECONDS, help="at most so long (%(default)s)")
-    parser.add_argument("paths", metavar="FILE", nargs="*", help="these instead of the changed ones")
+    parser.add_argument("paths", metavar="FILE", nargs="*", help="these files, whole, instead of the new lines")
     options = parser.parse_args(arguments)
 
     checker, tree = program(), Tree(root)
     if not checker or not (options.build / "compile_commands.json").exists():
         print(f"clang-tidy {MAJOR} or {options.build}/compile_commands.json is not there: skipped")
         return SKIPPED
-    paths = ([pathlib.Path(path).resolve().relative_to(root).as_posix() for path in options.paths]
-             or changed(root, options.since))
-    if paths is None:
-        print("the history does not tell the changed files (a clone needs two commits): skipped")
+    new_lines = {pathlib.Path(path).resolve().relative_to(root).as_posix(): WHOLE_FILE for path in options.paths}
+    if not new_lines:
+        # A shallow clone may lack the commit that CI names.
+        since = options.since or next(iter(git(root, "rev-parse", "--verify", os.environ.get("TIDY_SINCE", "") + "^{commit}") or []), None)
+        new_lines = changed(root, since)
+    if new_lines is None:
+        print("the history does not have the base commit (a clone needs two commits): skipped")
         return SKIPPED
-    known = commands(options.build.resolve())
-    wanted = readers(tree, paths, known)
-    said, late = judge(tree, wanted[:options.files], known, checker, options.seconds)
-    for path in sorted(said):
-        print(said[path])
-    unread = sorted(late) + wanted[options.files:]
-    if unread:
-        print("note: no time for", *unread)
-    print(f"tidy.clang: {len(wanted) - len(unread)} files, {len(said)} with findings")
-    return 1 if said else 0
+    findings, late = judge(tree, new_lines, commands(options.build.resolve()), checker, options.seconds)
+    for unit in sorted(findings):
+        print(findings[unit])
+    if late:
+        print("note: out of time; name these files in another run:", *sorted(late))
+    print(f"tidy.clang: {len(new_lines) - len(late)} of {len(new_lines)} files, {len(findings)} units with findings")
+    return 1 if findings else 0
 
 
 if __name__ == "__main__":

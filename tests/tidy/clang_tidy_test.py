@@ -24,18 +24,19 @@ class ClangTidy(RuleTest):
         self.git("init", "-b", "main")
         self.commit(a="1\n", b="1\n", c="1\n")
         self.assertIsNone(clang_tidy.changed(self.root))
-        self.commit(a="2\n", d="1\n2\n3\n")
-        self.assertEqual(clang_tidy.changed(self.root), ["d.cpp", "a.cpp"])
+        self.commit(a="1\n2\n", d="1\n2\n3\n")
+        self.assertEqual(clang_tidy.changed(self.root), {"a.cpp": [[2, 2]], "d.cpp": [[1, 3]]})
         self.git("branch", "base")
         self.git("branch", "-u", "base")
-        self.assertEqual(clang_tidy.changed(self.root), ["d.cpp", "a.cpp"])
+        self.assertEqual(set(clang_tidy.changed(self.root)), {"a.cpp", "d.cpp"})
+        self.git("mv", "d.cpp", "moved.cpp")
         self.commit(b="2\n")
         self.commit(c="2\n")
-        self.write("e.hpp", "1\n2\n3\n")
+        self.write("e.hpp", "5\n")
         self.write("e.txt", "1\n")
-        (self.root / "d.cpp").unlink()
-        self.assertEqual(clang_tidy.changed(self.root), ["e.hpp", "b.cpp", "c.cpp"])
-        self.assertEqual(clang_tidy.changed(self.root, "HEAD"), ["e.hpp"])
+        (self.root / "a.cpp").unlink()
+        self.assertEqual(set(clang_tidy.changed(self.root)), {"e.hpp", "b.cpp", "c.cpp"})
+        self.assertEqual(clang_tidy.changed(self.root, "HEAD"), {"e.hpp": clang_tidy.WHOLE_FILE})
         self.assertIsNone(clang_tidy.changed(self.root, "gone"))
 
     def build(self):
@@ -51,28 +52,28 @@ class ClangTidy(RuleTest):
     def test_commands(self):
         known = self.build()
         self.assertEqual({path.name for path in known}, {"a.cpp", "b.cpp", "c.cpp"})
-        path = self.root / "lib/b.cpp"
-        self.assertEqual(known[path][1], ["c++", f"-I{self.root}/lib", "-std=c++20", "-c", str(path)])
+        self.assertEqual(known[self.root / "lib/b.cpp"]["arguments"],
+                         ["c++", f"-I{self.root}/lib", "-std=c++20", "-c", f"{self.root}/build/Unity/unity_0.cxx"])
 
     def test_headers_are_read_through_sources(self):
-        self.write("lib/a.cpp", '#include "other.hpp"\n')
-        self.write("lib/b.cpp", '#include "b.hpp"\n#include "other.hpp"\n')
-        self.write("lib/c.cpp", '#include "b.hpp"\n')
-        known, tree = self.build(), Tree(self.root)
-        self.assertEqual(clang_tidy.readers(tree, ["lib/b.hpp", "lib/b.cpp"], known), ["lib/b.cpp"])
-        self.assertEqual(clang_tidy.readers(tree, ["lib/other.hpp", "lib/unused.hpp"], known), ["lib/a.cpp"])
+        self.write("lib/a.cpp", '#include "c.hpp"\n')
+        self.write("lib/c.cpp", '#include "c.hpp"\n#include "outer.hpp"\n')
+        self.write("lib/outer.hpp", '#include "inner.hpp"\n')
+        paths = ["lib/c.hpp", "lib/inner.hpp", "lib/unused.hpp"]
+        self.assertEqual(clang_tidy.units(Tree(self.root), paths, self.build()), {f"{self.root}/lib/c.cpp": paths[:2]})
 
     @unittest.skipUnless(clang_tidy.program(), "no clang-tidy of that version")
     def test_findings(self):
         self.write(".clang-tidy", "Checks: '-*,readability-container-size-empty'\nWarningsAsErrors: '*'\n")
-        self.write("lib/a.cpp", "#include <string>\nbool f(const std::string& x) { return x.size() == 0; }\n")
-        self.write("lib/b.cpp", "#include <string>\nbool f(const std::string& x) { return x.empty(); }\n")
-        known, paths = self.build(), ["lib/a.cpp", "lib/b.cpp"]
-        said, late = clang_tidy.judge(Tree(self.root), paths, known, clang_tidy.program(), 60)
-        self.assertEqual((list(said), late), (["lib/a.cpp"], []))
-        self.assertIn("container-size-empty", said["lib/a.cpp"])
-        said, late = clang_tidy.judge(Tree(self.root), paths, known, clang_tidy.program(), 0)
-        self.assertEqual((said, sorted(late)), ({}, paths))
+        wrong = "bool {}(const std::string& x) {{ return x.size() == 0; }}\n"
+        self.write("lib/a.cpp", "#include <string>\n" + wrong.format("before") + wrong.format("after"))
+        self.write("lib/b.cpp", wrong.format("untouched"))
+        known, new_lines = self.build(), {"lib/a.cpp": [[3, 3]]}
+        findings, late = clang_tidy.judge(Tree(self.root), new_lines, known, clang_tidy.program(), 60)
+        (text,) = findings.values()
+        self.assertEqual((text.count("container-size-empty"), late), (1, []))
+        self.assertIn("a.cpp:3", text)
+        self.assertEqual(clang_tidy.judge(Tree(self.root), new_lines, known, clang_tidy.program(), 0), ({}, ["lib/a.cpp"]))
 
 
 if __name__ == "__main__":
