@@ -3,8 +3,6 @@
 #include "platform/files.hpp"
 #include "postgres/clone/clone_backup.hpp"
 #include "postgres/clone/clone_config.hpp"
-#include "postgres/datadir/clone_place.hpp"
-#include "postgres/datadir/clone_wal.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/data_mode.hpp"
@@ -72,7 +70,7 @@ result<copy_target> prepare_target(const fs::path& data_directory, const clone_s
     if (auto made = make_clone_place(data_directory, options.command); !made)
         return std::move(made).error();
     copy_target out{
-        clone_place(data_directory), {}, growing_wal(data_directory), source.counts_everybody};
+        clone_place(data_directory), {}, staged_wal(data_directory), source.counts_everybody};
     std::error_code failed;
     const auto room = fs::space(out.place, failed);
     if (!failed && options.command.empty() && room.available < source.bytes)
@@ -81,8 +79,8 @@ result<copy_target> prepare_target(const fs::path& data_directory, const clone_s
                          rounded_size(room.available) + " are free in \"" +
                          out.place.parent_path().string() + "\"."};
     if (!options.command.empty()) return out;
-    auto spaces = make_room_for_tablespaces(source, options.tablespaces, data_directory,
-                                            replaces_own(data_directory, source, options));
+    auto spaces = stage_tablespaces(source, options.tablespaces, data_directory,
+                                    replaces_own(data_directory, source, options));
     if (!spaces) return std::move(spaces).error();
     out.tablespaces = std::move(*spaces);
     return out;
@@ -111,7 +109,7 @@ task<result<void>> fill(clone_options options, std::string source_conninfo, clon
     const auto copied =
         co_await copy_by_backup(options, std::move(source_conninfo), std::move(to), options.limit);
     if (!copied) co_return copied;
-    std::function<result<void>()> tidy = [place] { return forget_foreign_copies(place); };
+    std::function<result<void>()> tidy = [place] { return remove_copied_leftovers(place); };
     co_return co_await options.disk(std::move(tidy), finish_limit);
 }
 
@@ -242,18 +240,18 @@ result<void> saved_and_finished(const fs::path& data_directory, const clone_opti
     auto done = finish(place, data_directory, options, copy, saved);
     fs::remove_all(staging, failed);
     if (!done) return done;
-    if (auto aside = set_tablespaces_aside(copy.tablespaces, data_directory); !aside) return aside;
-    if (auto put = put_tablespaces_in_place(copy.tablespaces, place); !put) return put;
-    if (auto moved = exchange_wal(data_directory, place); !moved) return moved;
-    // Before the new data are where a server starts: both have the same files.
-    aside_note lock;
-    if (copy.seeded)
-        lock = [data = real_directory(data_directory)](const fs::path& old) {
-            return old == data ? unlock_old_data(old) : lock_old_data(old);
-        };
-    const auto old = put_clone_in_place(data_directory, lock);
-    if (old) return {};
-    error e = old.error();
+    const auto swap = plan_clone_swap(data_directory, copy.tablespaces);
+    if (!swap) return swap.error();
+    done = set_old_aside(*swap);
+    // Before the new data is where a server starts: both have the same files.
+    if (done && copy.seeded) done = lock_old_data(swap->old);
+    if (done) done = install(*swap);
+    if (done) return finish_clone_swap(*swap);
+    auto back = roll_back(*swap);
+    if (back && copy.seeded) back = unlock_old_data(swap->live);
+    if (back) return done;
+    error e = done.error();
+    e.detail += " The old directory is \"" + swap->old.string() + "\" now.";
     if (copy.seeded)
         e.detail +=
             " If the old data have no global/pg_control, it is global/pg_control.old there.";
@@ -344,7 +342,7 @@ task<result<finished_copy>> copy_beside(std::string source_conninfo, fs::path da
         co_return why;
     }
     std::function<result<void>()> tidy = [data_directory, to] {
-        remove_growing_tablespaces(to->tablespaces);
+        remove_staged_tablespaces(to->tablespaces);
         return clear_clone_place(data_directory);
     };
     const auto tidied = co_await options.disk(std::move(tidy), finish_limit);

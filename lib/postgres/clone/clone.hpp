@@ -17,8 +17,8 @@
 #include "core/time.hpp"
 #include "postgres/clone/clone_progress.hpp"
 #include "postgres/clone/clone_restore.hpp"
+#include "postgres/clone/staging.hpp"
 #include "postgres/clone/wal_reservation.hpp"
-#include "postgres/datadir/clone_tablespaces.hpp"
 #include "postgres/format/member_mark.hpp"
 
 namespace repld::postgres {

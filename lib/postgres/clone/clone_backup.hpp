@@ -16,7 +16,7 @@ namespace repld::postgres {
 struct copy_target {
     std::filesystem::path place{};
     std::vector<tablespace_place> tablespaces{};
-    std::filesystem::path wal{};  // see growing_wal()
+    std::filesystem::path wal{};  // see staged_wal()
     // pg_basebackup reports its progress only if it has a slot, and then it counts as a standby.
     bool without_slot = false;
 };

@@ -1,12 +1,14 @@
 #include "postgres/datadir/folder_exchange.hpp"
 
+#include <algorithm>
+#include <functional>
 #include <system_error>
 #include <utility>
 
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "platform/paths.hpp"
-#include "postgres/datadir/clone_place.hpp"
+#include "postgres/datadir/layout.hpp"
 
 namespace repld::postgres {
 
@@ -29,6 +31,24 @@ result<void> rename_folder(const fs::path& from, const fs::path& to) {
     if (failed) return platform::path_error("rename directory", from, failed);
     if (auto synced = platform::sync_directory(from.parent_path()); !synced) return synced;
     return platform::sync_directory(to.parent_path());
+}
+
+enum class control_moves { first, last };
+
+result<void> move_files(std::vector<fs::path> files, const fs::path& to, control_moves when) {
+    if (files.empty()) return {};
+    const auto holds_control = [](const fs::path& file) { return file.filename() == "global"; };
+    if (when == control_moves::first)
+        std::stable_partition(files.begin(), files.end(), holds_control);
+    else
+        std::stable_partition(files.begin(), files.end(), std::not_fn(holds_control));
+    std::error_code failed;
+    for (const fs::path& file : files) {
+        fs::rename(file, to / file.filename(), failed);
+        if (failed) return platform::path_error("move file", file, failed);
+    }
+    if (auto synced = platform::sync_directory(to); !synced) return synced;
+    return platform::sync_directory(files.front().parent_path());
 }
 
 result<void> move_contents(const fs::path& from, const fs::path& to, control_moves when) {

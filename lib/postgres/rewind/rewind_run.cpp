@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "postgres/datadir/foreign_folders.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/server/server_position.hpp"
 #include "process/runner.hpp"

@@ -30,6 +30,12 @@ repld_unit(postgres
 target_link_libraries(unit_postgres PRIVATE repld_platform repld_process PostgreSQL::PostgreSQL)
 target_precompile_headers(unit_postgres PRIVATE [["async/asio.hpp"]] <chrono>)
 
+# Its own program, because it replaces rename() and fsync().
+add_executable(unit_postgres_swap swap_test.cpp)
+target_link_libraries(unit_postgres_swap PRIVATE repld_postgres repld_catch repld_options)
+add_test(NAME unit.postgres_swap COMMAND ${own_memory} $<TARGET_FILE:unit_postgres_swap>)
+set_tests_properties(unit.postgres_swap PROPERTIES LABELS unit TIMEOUT 300)
+
 # Against real servers: its own program, which runs itself as user postgres where it was started by root.
 add_executable(unit_postgres_server
   rule_pure_test.cpp

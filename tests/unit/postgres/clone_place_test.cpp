@@ -1,5 +1,5 @@
 // Where copies grow and how they change places with the old files, without a server.
-#include "postgres/datadir/clone_place.hpp"
+#include "postgres/clone/staging.hpp"
 
 #include <sys/stat.h>
 
@@ -8,8 +8,6 @@
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
 #include "postgres/clone/clone_config.hpp"
-#include "postgres/datadir/clone_tablespaces.hpp"
-#include "postgres/datadir/clone_wal.hpp"
 #include "postgres/format/data_mode.hpp"
 
 using namespace repld;
@@ -35,29 +33,41 @@ mode_t permissions_of(const fs::path& path) {
     return info.st_mode & 0777;
 }
 
+void swap_in(const fs::path& data) {
+    const auto swap = plan_clone_swap(data, {});
+    REQUIRE(swap);
+    REQUIRE(install(*swap));
+    REQUIRE(finish_clone_swap(*swap));
+}
+
 }  // namespace
 
 TEST_CASE("a data directory that is a mount point keeps its place, and what belongs to it") {
     const testing::temporary_directory root;
     const fs::path data = root.path() / "data";
-    const fs::path grown = data / "repld-clone";  // as where it cannot be renamed
+    // As where it cannot be renamed.
+    const datadir_swap swap{data, data / "repld-old-1.DS_Store", data / "repld-clone"};
     fs::create_directories(data / "lost+found");
     CHECK(is_vacant(data).value());
-    write_down(grown / "global/pg_control", "new");
+    write_down(swap.staged / "global/pg_control", "new");
     CHECK(is_vacant(data).value());
-    CHECK(exchange_folders(data, grown, {}).value().empty());
+    REQUIRE(install(swap));
+    REQUIRE(finish_clone_swap(swap));
+    CHECK_FALSE(fs::exists(swap.old));
     CHECK(bytes_in(data / "global/pg_control") == "new");
     CHECK(fs::exists(data / "lost+found"));
     CHECK_FALSE(is_vacant(data).value());
 
-    write_down(grown / "global/pg_control", "newer");
+    write_down(swap.staged / "global/pg_control", "newer");
     write_down(data / "only-here", "");
-    CHECK(exchange_folders(data, grown, {}).value() == data / "repld-old-1.DS_Store");
+    CHECK(free_name_inside(data) == swap.old);
+    REQUIRE(install(swap));
+    REQUIRE(finish_clone_swap(swap));
     CHECK(bytes_in(data / "global/pg_control") == "newer");
-    CHECK(bytes_in(data / "repld-old-1.DS_Store/global/pg_control") == "new");
+    CHECK(bytes_in(swap.old / "global/pg_control") == "new");
     CHECK_FALSE(fs::exists(data / "only-here"));
     CHECK(fs::exists(data / "lost+found"));
-    CHECK_FALSE(fs::exists(grown));
+    CHECK_FALSE(fs::exists(swap.staged));
 }
 
 TEST_CASE("a data directory that is a link to a folder set aside is cloned to where it leads") {
@@ -72,43 +82,23 @@ TEST_CASE("a data directory that is a link to a folder set aside is cloned to wh
     CHECK(clone_place(data) == fs::canonical(disk) / "main.repld-clone");
     REQUIRE(make_clone_place(data, ""));
     write_down(clone_place(data) / "PG_VERSION", "15");
-    REQUIRE(put_clone_in_place(data, {}));
+    swap_in(data);
     CHECK(fs::is_symlink(data));
     CHECK(bytes_in(disk / "main/PG_VERSION") == "15");
 }
 
-TEST_CASE("the old data are made known before new ones come, and again where they go back") {
+TEST_CASE("a first clone leaves no old directories, also with a link made for its WAL") {
     const testing::temporary_directory root;
-    const fs::path data = fs::canonical(root.path()) / "data";
-    const fs::path old = data.string() + ".repld-old-1";
-    write_down(data / "PG_VERSION", "15");
-    REQUIRE(make_clone_place(data, ""));
-    write_down(clone_place(data) / "PG_VERSION", "17");
-    std::vector<fs::path> told;
-    bool free_before = true;
-    result<void> answer;
-    const aside_note note = [&](const fs::path& where) {
-        told.push_back(where);
-        if (where == old) free_before = !fs::exists(data);
-        return answer;
-    };
-    SECTION("they are exchanged") {
-        REQUIRE(put_clone_in_place(data, note));
-        CHECK(told == std::vector<fs::path>{old});
-        CHECK(bytes_in(data / "PG_VERSION") == "17");
-    }
-    SECTION("the note fails") {
-        answer = error{errc::io, "the disk is full"};
-        CHECK_FALSE(put_clone_in_place(data, note));
-        CHECK(told == std::vector<fs::path>{old, data});
-        CHECK(bytes_in(data / "PG_VERSION") == "15");
-    }
-    SECTION("the new data cannot come") {
-        CHECK_FALSE(exchange_folders(data, root.path() / "nothing", note));
-        CHECK(told == std::vector<fs::path>{old, data});
-        CHECK(bytes_in(data / "PG_VERSION") == "15");
-    }
-    CHECK(free_before);
+    const fs::path data = root.path() / "data";
+    fs::create_directories(data);
+    fs::create_symlink(root.path() / "wal", data / "pg_wal");
+    REQUIRE(make_clone_place(data, "restore it"));
+    write_down(clone_place(data) / "pg_wal/0001", "new");
+    REQUIRE(move_wal_out(clone_place(data), staged_wal(data)));
+    swap_in(data);
+    CHECK(bytes_in(root.path() / "wal/0001") == "new");
+    CHECK(fs::read_symlink(data / "pg_wal") == root.path() / "wal");
+    CHECK(list_directory(root.path()).value().size() == 2);
 }
 
 TEST_CASE("nothing is cloned below the mount point of a disk that is not mounted") {
@@ -149,7 +139,7 @@ TEST_CASE("pg_wal on a disk of its own stays there, and the old one keeps its WA
     fs::create_symlink(wal, data / "pg_wal");
     const fs::path copy = clone_place(data);
     REQUIRE(make_clone_place(data, ""));
-    const fs::path grown = growing_wal(data);
+    const fs::path grown = staged_wal(data);
     CHECK(grown == root.path() / "disk/wal.repld-clone");
     const bool by_command = GENERATE(false, true);
     if (by_command) {
@@ -160,12 +150,13 @@ TEST_CASE("pg_wal on a disk of its own stays there, and the old one keeps its WA
         write_down(grown / "0002", "new");
         fs::create_symlink(grown, copy / "pg_wal");
     }
-    REQUIRE(exchange_wal(data, copy));
-    CHECK(fs::read_symlink(copy / "pg_wal") == wal);
-    CHECK(bytes_in(copy / "pg_wal/0002") == "new");
-    CHECK(fs::exists(copy / "pg_wal/archive_status/0002.done") == by_command);
-    CHECK(bytes_in(data / "pg_wal/0001") == "old");
-    CHECK_FALSE(fs::exists(data / "pg_wal/0002"));
+    swap_in(data);
+    const fs::path old = root.path() / "data.repld-old-1";
+    CHECK(fs::read_symlink(data / "pg_wal") == wal);
+    CHECK(bytes_in(data / "pg_wal/0002") == "new");
+    CHECK(fs::exists(data / "pg_wal/archive_status/0002.done") == by_command);
+    CHECK(bytes_in(old / "pg_wal/0001") == "old");
+    CHECK_FALSE(fs::exists(old / "pg_wal/0002"));
 }
 
 TEST_CASE("a copy that is given up leaves no WAL behind") {
@@ -174,9 +165,9 @@ TEST_CASE("a copy that is given up leaves no WAL behind") {
     fs::create_directories(data);
     fs::create_symlink(root.path() / "wal", data / "pg_wal");  // made for the first clone
     CHECK(is_vacant(data).value());
-    write_down(growing_wal(data) / "0001", "half");
+    write_down(staged_wal(data) / "0001", "half");
     REQUIRE(clear_clone_place(data));
-    CHECK_FALSE(fs::exists(growing_wal(data)));
+    CHECK_FALSE(fs::exists(staged_wal(data)));
     CHECK(fs::is_symlink(data / "pg_wal"));
 }
 

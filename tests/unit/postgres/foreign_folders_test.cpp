@@ -1,4 +1,4 @@
-#include "postgres/datadir/foreign_folders.hpp"
+#include "postgres/datadir/layout.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>

@@ -6,7 +6,7 @@
 #include "held_process.hpp"
 
 #include "platform/boottime.hpp"
-#include "postgres/datadir/foreign_folders.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/rewind/rewind.hpp"
 #include "postgres/rewind/rewind_fetch.hpp"
