@@ -28,13 +28,6 @@ bool is_old_data(const fs::path& folder, int version, const mark_owner& owner) {
            (*mark)->owner.cluster == owner.cluster && (*mark)->owner.identity == owner.identity;
 }
 
-result<void> remove_tree(const fs::path& path) {
-    std::error_code failed;
-    fs::remove_all(path, failed);
-    if (failed) return platform::path_error("remove directory", path, failed);
-    return {};
-}
-
 // In one location every server has the folder of its version; a clone has set the whole aside.
 result<void> remove_in_tablespace(const fs::path& location, int version) {
     if (location.filename().string().starts_with(old_prefix)) return remove_tree(location);
