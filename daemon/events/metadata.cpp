@@ -90,7 +90,7 @@ task<void> metadata_keeper::write() {
     if (!writer_.is_connected() && !here_.server->last().by_files)
         recreated = co_await recreate_database();
     if (here_.state() == nullptr) co_return;
-    auto& events = here_.notes.events();
+    auto& events = here_.notes.pending();
     while (!events.empty()) {
         writer_.add_event(std::move(events.front()));
         events.pop_front();
@@ -115,7 +115,7 @@ task<void> metadata_keeper::write() {
 // Events of this node reach the schema through the leader.
 void metadata_keeper::hand_over_events() {
     writer_.disconnect();
-    auto& events = here_.notes.events();
+    auto& events = here_.notes.pending();
     auto waiting = writer_.take_events();
     events.insert(events.begin(), std::make_move_iterator(waiting.begin()),
                   std::make_move_iterator(waiting.end()));

@@ -30,7 +30,7 @@ bool is_wanted(const schema::event_row& event, const schema::event_filter& filte
 
 task<json> api_node_events(node_parts& here, command_call) {
     json events = json::array();
-    for (const schema::event_row& e : here.notes.events()) events.push_back(encode_event(e));
+    for (const schema::event_row& e : here.notes.pending()) events.push_back(encode_event(e));
     co_return answer({{"events", std::move(events)}});
 }
 
@@ -45,7 +45,7 @@ task<unwritten_events> gather_unwritten(node_parts& here) {
         work.push_back(ask_for_unwritten(here, m.id));
     }
     const auto told = co_await all_of(std::move(work));
-    const auto& own = here.notes.events();
+    const auto& own = here.notes.pending();
     all.rows.assign(own.begin(), own.end());
     const json::json_pointer place("/result/events");
     for (std::size_t i = 0; i < asked.size(); ++i) {

@@ -3,20 +3,23 @@
 // perform.
 #pragma once
 
-#include "async/asio.hpp"
+#include "services/health.hpp"
+#include "services/host.hpp"
+#include "services/server.hpp"
 
 namespace repld {
 
-class local_node;
-
 class limit_override_watch {
 public:
-    explicit limit_override_watch(local_node& here);
+    limit_override_watch(host_service& host, server_service& server, health_monitor& health)
+        : host_(host), server_(server), health_(health), timer_(host.loop) {}
     task<void> run();
     void stop() { timer_.cancel(); }
 
 private:
-    local_node& here_;
+    host_service& host_;
+    server_service& server_;
+    health_monitor& health_;
     asio::steady_timer timer_;
 };
 

@@ -129,10 +129,10 @@ void node_daemon::on_peer_message(node_id from, const json& body) {
         // The leader writes the events of all nodes to the schema and shows them on the page.
         if (!node_.leads()) return;
         auto row = decode_event(from, *told);
-        node_.notes.hear(row);
+        node_.notes.add_remote(row);
         node_.metadata.add_event(std::move(row));
     } else if (const auto fact = body.find("told"); fact != body.end()) {
-        node_.notes.hooks().hear(from, *fact);
+        node_.event_hooks->hear(from, *fact);
     } else if (const auto addresses = body.find("addresses"); addresses != body.end()) {
         node_.peers.receive_addresses(*addresses);
     }
@@ -165,7 +165,7 @@ void node_daemon::core_changed(const node_view& now) {
         }
     }
     // A witness has no loop for its few events. The next heartbeat comes by here.
-    if (!node_.server && !node_.notes.events().empty()) node_.metadata.hand_over_events();
+    if (!node_.server && !node_.notes.pending().empty()) node_.metadata.hand_over_events();
     // A change that people see does not wait for the next interval.
     const std::string key =
         now.role + std::to_string(now.leader) + (now.writable ? "w" : "") +

@@ -84,33 +84,6 @@ std::optional<error> why_not_meant(const config::host_config& now, const config:
 
 }  // namespace
 
-nlohmann::json encode(const std::vector<host_trouble>& troubles) {
-    auto list = nlohmann::json::array();
-    for (const auto& one : troubles) {
-        list.push_back({{"text", one.text}, {"hint", one.hint}});
-        if (!one.check.empty()) list.back()["check"] = one.check;
-    }
-    return list;
-}
-
-std::vector<host_trouble> decode_troubles(const nlohmann::json& list) {
-    std::vector<host_trouble> troubles;
-    if (!list.is_array()) return troubles;
-    for (const auto& one : list)
-        if (auto text = text_in(one, "text"); !text.empty())
-            troubles.push_back({std::move(text), text_in(one, "hint"), text_in(one, "check")});
-    return troubles;
-}
-
-// Makes one line of an error that may have several.
-host_trouble trouble_of(const error& e) {
-    std::string text = e.message + (e.detail.empty() ? "" : ": " + e.detail);
-    while (!text.empty() && (text.back() == '.' || text.back() == '\n')) text.pop_back();
-    for (std::size_t at = text.find('\n'); at != std::string::npos; at = text.find('\n', at))
-        text.replace(at, 1, "; ");
-    return {std::move(text), e.hint};
-}
-
 result<config::host_config> load_config(const std::filesystem::path& file) {
     return load_checked(file, postgres::check_conninfo);
 }

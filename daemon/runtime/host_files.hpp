@@ -13,20 +13,9 @@
 #include "core/durable_state.hpp"
 #include "core/result.hpp"
 #include "net/certificate.hpp"
+#include "services/node_status.hpp"
 
 namespace repld {
-
-// A problem on a host that a person has to solve, although its node works. Daemons tell each other.
-struct host_trouble {
-    std::string text{};
-    std::string hint{};
-    std::string check{};  // the name under which doctor tells it; empty: "configuration"
-    bool operator==(const host_trouble&) const = default;
-};
-[[nodiscard]] nlohmann::json encode(const std::vector<host_trouble>& troubles);
-// Nothing where the field is missing or of another kind: an earlier daemon tells none.
-[[nodiscard]] std::vector<host_trouble> decode_troubles(const nlohmann::json& list);
-[[nodiscard]] host_trouble trouble_of(const error& e);
 
 // The file, completed with the defaults of this host. An error lists all mistakes of the file.
 [[nodiscard]] result<config::host_config> load_config(const std::filesystem::path& file);

@@ -70,13 +70,12 @@ local_node::local_node(asio::io_context& event_loop, daemon_start start, logging
                        node_hooks hooks)
     : loop(event_loop),
       shared(start.shared),
-      disk(async::disk_worker::last_limit, shared_threads()),
       config(std::move(start.config)),
-      log(logger),
       proofs(std::move(start.secrets), std::move(start.certificate)),
-      process{std::move(start.machine_id), std::move(start.program_version),
-              platform::random_nonce(), platform::boot_now()},
-      notes(logger, config.node.id),
+      events_(logger, config.node.id),
+      host_(make_host_service(*this,
+                              {std::move(start.machine_id), std::move(start.program_version),
+                               platform::random_nonce(), platform::boot_now(), shared_threads()})),
       guard(std::move(start.guard)),
       core(loop.get_executor(),
            shared != nullptr ? shared->alarms : std::make_shared<boot_alarms>(loop.get_executor()),
@@ -88,7 +87,8 @@ local_node::local_node(asio::io_context& event_loop, daemon_start start, logging
       leaving(hooks.ending.leaving),
       stopped(hooks.ending.stopped),
       answer_(hooks.answer) {
-    notes.begin_hooks(loop.get_executor(), config.hooks, around_hooks());
+    event_hooks.emplace(loop.get_executor(), config.hooks, around_hooks());
+    notes.subscribe([this](const schema::event_row& row) { event_hooks->tell(row); });
     for (const std::string& warning : config.warnings) log.warning(warning);
     if (config.postgres) make_server(hooks);
 }
@@ -98,6 +98,7 @@ hook_surroundings local_node::around_hooks() {
     around.self = config.node.id;
     around.led = config.postgres && state() != nullptr && state()->leader == config.node.id;
     around.state = [this] { return state(); };
+    around.tell = [this](const note& n) { notes.record_quietly(n); };
     around.tell_others = [this](const json& body) { tell_others(body); };
     return around;
 }
@@ -117,7 +118,7 @@ core_effects local_node::effects_for(const node_hooks& hooks) {
     effects.tell = [this](const note& n) { tell(n); };
     effects.changed = [this, more = hooks.core_changed] {
         const node_view now = core.core().view();
-        notes.hooks().look(leads(), now.writable, core.core().server().state);
+        event_hooks->look(leads(), now.writable, core.core().server().state);
         without_leader.look(now.leader != 0, platform::boot_now());
         more(now);
         changes.notify();
@@ -135,7 +136,7 @@ core_effects local_node::effects_for(const node_hooks& hooks) {
                          [this](fence_command_done d) { core.feed(std::move(d)); });
     };
     effects.ask_owner = [this](const judge_promotion& j) {
-        notes.hooks().judge([this, j](promotion_verdict verdict, std::string text) {
+        event_hooks->judge([this, j](promotion_verdict verdict, std::string text) {
             core.feed(promotion_judged{j.question, verdict, std::move(text)});
         });
     };

@@ -16,6 +16,7 @@
 #include "config/upgraded_values.hpp"
 #include "core_host.hpp"
 #include "guard_host.hpp"
+#include "hooks/hook_host.hpp"
 #include "logging/log.hpp"
 #include "net/peer_mesh.hpp"
 #include "operations/join/joining.hpp"
@@ -23,11 +24,11 @@
 #include "security/proofs.hpp"
 #include "server/archive_keeper.hpp"
 #include "server/server_host.hpp"
+#include "service_adapters.hpp"
 #include "services/change_signal.hpp"
 #include "services/common_beat.hpp"
 #include "services/connection_strings.hpp"
 #include "services/health.hpp"
-#include "services/journal.hpp"
 #include "services/leader_absence.hpp"
 #include "services/task_health.hpp"
 #include "shared_process.hpp"
@@ -83,7 +84,7 @@ public:
     [[nodiscard]] node_id leader() const { return core.core().view().leader; }
     [[nodiscard]] duration interval() const;
     [[nodiscard]] std::string quoted_name(node_id of) const;
-    void tell(const note& n) { notes.tell(n); }
+    void tell(const note& n) { notes.record(n); }
     // Sends it to each other member with a link.
     void tell_others(json body);
 
@@ -121,25 +122,39 @@ public:
 
     asio::io_context& loop;
     const shared_process* const shared;  // see daemon_start
-    async::disk_worker disk;             // small writes that no decision waits for
     config::host_config config;
-    logging::logger& log;
     host_proofs proofs;
-    const connection_strings conninfo{*this};
-    const struct process_facts {
-        std::string machine_id;
-        std::string program_version;
-        nonce id;
-        boot_time started;
-    } process;
-    journal notes;
-    health_monitor health{log, platform::boot_now};
+
+private:
+    const std::unique_ptr<cluster_service> cluster_ = make_cluster_service(*this);
+    const std::unique_ptr<peer_service> peers_ = make_peer_service(*this);
+    const std::unique_ptr<server_service> server_ =
+        config.postgres ? make_server_service(*this) : nullptr;
+    event_service events_;
+
+public:
+    const connection_strings conninfo{config, *cluster_, server_.get(),
+                                      [this] { return proofs.secrets().passfile(); }};
+
+private:
+    const std::unique_ptr<host_service> host_;
+
+public:
+    const node_services services{*cluster_, *peers_, events_, *host_, server_.get()};
+    // Parts of the services, for code that does not use those yet.
+    async::disk_worker& disk = host_->disk;
+    const process_facts& process = host_->process;
+    common_beat& beat = host_->beat;
+    logging::logger& log = events_.log;
+    event_history& notes = events_.history;
+    health_monitor& health = events_.health;
+    change_signal& changes = cluster_->changes;
+
     task_health task_outcomes{health};
     bool host_shuts_down = false;  // announced in the status (R21)
     join_state joining;
     leader_absence without_leader{process.started};
-    change_signal changes;  // of the core, and of other values that coroutines wait for
-    common_beat beat;       // of the heartbeats
+    std::optional<hook_host> event_hooks;
     std::unique_ptr<guard_host> guard;
     core_host core;
     std::optional<server_host> server;  // none: a witness

@@ -29,7 +29,9 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
                 if (m.role == node_role::data) names[m.id] = m.name;
         return names;
     };
-    context.whose_server = [this](const std::string& text) { return conninfo.owner_of(text); };
+    context.whose_server = [this](const std::string& text) {
+        return conninfo.owner_of(text, joining.from());
+    };
     context.policy = [this] { return state() ? state()->settings.rejoin : rejoin_policy::follow; };
     context.unsent_wal = [this](node_id source, wal_position from, duration limit) {
         return ask_for_wal(source, from, limit);

@@ -37,7 +37,9 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
       upgrade(*this),
       after_upgrade(*this),
       trial(*this),
-      late_pauses(*this, [this](nonce work) { return needs_pause(work); }) {}
+      late_pauses(*this, [this](nonce work) { return needs_pause(work); }) {
+    health.add_source([this] { return host_troubles(); });
+}
 
 node_parts::~node_parts() = default;
 
@@ -56,7 +58,8 @@ void node_parts::start_loops() {
     run(planned.run());
     run(trials.run());
     run(clients.run());
-    run(limit_overrides.run());
+    limit_overrides.emplace(services.host, *services.server, health);
+    run(limit_overrides->run());
     run(poolers.run());
     run(inquiry.run());
     run(upgrade.finish());
@@ -74,7 +77,7 @@ void node_parts::stop_loops() {
     late_pauses.stop();
     trials.stop();
     clients.stop();
-    limit_overrides.stop();
+    if (limit_overrides) limit_overrides->stop();
     files.soon();
     login.soon();
     http.stop();
@@ -88,12 +91,6 @@ task<bool> node_parts::needs_pause(nonce work) {
     if (upgrade.needs_pause(work) || restores->replacing) co_return true;
     const auto note = co_await restores->note();
     co_return !note || (note->has_value() && needs_its_pause(**note, work));
-}
-
-std::vector<host_trouble> node_parts::troubles() const {
-    std::vector<host_trouble> all = host_troubles();
-    for (host_trouble& one : health.problems()) all.push_back(std::move(one));
-    return all;
 }
 
 std::vector<host_trouble> node_parts::host_troubles() const {

@@ -44,7 +44,7 @@ public:
     void stop_loops();
 
     // Every problem of this node, for all reports: those of `health`, and host_troubles().
-    [[nodiscard]] std::vector<host_trouble> troubles() const;
+    [[nodiscard]] std::vector<host_trouble> troubles() const { return health.problems(); }
     // Problems with this host's files, addresses and logins.
     [[nodiscard]] std::vector<host_trouble> host_troubles() const;
     // R34: whether an upgrade or a restore on this host needs the pause with that number, or may
@@ -64,7 +64,7 @@ public:
     asked_switchovers asked;
     follow_trials trials;
     client_network_watch clients{*this};
-    limit_override_watch limit_overrides{*this};
+    std::optional<limit_override_watch> limit_overrides;
     pooler_keeper poolers;
     const std::unique_ptr<restore_host> restores;
     http_host http;

@@ -3,31 +3,30 @@
 #include "config/server_files.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/session_settings.hpp"
-#include "runtime/local_node.hpp"
 
 namespace repld {
 
 std::string connection_strings::upstream(node_id of) const {
-    const member* m = here_.state() ? here_.state()->find(of) : nullptr;
+    const member* m = cluster_.find(of);
     return m == nullptr || m->conninfo.empty() ? std::string() : streaming(m->conninfo);
 }
 
 std::string connection_strings::streaming(const std::string& theirs) const {
     auto parsed = known_.parse(theirs);
     if (!parsed) return {};
-    const auto own =
-        known_.parse(here_.config.postgres ? here_.config.postgres->conninfo : std::string());
+    const auto own = known_.parse(config_.postgres ? config_.postgres->conninfo : std::string());
     if (own) parsed = postgres::with_own_files(std::move(*parsed), *own);
-    parsed->set("application_name", here_.config.node.name);
+    parsed->set("application_name", config_.node.name);
     parsed->remove("fallback_application_name");
     // repld's own passfile has the present password; the member's conninfo may name an older file.
-    if (const std::string passfile = here_.proofs.secrets().passfile(); !passfile.empty())
+    if (const std::string passfile = passfile_(); !passfile.empty())
         parsed->set("passfile", passfile);
     parsed->set_default("connect_timeout", "2");
     return parsed->to_string();
 }
 
-node_id connection_strings::owner_of(const std::string& primary_conninfo) const {
+node_id connection_strings::owner_of(const std::string& primary_conninfo,
+                                     const std::pair<node_id, std::string>& joins_from) const {
     if (primary_conninfo.empty()) return 0;
     const auto theirs = known_.parse(primary_conninfo);
     if (!theirs) return UINT32_MAX;
@@ -37,32 +36,30 @@ node_id connection_strings::owner_of(const std::string& primary_conninfo) const 
                own->get("hostaddr") == theirs->get("hostaddr") &&
                own->get("port").value_or("5432") == theirs->get("port").value_or("5432");
     };
-    if (here_.state() == nullptr)
-        return same(here_.joining.from().second) ? here_.joining.from().first : UINT32_MAX;
-    for (const member& m : here_.state()->members)
+    if (cluster_.state() == nullptr) return same(joins_from.second) ? joins_from.first : UINT32_MAX;
+    for (const member& m : cluster_.state()->members)
         if (same(m.conninfo)) return m.id;
     return UINT32_MAX;
 }
 
 std::string connection_strings::local() const {
-    if (!here_.config.postgres->local_conninfo.empty())
-        return here_.config.postgres->local_conninfo;
+    if (!config_.postgres->local_conninfo.empty()) return config_.postgres->local_conninfo;
     // Asked each time: the server may have been cloned or moved since.
-    const auto found = config::find_local_conninfo(here_.config.postgres->data_directory);
+    const auto found = config::find_local_conninfo(config_.postgres->data_directory);
     return found ? *found : std::string();
 }
 
 std::string connection_strings::own_session() const {
     auto parsed = postgres::conninfo::parse(local());
     if (!parsed || parsed->entries().empty()) return local();
-    postgres::log_in_plainly(*parsed, here_.server->last().server_version / 10000);
+    postgres::log_in_plainly(*parsed, server_->last().server_version / 10000);
     return parsed->to_string();
 }
 
 std::string connection_strings::metadata() const {
     // Connects as the local superuser, to the metadata database that the remote conninfo names.
     std::string database = "repld";
-    if (const auto own = postgres::conninfo::parse(here_.config.postgres->conninfo))
+    if (const auto own = postgres::conninfo::parse(config_.postgres->conninfo))
         database = own->get("dbname").value_or(database);
     const std::string way_in = own_session();
     auto parsed = postgres::conninfo::parse(way_in);
@@ -72,8 +69,8 @@ std::string connection_strings::metadata() const {
 }
 
 std::string connection_strings::remote_role() const {
-    if (here_.config.postgres)
-        if (const auto own = postgres::conninfo::parse(here_.config.postgres->conninfo))
+    if (config_.postgres)
+        if (const auto own = postgres::conninfo::parse(config_.postgres->conninfo))
             return own->get("user").value_or("repld");
     return "repld";
 }

@@ -1,26 +1,33 @@
-// Connection strings of this node's server and of others, and the member behind one. Each is made
-// anew: settings, members and the server's own files may have changed.
+// Connection strings of this node's server and of others, and the member behind one. Each is built
+// on demand: settings, members and the server's own files may have changed.
 #pragma once
 
+#include <functional>
 #include <string>
+#include <utility>
 
-#include "core/types.hpp"
+#include "config/host_config.hpp"
 #include "postgres/client/conninfo.hpp"
+#include "services/cluster.hpp"
+#include "services/server.hpp"
 
 namespace repld {
 
-class local_node;
-
 class connection_strings {
 public:
-    explicit connection_strings(const local_node& here) : here_(here) {}
+    // `server`: null on a witness. `passfile`: the path of repld's own, empty if there is none.
+    connection_strings(const config::host_config& config, const cluster_service& cluster,
+                       const server_service* server, std::function<std::string()> passfile)
+        : config_(config), cluster_(cluster), server_(server), passfile_(std::move(passfile)) {}
 
     // To stream from this member. Empty: it is not known.
     [[nodiscard]] std::string upstream(node_id of) const;
     // A server's own conninfo as this node uses it to stream from it.
     [[nodiscard]] std::string streaming(const std::string& theirs) const;
-    // 0: an empty one; UINT32_MAX: no member's.
-    [[nodiscard]] node_id owner_of(const std::string& primary_conninfo) const;
+    // 0: an empty one; UINT32_MAX: no member's. `joins_from`: the only member that a joining
+    // node knows, with its conninfo.
+    [[nodiscard]] node_id owner_of(const std::string& primary_conninfo,
+                                   const std::pair<node_id, std::string>& joins_from) const;
 
     // The server of this node, as its superuser.
     [[nodiscard]] std::string local() const;
@@ -32,8 +39,11 @@ public:
     [[nodiscard]] std::string remote_role() const;
 
 private:
-    const local_node& here_;
-    mutable postgres::conninfo_memory known_{};  // each look at the server needs them
+    const config::host_config& config_;
+    const cluster_service& cluster_;
+    const server_service* server_;
+    std::function<std::string()> passfile_;
+    mutable postgres::conninfo_memory known_{};  // each observation of the server needs them
 };
 
 }  // namespace repld

@@ -50,9 +50,16 @@ void health_monitor::set(const std::string& source, std::vector<host_trouble> fi
     known = std::move(findings);
 }
 
+std::vector<host_trouble> health_monitor::from_sources() const {
+    std::vector<host_trouble> all;
+    for (const auto& source : sources_)
+        for (host_trouble& one : source()) all.push_back(std::move(one));
+    return all;
+}
+
 std::vector<host_trouble> health_monitor::problems() const {
     const boot_time now = clock_();
-    std::vector<host_trouble> all;
+    std::vector<host_trouble> all = from_sources();
     for (const auto& [source, found] : findings_) all.insert(all.end(), found.begin(), found.end());
     for (const auto& [action, one] : failures_)
         if (one.last - one.first >= grace && !one.has_expired(now)) all.push_back(one.problem);

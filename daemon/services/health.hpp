@@ -1,5 +1,5 @@
 // The work that this daemon keeps failing at. Loops and server tasks report the outcome of each
-// attempt here; node_parts::troubles() takes it to `cluster show`, `doctor`, `node check`,
+// attempt here; problems() takes it to `cluster show`, `doctor`, `node check`,
 // repld.status and the metrics. Event loop only.
 #pragma once
 
@@ -11,7 +11,7 @@
 #include "core/result.hpp"
 #include "core/time.hpp"
 #include "logging/log.hpp"
-#include "runtime/host_files.hpp"
+#include "services/node_status.hpp"
 
 namespace repld {
 
@@ -51,6 +51,13 @@ public:
     // they are problems at once, and until they are replaced.
     void set(const std::string& source, std::vector<host_trouble> findings);
 
+    // For features that keep their own list of problems: `source` is asked each time.
+    void add_source(std::function<std::vector<host_trouble>()> source) {
+        sources_.push_back(std::move(source));
+    }
+    [[nodiscard]] std::vector<host_trouble> from_sources() const;
+
+    // Every problem of this node.
     [[nodiscard]] std::vector<host_trouble> problems() const;
 
 private:
@@ -66,6 +73,7 @@ private:
     std::function<boot_time()> clock_;
     std::map<std::string, failure> failures_;
     std::map<std::string, std::vector<host_trouble>> findings_;
+    std::vector<std::function<std::vector<host_trouble>()>> sources_;
 };
 
 }  // namespace repld

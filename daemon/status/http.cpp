@@ -167,7 +167,7 @@ metrics_facts own_metrics(const node_parts& here, const health_facts& own) {
 // longer.
 json last_events(const node_parts& here) {
     json events = json::array();
-    std::vector<schema::event_row> lately(here.notes.lately().rbegin(), here.notes.lately().rend());
+    std::vector<schema::event_row> lately(here.notes.recent().rbegin(), here.notes.recent().rend());
     // While there is no leader, the events of other nodes come late.
     std::stable_sort(lately.begin(), lately.end(),
                      [](const auto& a, const auto& b) { return a.time > b.time; });

@@ -5,7 +5,7 @@
 
 #include "core/cluster_state.hpp"
 #include "core/node.hpp"
-#include "status/status_message.hpp"
+#include "services/node_status.hpp"
 
 namespace repld {
 

@@ -13,7 +13,7 @@
 
 #include "core/cluster_state.hpp"
 #include "core/time.hpp"
-#include "status/status_message.hpp"
+#include "services/node_status.hpp"
 
 namespace repld {
 

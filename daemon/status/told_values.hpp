@@ -1,44 +1,4 @@
-// Values as they are told to people and scripts.
+// Moved.
 #pragma once
 
-#include <string>
-
-#include "core/server.hpp"
-#include "core/time.hpp"
-#include "net/rpc.hpp"
-
-namespace repld {
-
-[[nodiscard]] inline double seconds(duration d) {
-    return static_cast<double>(d.count()) / 1e9;
-}
-
-[[nodiscard]] inline double rounded(double value, double step) {
-    return static_cast<double>(static_cast<std::int64_t>(value / step + 0.5)) * step;
-}
-
-[[nodiscard]] inline std::string whole(double number) {
-    return std::to_string(static_cast<long long>(number));
-}
-
-// The state of a server, as one word for tables.
-[[nodiscard]] inline std::string server_word(server_state state) {
-    switch (state) {
-        case server_state::none:
-        case server_state::standby:
-        case server_state::primary: return "running";
-        case server_state::unknown: return "unknown";
-        case server_state::stopped: return "stopped";
-        case server_state::orphaned: return "failed";
-        case server_state::starting: return "starting";
-    }
-    return "unknown";
-}
-
-// A step of an operation, for the caller that waits for it.
-inline void report(const net::progress_sink& progress, const std::string& step,
-                   const std::string& text) {
-    if (progress) progress({{"step", step}, {"text", text}});
-}
-
-}  // namespace repld
+#include "services/reporting.hpp"

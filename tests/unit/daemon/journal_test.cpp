@@ -1,4 +1,4 @@
-#include "services/journal.hpp"
+#include "services/event_history.hpp"
 
 #include <string>
 #include <vector>
@@ -16,9 +16,9 @@ using event_names = std::vector<std::string>;
 TEST_CASE("events go to the leader in their order, and stay where it cannot be reached") {
     const logging::options quiet{logging::level::error, logging::format::text};
     logging::logger log(quiet);
-    journal notes(log, 9);
+    event_history notes(log, 9);
     for (const char* name : {"clock_jump", "", "hook", "state_readmitted"})
-        notes.tell({severity::notice, name, "as it is", {}});
+        notes.record({severity::notice, name, "as it is", {}});
     event_names told;
     std::size_t reached = 0;
     const auto send = [&](const schema::event_row& row) {
@@ -28,14 +28,14 @@ TEST_CASE("events go to the leader in their order, and stay where it cannot be r
         return true;
     };
     notes.hand_over(send);
-    CHECK(notes.events().size() == 3);  // a note without a name is no event
+    CHECK(notes.pending().size() == 3);  // a note without a name is no event
     reached = 2;
     notes.hand_over(send);
     CHECK(told == event_names{"clock_jump", "hook"});
-    CHECK(notes.events().size() == 1);
+    CHECK(notes.pending().size() == 1);
     reached = 9;
     notes.hand_over(send);
     notes.hand_over(send);
     CHECK(told == event_names{"clock_jump", "hook", "state_readmitted"});
-    CHECK(notes.lately().size() == 3);
+    CHECK(notes.recent().size() == 3);
 }

@@ -1,4 +1,4 @@
-#include "services/journal.hpp"
+#include "services/event_history.hpp"
 
 #include <utility>
 
@@ -9,9 +9,9 @@ namespace repld {
 
 namespace {
 
-constexpr std::size_t events_max = 200;
+constexpr std::size_t pending_max = 200;
 constexpr std::size_t decisions_max = 64;
-constexpr std::size_t lately_max = 30;
+constexpr std::size_t recent_max = 30;
 
 logging::level level_of(severity s) {
     switch (s) {
@@ -25,14 +25,7 @@ logging::level level_of(severity s) {
 
 }  // namespace
 
-void journal::begin_hooks(const asio::any_io_executor& executor, config::hooks_section hooks,
-                          hook_surroundings around) {
-    // The result of a hook is no decision of this node, and runs no further hook.
-    around.tell = [this](const note& n) { write(n); };
-    hooks_.emplace(executor, std::move(hooks), std::move(around));
-}
-
-void journal::tell(const note& n) {
+void event_history::record(const note& n) {
     decisions_.push_back({platform::boot_now(), n});
     if (n.name == "cluster_created" || n.name == "elected" || n.name == "promoted" ||
         n.name == "took_over")
@@ -41,14 +34,14 @@ void journal::tell(const note& n) {
     if (n.name == "switchover_undone") switchover_undone_ = n.text;
     if (decisions_.size() > decisions_max) decisions_.pop_front();
     const schema::event_row* row = write(n);
-    if (row != nullptr && hooks_) hooks_->tell(*row);
+    if (row != nullptr && listener_) listener_(*row);
 }
 
-void journal::hand_over(const std::function<bool(const schema::event_row&)>& send) {
-    while (!events_.empty() && send(events_.front())) events_.pop_front();
+void event_history::hand_over(const std::function<bool(const schema::event_row&)>& send) {
+    while (!pending_.empty() && send(pending_.front())) pending_.pop_front();
 }
 
-const schema::event_row* journal::write(const note& n) {
+const schema::event_row* event_history::write(const note& n) {
     logging::fields fields;
     for (const auto& [key, value] : n.evidence) fields.push_back({key, value});
     log_.log(level_of(n.level), n.text, fields);
@@ -61,15 +54,15 @@ const schema::event_row* journal::write(const note& n) {
     row.details = logging::redact(n.text);
     row.evidence = schema::evidence_json(n.evidence);
     remember(row);
-    events_.push_back(std::move(row));
-    if (events_.size() > events_max) events_.pop_front();
-    return &events_.back();
+    pending_.push_back(std::move(row));
+    if (pending_.size() > pending_max) pending_.pop_front();
+    return &pending_.back();
 }
 
-void journal::remember(schema::event_row row) {
+void event_history::remember(schema::event_row row) {
     row.evidence.clear();
-    lately_.push_back(std::move(row));
-    if (lately_.size() > lately_max) lately_.pop_front();
+    recent_.push_back(std::move(row));
+    if (recent_.size() > recent_max) recent_.pop_front();
 }
 
 }  // namespace repld

@@ -1,6 +1,4 @@
-#include "status/status_message.hpp"
-
-#include "checks/server_facts.hpp"
+#include "services/node_status.hpp"
 
 namespace repld {
 
@@ -65,6 +63,11 @@ struct status_reader {
     }
 };
 
+std::string string_field(const json& object, const char* key) {
+    const auto found = object.find(key);
+    return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
+}
+
 json encode_waiting(const std::vector<waiting_switchover>& waiting) {
     json list = json::array();
     for (const waiting_switchover& one : waiting)
@@ -76,12 +79,40 @@ std::vector<waiting_switchover> decode_waiting(const json& list) {
     std::vector<waiting_switchover> waiting;
     if (!list.is_array()) return waiting;
     for (const json& one : list)
-        if (const json& to = member_of(one, "to"); to.is_number_unsigned())
-            waiting.push_back({to.get<node_id>(), text_in(one, "by"), text_in(one, "until")});
+        if (const auto to = one.find("to"); to != one.end() && to->is_number_unsigned())
+            waiting.push_back(
+                {to->get<node_id>(), string_field(one, "by"), string_field(one, "until")});
     return waiting;
 }
 
 }  // namespace
+
+json encode(const std::vector<host_trouble>& troubles) {
+    json list = json::array();
+    for (const host_trouble& one : troubles) {
+        list.push_back({{"text", one.text}, {"hint", one.hint}});
+        if (!one.check.empty()) list.back()["check"] = one.check;
+    }
+    return list;
+}
+
+std::vector<host_trouble> decode_troubles(const json& list) {
+    std::vector<host_trouble> troubles;
+    if (!list.is_array()) return troubles;
+    for (const json& one : list)
+        if (auto text = string_field(one, "text"); !text.empty())
+            troubles.push_back(
+                {std::move(text), string_field(one, "hint"), string_field(one, "check")});
+    return troubles;
+}
+
+host_trouble trouble_of(const error& e) {
+    std::string text = e.message + (e.detail.empty() ? "" : ": " + e.detail);
+    while (!text.empty() && (text.back() == '.' || text.back() == '\n')) text.pop_back();
+    for (std::size_t at = text.find('\n'); at != std::string::npos; at = text.find('\n', at))
+        text.replace(at, 1, "; ");
+    return {std::move(text), e.hint};
+}
 
 json encode(const node_status& s) {
     json body = {
@@ -101,7 +132,7 @@ std::optional<node_status> decode_status(const json& body) {
         each_field(s, reader);
         s.troubles = decode_troubles(body.value("troubles", json()));
         reader.optional("shutting_down", s.shutting_down);
-        s.waiting = decode_waiting(member_of(body, "waiting"));
+        s.waiting = decode_waiting(body.value("waiting", json()));
         if (const auto age = body.find("replay_age_seconds"); age != body.end() && !age->is_null())
             s.replay_age_seconds = age->get<double>();
         return s;

@@ -1,0 +1,60 @@
+// The cluster as this node's core knows it. Event loop only.
+#pragma once
+
+#include <string>
+
+#include "async/asio.hpp"
+#include "core/node.hpp"
+#include "services/change_signal.hpp"
+
+namespace repld {
+
+class cluster_service {
+public:
+    using core_request = decltype(operator_request::what);
+
+    cluster_service() = default;
+    cluster_service(const cluster_service&) = delete;
+    cluster_service& operator=(const cluster_service&) = delete;
+    virtual ~cluster_service() = default;
+
+    [[nodiscard]] virtual node_id id() const = 0;
+    // Null: this node is in no cluster yet. Invalid after the next co_await.
+    [[nodiscard]] virtual const cluster_state* state() const = 0;
+    [[nodiscard]] virtual node_view view() const = 0;
+    [[nodiscard]] virtual const durable_state& durable() const = 0;
+    [[nodiscard]] virtual bool leads() const = 0;
+    // For the rare questions: may_start(), outlook(), report(), why_not_force().
+    [[nodiscard]] virtual const node& core() const = 0;
+    // This node's entry in the list of members, according to repld.yaml.
+    [[nodiscard]] virtual member own_member() const = 0;
+    // The refusal for a command that needs a cluster.
+    [[nodiscard]] virtual error not_in_a_cluster() const = 0;
+
+    // Waits for the core's reply. errc::timed_out after `limit`: it may still be committed.
+    virtual task<result<void>> request(core_request what, duration limit) = 0;
+    virtual void feed(event e) = 0;
+
+    // 0: none is known.
+    [[nodiscard]] node_id leader() const { return view().leader; }
+    // Null: no such member, or no cluster.
+    [[nodiscard]] const member* find(node_id of) const {
+        return state() != nullptr ? state()->find(of) : nullptr;
+    }
+    [[nodiscard]] bool is_member() const { return find(id()) != nullptr; }
+    [[nodiscard]] std::string quoted_name(node_id of) const {
+        return repld::quoted_name(state(), of);
+    }
+    // Between two heartbeats.
+    [[nodiscard]] duration interval() const {
+        return state() != nullptr ? state()->settings.heartbeat_interval
+                                  : cluster_settings{}.heartbeat_interval;
+    }
+    // Lets the core see the current time, so that a lease that has just expired counts (R12).
+    void advance_clock() { feed(tick{platform::realtime_since_epoch()}); }
+
+    // Notified after each step of the core and each message from a peer.
+    change_signal changes;
+};
+
+}  // namespace repld

@@ -1,0 +1,84 @@
+// The status that nodes send each other.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include <nlohmann/json.hpp>
+
+#include "core/result.hpp"
+#include "core/types.hpp"
+
+namespace repld {
+
+// A problem on a host that an operator has to solve, although its node works.
+struct host_trouble {
+    std::string text{};
+    std::string hint{};
+    std::string check{};  // its name in `doctor`; empty: "configuration"
+    bool operator==(const host_trouble&) const = default;
+};
+[[nodiscard]] nlohmann::json encode(const std::vector<host_trouble>& troubles);
+// Skips what is malformed. Older daemons send no list.
+[[nodiscard]] std::vector<host_trouble> decode_troubles(const nlohmann::json& list);
+// Makes one line of an error that may have several.
+[[nodiscard]] host_trouble trouble_of(const error& e);
+
+// A switchover that has been requested and has not begun.
+struct waiting_switchover {
+    node_id to = 0;
+    std::string by{};
+    std::string until{};  // what it waits for; empty: its checks
+    bool operator==(const waiting_switchover&) const = default;
+};
+
+struct node_status {
+    node_id id = 0;
+    std::string role;   // primary, standby, witness
+    std::string state;  // running, stopped, starting, rewinding, fenced, ...
+    std::string reason;
+    node_id upstream = 0;
+    bool streaming = false;
+    bool writable = false;
+    timeline_id timeline = 0;
+    lsn receive{};
+    lsn replay{};
+    double lag_seconds = 0.0;
+    // Since the commit of the last transaction that was replayed.
+    std::optional<double> replay_age_seconds;
+    term_number term = 0;
+    node_id leader = 0;
+    int server_version = 0;
+    std::string program_version;
+    // The trouble of its guard; "off": switched off; empty: none, or a witness.
+    std::string guard;
+    // The history files up to this timeline's are in the archive, as far as it knows; 0: unknown.
+    timeline_id archived_history = 0;
+    std::vector<host_trouble> troubles;  // problems there that a person has to solve
+    // The fingerprint of the certificate that it shows; empty: none, or an earlier version.
+    std::string certificate;
+    std::int64_t certificate_begin = 0;  // in seconds since 1970
+    bool few_rounds = false;             // node_config::wants_few_rounds
+    bool shutting_down = false;          // its host is, so commits need not wait for it (R21)
+    std::string poolers;                 // pooler_policy()
+    // The next members are those of the leader.
+    bool leads = false;
+    bool has_quorum = false;
+    std::size_t voters = 0;
+    std::size_t reached = 0;
+    std::int64_t lease_left_ms = 0;
+    std::int64_t paused_ms = 0;  // how long the cluster has been paused
+    std::vector<waiting_switchover> waiting;
+    bool operator==(const node_status&) const = default;
+};
+
+[[nodiscard]] nlohmann::json encode(const node_status& s);
+// Nothing when a field is missing or of the wrong kind.
+[[nodiscard]] std::optional<node_status> decode_status(const nlohmann::json& body);
+
+// Bytes that the standby has not replayed yet; 0 where that is not known.
+[[nodiscard]] std::uint64_t lag_of(const node_status& standby, const node_status* primary);
+
+}  // namespace repld
