@@ -255,13 +255,13 @@ task<json> watch_rejoin(node_parts& here, json result, way_back way, rejoin_now 
         if (!here.server->doing().empty()) deadline = now + patience;
         const auto failed =
             std::find_if(here.notes.decisions().begin(), here.notes.decisions().end(),
-                         [begun](const journal::entry& told) {
+                         [begun](const event_history::entry& told) {
                              return told.at >= begun && is_failure(told.what);
                          });
         // Streaming that was seen before the task began is not its result.
         const auto done =
             std::find_if(here.notes.decisions().begin(), here.notes.decisions().end(),
-                         [begun](const journal::entry& told) {
+                         [begun](const event_history::entry& told) {
                              return told.at >= begun && told.what.name == "node_rejoin";
                          });
         if (done != here.notes.decisions().end()) result["done"] = done->what.text;

@@ -8,16 +8,9 @@
 #include <vector>
 
 #include "core/cluster_state.hpp"
+#include "services/node_status.hpp"
 
 namespace repld {
-
-// As people see it.
-struct waiting_switchover {
-    node_id to = 0;
-    std::string by{};
-    std::string until{};  // what it waits for; empty: its checks
-    bool operator==(const waiting_switchover&) const = default;
-};
 
 struct asked_switchover : waiting_switchover {
     enum class stage {
