@@ -1,0 +1,2 @@
+repld_library(repld_operation)
+target_link_libraries(repld_operation PUBLIC repld_core repld_options)
