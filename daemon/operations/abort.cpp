@@ -17,8 +17,9 @@ constexpr duration abort_limit = std::chrono::seconds(45);
 
 abort_target what_to_abort(const node_parts& here) {
     abort_view v;
-    v.upgrade = here.upgrade.under_way();
-    v.new_serves = here.upgrade.serves();
+    const active_operation* const upgrade = here.operations.find(operation::kind::upgrade);
+    v.upgrade = upgrade != nullptr;
+    v.new_serves = v.upgrade && upgrade->at == operation::phase::finishing;
     v.switchover = here.state()->switchover.has_value() ||
                    !here.asked.at(asked_switchover::stage::waits).empty();
     v.leads = here.leads();
@@ -27,12 +28,13 @@ abort_target what_to_abort(const node_parts& here) {
 }
 
 task<json> abort_upgrade(node_parts& here, bool dry_run) {
-    if (const auto why = here.upgrade.why_no_abort()) co_return refuse(*why);
+    if (const auto why = here.operations.find(operation::kind::upgrade)->why_no_abort())
+        co_return refuse(*why);
     json result = {{"operation", nullptr}, {"aborted", !dry_run}, {"dry_run", dry_run}};
     result["text"] = dry_run ? "would undo the upgrade of PostgreSQL"
                              : "undid the upgrade of PostgreSQL; the old server serves as before";
     if (dry_run) co_return answer(std::move(result));
-    const auto undone = co_await here.upgrade.abort(abort_limit);
+    const auto undone = co_await here.operations.abort(operation::kind::upgrade, abort_limit);
     if (!undone) co_return refuse(undone.error());
     co_return answer(std::move(result));
 }

@@ -6,7 +6,6 @@
 #include "commands/remedies.hpp"
 #include "commands/table.hpp"
 #include "core/units.hpp"
-#include "operations/restore/restore_host.hpp"
 #include "platform/boottime.hpp"
 #include "runtime/node_parts.hpp"
 #include "services/limits.hpp"
@@ -81,7 +80,7 @@ task<json> resume_plainly(node_parts& here, json args) {
             "stopped, type \"replctl cluster resume --force\" on a data node."};
         co_return refuse(why);
     }
-    if (here.upgrading.under_way)
+    if (here.operations.owns_server())
         co_return refuse({errc::refused, "PostgreSQL is being upgraded", "",
                           "The cluster resumes by itself when that is done, or undone."});
     const bool was = here.state()->paused.has_value();
@@ -121,7 +120,8 @@ task<json> resume_by_force(node_parts& here, json args) {
         co_return refuse({errc::refused, "the cluster is not paused, as far as this node knows", "",
                           "See \"replctl cluster show\"."});
     const bool stranded = here.leads() && !here.core.core().view().has_quorum &&
-                          !here.upgrading.under_way && !here.restores->replacing;
+                          !here.operations.owns_server() &&
+                          here.operations.find(operation::kind::restore) == nullptr;
     if (!stranded && here.state()->paused && (here.leads() || value.leader == here.config.node.id))
         co_return co_await resume_plainly(here, std::move(args));
     const std::string primary = quoted_name(&value, value.leader);

@@ -58,7 +58,8 @@ struct action {
 
 class machine {
 public:
-    // Precondition: the steps are ordered by phase, and no undo step is past the point of no return.
+    // Precondition: the steps are ordered by phase, and no undo step is past the point of no
+    // return.
     explicit machine(plan steps);
     // Continues an operation whose journal was found at `recorded`.
     [[nodiscard]] static machine resume(plan steps, phase recorded, facts known = {});

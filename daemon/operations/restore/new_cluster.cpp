@@ -27,14 +27,6 @@ namespace {
 
 constexpr duration writable_limit = std::chrono::seconds(15);
 
-struct exchange_turn {
-    bool& flag;
-    explicit exchange_turn(bool& f) : flag(f) { flag = true; }
-    ~exchange_turn() { flag = false; }
-    exchange_turn(const exchange_turn&) = delete;
-    exchange_turn& operator=(const exchange_turn&) = delete;
-};
-
 error works_already() {
     return {errc::refused, "this host works with the restored data already"};
 }
@@ -241,8 +233,8 @@ task<result<void>> may_begin_cluster(node_parts& here, new_cluster_wish wish) {
 
 task<result<begun_cluster>> begin_cluster(node_parts& here, new_cluster_wish wish,
                                           net::progress_sink progress) {
-    if (here.restores->replacing) co_return works_already();
-    const exchange_turn turn(here.restores->replacing);
+    const auto lock = here.operations.acquire(operation::kind::restore);
+    if (!lock) co_return works_already();
     step_teller tell(here.loop.get_executor(), std::move(progress));
     const auto there = co_await here.restores->note();
     if (!there) co_return there.error();
@@ -280,8 +272,8 @@ task<result<begun_cluster>> begin_cluster(node_parts& here, new_cluster_wish wis
 }
 
 task<result<begun_cluster>> finish_new_cluster(node_parts& here, net::progress_sink progress) {
-    if (here.restores->replacing) co_return works_already();
-    const exchange_turn turn(here.restores->replacing);
+    const auto lock = here.operations.acquire(operation::kind::restore);
+    if (!lock) co_return works_already();
     const auto there = co_await here.restores->note();
     if (!there) co_return there.error();
     if (!there->has_value() || (*there)->cluster.empty()) co_return begun_cluster();

@@ -40,7 +40,8 @@ task<json> end_restored(node_parts& here, bool dry_run) {
     // They serve, and their cluster is not made yet.
     const bool unfinished = here.state() == nullptr && at == restore_note::step::following;
     if (unfinished) at = restore_note::step::replacing;
-    const auto may = may_end(at, here.restores->replacing, another);
+    const auto may =
+        may_end(at, here.operations.find(operation::kind::restore) != nullptr, another);
     if (!may) co_return refuse(may.error());
     const std::string place = there->has_value() ? (*there)->place.string() : std::string();
     json result = {{"node", here.config.node.name}, {"directory", place}, {"dry_run", dry_run}};
@@ -49,9 +50,11 @@ task<json> end_restored(node_parts& here, bool dry_run) {
     if (dry_run && place.empty())
         co_return refuse({errc::refused, "there are no restored data on this node"});
     if (!dry_run) {
-        here.restores->replacing = true;  // no other command takes the data during their removal
+        // No other command may take the data during its removal.
+        const auto lock =
+            here.operations.acquire(operation::kind::restore, operation::phase::finishing);
+        if (!lock) co_return refuse(lock.error());
         const auto done = co_await here.restores->drop();
-        here.restores->replacing = false;
         if (!done) co_return refuse(done.error());
     }
     co_return answer(std::move(result));

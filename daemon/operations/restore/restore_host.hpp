@@ -92,8 +92,7 @@ public:
     // full disk. Errors: refused (there are no restored data), io, timed_out.
     task<result<void>> drop();
 
-    // Under way in this process: the data of the cluster are replaced; standbys are led back.
-    bool replacing = false;
+    // Standbys are being led back.
     bool leads_back = false;
 
 private:

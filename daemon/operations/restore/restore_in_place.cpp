@@ -28,19 +28,6 @@ namespace {
 
 constexpr duration own_checkpoint_limit = std::chrono::minutes(10);
 
-struct busy_flag {
-    bool& flag;
-    explicit busy_flag(bool& f) : flag(f) { flag = true; }
-    ~busy_flag() { flag = false; }
-    busy_flag(const busy_flag&) = delete;
-    busy_flag& operator=(const busy_flag&) = delete;
-};
-
-error under_way() {
-    return {errc::refused, "a restore of the cluster is under way", "",
-            "See \"replctl cluster show\"."};
-}
-
 task<finish_right> ask_right_to_finish(node_parts& here, restore_step at) {
     finish_view v;
     v.at = at;
@@ -232,7 +219,7 @@ task<result<void>> may_restore_in_place(node_parts& here) {
     if (here.state()->paused)
         co_return error{errc::refused, "the cluster is paused", "",
                         "\"replctl cluster resume\" first."};
-    if (here.upgrade.under_way())
+    if (here.operations.find(operation::kind::upgrade) != nullptr)
         co_return error{errc::refused, "an upgrade of PostgreSQL is under way", "",
                         "See \"replctl cluster show\"."};
     if (here.state()->switchover)
@@ -251,8 +238,8 @@ task<result<restore_note>> put_in_place(node_parts& here, bool inspected,
     if (!there) co_return there.error();
     if (!there->has_value() || !(*there)->ready)
         co_return error{errc::refused, "there are no restored data on this node"};
-    if (here.restores->replacing) co_return under_way();
-    const busy_flag busy(here.restores->replacing);
+    const auto lock = here.operations.acquire(operation::kind::restore);
+    if (!lock) co_return lock.error();
     restore_note before = **there;
     before.at = restore_step::beside;
     const auto planned = co_await plan_replacement(here, before);
@@ -291,8 +278,9 @@ task<result<std::string>> finish_restore(node_parts& here, net::progress_sink pr
     const auto there = co_await here.restores->note();
     if (!there) co_return there.error();
     if (!there->has_value() || (*there)->at == restore_step::beside) co_return std::string();
-    if (here.restores->replacing) co_return under_way();
-    const busy_flag busy(here.restores->replacing);
+    const auto lock = here.operations.acquire(operation::kind::restore,
+                                              static_cast<operation::phase>((*there)->at));
+    if (!lock) co_return lock.error();
     const restore_note note = **there;
     step_teller tell(here.loop.get_executor(), std::move(progress));
     tell.at("finish", "brings an interrupted restore to its end");
@@ -339,7 +327,8 @@ task<void> finish_restore_at_start(node_parts& here) {
         co_await tell_of_unfinished_cluster(here);
         co_return;
     }
-    if (here.restores->replacing) co_return;  // a person was faster
+    if (here.operations.find(operation::kind::restore) != nullptr)
+        co_return;  // a person was faster
     const auto there = co_await here.restores->note();
     if (!there) {
         here.log.warning("could not see whether a restore was interrupted: " +
