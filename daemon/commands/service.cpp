@@ -42,9 +42,9 @@ service_view service_view_of(const node_parts& here, const json& args) {
     service_view v;
     v.running = here.server->last().postmaster != 0;
     v.shutting_down = here.server->last().shutting_down;
-    v.doing = here.joining.under_way()   ? "joining with"
-              : here.upgrading.under_way ? "upgrading"
-                                         : here.server->doing();
+    v.doing = here.joining.under_way()        ? "joining with"
+              : here.operations.owns_server() ? "upgrading"
+                                              : here.server->doing();
     v.leads = here.leads();
     v.paused = here.state()->paused.has_value();
     v.failover_meant = args.value("failover", false);

@@ -194,11 +194,6 @@ std::string local_node::quoted_name(node_id of) const {
     return repld::quoted_name(state(), of);
 }
 
-void local_node::begin_upgrade(std::string programs) {
-    upgrading.under_way = true;
-    upgrading.programs = std::move(programs);
-}
-
 void local_node::use_reloaded(const config::host_config& fresh) {
     if (fresh.paths.state == config.paths.state) config.text = fresh.text;
     config.http = fresh.http;

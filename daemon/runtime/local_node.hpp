@@ -20,6 +20,7 @@
 #include "logging/log.hpp"
 #include "net/peer_mesh.hpp"
 #include "operations/join/joining.hpp"
+#include "operations/lock.hpp"
 #include "platform/boottime.hpp"
 #include "security/proofs.hpp"
 #include "server/archive_keeper.hpp"
@@ -97,9 +98,6 @@ public:
     // After a major upgrade (R40): other values of repld.yaml, for the server and its guard too.
     // Precondition: no server runs here.
     void use_upgraded(const config::upgraded_values& values);
-    // From now on until the upgrade ends it alone touches the server. `programs`: of the new
-    // version, until the register tells.
-    void begin_upgrade(std::string programs);
     // Applies the settings that need no restart.
     void use_reloaded(const config::host_config& fresh);
 
@@ -161,12 +159,9 @@ public:
     std::optional<archive_keeper> archive;
     net::peer_mesh mesh;
     status_board board{[this](node_id of) { return last_sign_of(of); }};
-    // A major upgrade has the server, and nobody else touches it.
-    struct {
-        bool under_way = false;
-        std::string programs{};  // of the new version, until the register tells
-    } upgrading;
-    const bool& leaving;  // see daemon_ending
+    operation_lock operations;
+    std::string upgrade_programs;  // of the new version, until the register has them
+    const bool& leaving;           // see daemon_ending
     const bool& stopped;
 
 private:

@@ -54,7 +54,7 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
         return beat.within(timer, at_most);
     };
     context.last_timeline = [this] { return state() ? state()->last_timeline() : timeline_id{0}; };
-    context.in_hand = [this] { return joining.under_way() || upgrading.under_way; };
+    context.in_hand = [this] { return joining.under_way() || operations.owns_server(); };
     context.cannot_follow = hooks.cannot_follow;
     context.why_not_history = [this](const wal_position& last) -> std::string {
         if (state() == nullptr || locate(*state(), last).is == lineage::relation::on_branch)
@@ -93,7 +93,7 @@ void local_node::make_server(const node_hooks& hooks) {
                server->last().timeline == state()->last_timeline();
     };
     around.idle = [this] {
-        return server->doing().empty() && !joining.under_way() && !upgrading.under_way;
+        return server->doing().empty() && !joining.under_way() && !operations.owns_server();
     };
     around.data = [this] { return core.core().durable().system_identifier; };
     around.maker = [this](timeline_id timeline) {
@@ -116,7 +116,7 @@ postgres::mark_wish local_node::mark_wish() const {
     using kind = postgres::mark_wish::kind;
     const durable_state& d = core.core().durable();
     postgres::mark_wish wish;
-    if (!d.in_cluster() || state() == nullptr || joining.under_way() || upgrading.under_way)
+    if (!d.in_cluster() || state() == nullptr || joining.under_way() || operations.owns_server())
         return wish;
     wish.owner = {d.cluster, d.data_identifier(), config.node.id, d.identity};
     wish.mark = is_member() ? kind::keep : kind::remove;
@@ -127,15 +127,15 @@ postgres::mark_wish local_node::mark_wish() const {
 
 std::vector<std::filesystem::path> local_node::program_places(int version) const {
     // Without an upgrade they are a mistake that only a person can settle (fault O6).
-    const bool upgraded = upgrading.under_way || (state() != nullptr && state()->upgraded);
+    const bool upgraded = operations.owns_server() || (state() != nullptr && state()->upgraded);
     if (!upgraded) return {};
-    std::filesystem::path named = upgrading.programs;
+    std::filesystem::path named = upgrade_programs;
     const bool agreed =
         state() != nullptr && state()->upgraded && state()->upgraded->version == version;
     if (agreed) named = state()->upgraded->programs;
     // A service of the system starts the programs that it names. With an upgrade it becomes that of
     // the new version; otherwise the data must not differ.
-    if (!config.postgres->service.start.empty() && !agreed && !upgrading.under_way) return {};
+    if (!config.postgres->service.start.empty() && !agreed && !operations.owns_server()) return {};
     return postgres::program_places(named, config.postgres->bin_directory, version);
 }
 

@@ -88,7 +88,7 @@ void node_parts::stop_loops() {
 
 // What cannot be read may need it.
 task<bool> node_parts::needs_pause(nonce work) {
-    if (upgrade.needs_pause(work) || restores->replacing) co_return true;
+    if (operations.needs_pause(work)) co_return true;
     const auto note = co_await restores->note();
     co_return !note || (note->has_value() && needs_its_pause(**note, work));
 }

@@ -122,7 +122,7 @@ task<void> server_inquiry::check_health() {
     // The statements of a freeze or a promotion use the same session, and clients wait for them.
     const cluster_state* s = here_.state();
     if (!here_.server || (s != nullptr && s->switchover) || !here_.server->doing().empty() ||
-        here_.upgrading.under_way)
+        here_.operations.owns_server())
         co_return;
     co_await check_configuration();
     co_await check_subscriptions();

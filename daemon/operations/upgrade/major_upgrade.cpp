@@ -45,9 +45,11 @@ task<result<void>> major_upgrade::write_down() {
 
 task<result<void>> major_upgrade::enter(upgrade_step step) {
     const upgrade_step before = std::exchange(journal_->step, step);
+    update_lock();
     const auto written = co_await write_down();
     // Either step may be on the disk. The later one counts, since it may not be taken back.
     if (!written) journal_->step = std::max(before, step);
+    update_lock();
     co_return written;
 }
 
@@ -98,6 +100,7 @@ task<result<void>> major_upgrade::prepare(upgrade_wish wish) {
     if (remains_) co_await forget();
     if (journal_)
         co_return error{errc::refused, "an upgrade of PostgreSQL is under way already", doing_};
+    if (auto free = here_.operations.check(operation::kind::upgrade); !free) co_return free;
     journal_.emplace();
     aborted_ = false;
     journal_->from = here_.server->last().server_version / 10000;
@@ -105,6 +108,7 @@ task<result<void>> major_upgrade::prepare(upgrade_wish wish) {
     journal_->programs = wish.programs;
     journal_->named_programs = wish.named_programs;
     journal_->work = platform::random_nonce();
+    update_lock();
     by_ = wish.by;
     doing_ = "makes the new data directory";
     const auto home = co_await find_home(here_, wish.to);
@@ -210,6 +214,7 @@ task<result<void>> major_upgrade::make_place() {
 
 task<void> major_upgrade::forget() {
     remains_ = false;  // under way: nobody else begins meanwhile
+    if (here_.operations.check(operation::kind::upgrade)) update_lock();
     doing_ = "removes the new data";
     // Without a place nothing was made.
     result<void> dropped;
@@ -218,6 +223,7 @@ task<void> major_upgrade::forget() {
     result<void> written;
     if (dropped) {
         journal_.reset();
+        update_lock();
         doing_.clear();
         written = co_await write_down();
     } else {
@@ -281,7 +287,8 @@ task<result<void>> major_upgrade::stop_old(unknown_settings unknown) {
     doing_ = "stops PostgreSQL " + std::to_string(journal_->from);
     auto done = co_await enter(upgrade_step::replacing);
     if (!done) co_return done;
-    here_.begin_upgrade(journal_->programs.string());
+    lock_->owns_server = true;
+    here_.upgrade_programs = journal_->programs.string();
     stopped_at_ = platform::boot_now();
     // A fast stop waits until the standbys have everything.
     done = co_await here_.server->server().stop(postgres::stop_mode::fast, stop_old_limit);
@@ -369,6 +376,7 @@ task<result<void>> major_upgrade::serve_new() {
     if (done) done = co_await resume();
     if (!done) co_return done;
     journal_->served = true;
+    update_lock();
     co_return co_await write_down();
 }
 

@@ -9,6 +9,7 @@
 
 #include "async/asio.hpp"
 #include "core/result.hpp"
+#include "operations/lock.hpp"
 #include "operations/upgrade/upgrade_journal.hpp"
 #include "postgres/clone/clone.hpp"
 #include "postgres/upgrade/upgrade_run.hpp"
@@ -47,20 +48,7 @@ public:
     // old one serves as before, unless its code is needs_person.
     task<result<void>> carry_out();
 
-    // A person wants the old server back. Returns when it serves. Precondition: under_way().
-    // Errors: those of why_no_abort(), timed_out (that goes on).
-    task<result<void>> abort(duration limit);
-    // Refused (the new data have won), needs_person (it failed, and nothing goes on), those of the
-    // journal.
-    [[nodiscard]] std::optional<error> why_no_abort() const;
-
     [[nodiscard]] bool under_way() const { return unread_ || (journal_ && !remains_); }
-    // The new server is the cluster's primary. Only its statistics are still gathered.
-    [[nodiscard]] bool serves() const { return journal_ && journal_->served; }
-    // The pause with this number belongs to it. It may be that of a journal that cannot be read.
-    [[nodiscard]] bool needs_pause(nonce work) const {
-        return unread_ || (journal_ && !remains_ && journal_->work == work);
-    }
     // R32: it starts this very server at this moment, and has asked whether it may.
     [[nodiscard]] bool starts(const std::string& system_identifier) const {
         return starting_ != 0 && system_identifier == std::to_string(starting_);
@@ -74,6 +62,8 @@ public:
     [[nodiscard]] bool aborted() const { return aborted_; }
 
 private:
+    void update_lock();
+    task<void> interrupt();
     task<result<void>> enter(upgrade_step step);
     task<result<void>> write_down();
     task<result<void>> make_place();
@@ -124,10 +114,10 @@ private:
     static constexpr int nothing_in_tablespaces = 0;
 
     local_node& here_;
+    operation_guard lock_;
     std::optional<upgrade_journal> journal_;
     bool remains_ = false;         // only files that could not be removed are left
     bool aborted_ = false;         // a person wants the old server back
-    bool given_up_ = false;        // only the next daemon goes on
     std::optional<error> unread_;  // why the journal cannot be read
     postgres::old_properties properties_;
     // The end of the old server, and its time; nothing: the standbys are cloned.

@@ -50,7 +50,7 @@ task<json> api_old_data(node_parts& here, command_call call) {
     if (!here.server) co_return answer(std::move(none));
     const durable_state& d = here.core.core().durable();
     const int version = here.server->last().server_version / 10000;
-    if (version == 0 || here.upgrading.under_way || here.upgrade.under_way())
+    if (version == 0 || here.upgrade.under_way())
         co_return refuse({errc::refused, "its PostgreSQL does not serve at present", "",
                           "Try again when it does."});
     const postgres::mark_owner owner{d.cluster, d.data_identifier(), here.id(), d.identity};

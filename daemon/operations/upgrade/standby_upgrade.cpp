@@ -36,7 +36,7 @@ bool standby_upgrade::may_be_due() const {
     return s != nullptr && s->upgraded && settled_ != s->data_identifier() && !s->paused &&
            here_.is_member() && !here_.leads() && here_.leader() != 0 &&
            here_.core.core().view().writable && !here_.joining.under_way() &&
-           !here_.upgrading.under_way && !here_.leaving;
+           !here_.operations.owns_server() && !here_.leaving;
 }
 
 task<bool> standby_upgrade::has_old_data() {

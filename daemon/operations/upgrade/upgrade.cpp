@@ -2,7 +2,6 @@
 #include "async/spawn.hpp"
 #include "checks/server_facts.hpp"
 #include "commands/table.hpp"
-#include "operations/restore/restore_host.hpp"
 #include "operations/upgrade/old_data.hpp"
 #include "operations/upgrade/upgrade_checks.hpp"
 #include "operations/upgrade/upgrade_facts.hpp"
@@ -223,9 +222,8 @@ task<json> api_upgrade(node_parts& here, command_call call) {
     if (here.upgrade.under_way())
         co_return refuse({errc::refused, "an upgrade of PostgreSQL is under way already",
                           here.upgrade.doing(), "See \"replctl cluster show\"."});
-    if (here.restores->replacing)
-        co_return refuse({errc::refused, "a restore of the cluster is under way", "",
-                          "See \"replctl cluster show\"."});
+    if (const auto free = here.operations.check(operation::kind::upgrade); !free)
+        co_return refuse(free.error());
     here.log.info(text_in(request, "by") + " asks for the checks of an upgrade to PostgreSQL " +
                   std::to_string(to));
     if (call.progress) call.progress({{"step", "checks"}, {"text", "looks at every node"}});

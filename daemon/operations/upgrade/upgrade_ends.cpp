@@ -32,36 +32,25 @@ result<void> major_upgrade::still_wanted() const {
     return error{errc::refused, "a person has called it off"};
 }
 
-std::optional<error> major_upgrade::why_no_abort() const {
-    if (!journal_) return unread_;
-    switch (judge_undoing(journal_->step, given_up_)) {
-        case upgrade_undoing::possible: break;
-        case upgrade_undoing::too_late:
-            return error{errc::refused, "cannot undo the " + reason_of(*journal_),
-                         "The new data have won, and a server may have run on them.",
-                         "Only a backup leads back: see docs/upgrade.md."};
-        case upgrade_undoing::given_up:
-            return error{errc::needs_person, "could not undo the " + reason_of(*journal_), doing_,
-                         "Mend that, and start repld again on this host: it goes on."};
-    }
-    return std::nullopt;
+// Precondition: no restore holds the lock.
+void major_upgrade::update_lock() {
+    if (!under_way()) return lock_.reset();
+    if (!lock_) lock_ = *here_.operations.acquire(operation::kind::upgrade);
+    if (!journal_) return;
+    lock_->at = journal_->served ? operation::phase::finishing
+                                 : static_cast<operation::phase>(journal_->step);
+    lock_->title = reason_of(*journal_);
+    lock_->pause = journal_->work;
+    lock_->interrupt = [this] { return interrupt(); };
 }
 
 // The upgrade's programs end at once. The steps between them see the request, and take it back.
-task<result<void>> major_upgrade::abort(duration limit) {
-    const boot_time deadline = platform::boot_now() + limit;
-    if (const auto why = why_no_abort()) co_return *why;
+task<void> major_upgrade::interrupt() {
     aborted_ = true;
     std::function<result<std::size_t>()> end = [place = journal_->place] {
         return place.empty() ? result<std::size_t>(0) : postgres::kill_processes_in(place);
     };
     co_await here_.disk.run(std::move(end), end_old_limit);
-    const auto over = [this] { return !under_way() || given_up_ || here_.stopped; };
-    co_await here_.changes.until(over, deadline);
-    if (!under_way()) co_return result<void>();
-    if (const auto why = why_no_abort()) co_return *why;
-    co_return error{errc::timed_out, "the upgrade is being undone; that goes on", doing_,
-                    "See \"replctl cluster show\"."};
 }
 
 // Kills all processes in both directories: pg_upgrade, the programs that it started, and servers.
@@ -114,6 +103,7 @@ task<result<void>> major_upgrade::keep_remains(error why) {
     doing_ = "could not remove the new data: " + why.message;
     const auto written = co_await enter(upgrade_step::preparing);
     remains_ = true;
+    update_lock();
     co_return written;
 }
 
@@ -149,7 +139,8 @@ task<result<void>> major_upgrade::go_back() {
         if (!done && another_leads()) done = result<void>();
     }
     if (!done) co_return done;
-    here_.upgrading = {};
+    lock_->owns_server = false;
+    here_.upgrade_programs.clear();
     done = co_await resume();
     if (!done) co_return done;
     here_.tell({severity::warning,
@@ -162,6 +153,7 @@ task<result<void>> major_upgrade::go_back() {
     const auto written = co_await write_down();
     // The next daemon finds it, and finds nothing left to do.
     if (!written) journal_ = std::move(finished);
+    update_lock();
     doing_.clear();
     co_return written;
 }
@@ -204,7 +196,7 @@ task<result<void>> major_upgrade::start_as_it_was() {
         starting_ = 0;
     }
     if (!done) co_return done;
-    here_.upgrading.under_way = false;
+    lock_->owns_server = false;
     if (stopped_at_ != boot_time{}) interrupted_ = platform::boot_now() - stopped_at_;
     stopped_at_ = {};
     co_await here_.server->look();
@@ -234,13 +226,14 @@ task<result<void>> major_upgrade::resume() {
 
 // The journal stays on disk: the next daemon goes on from there.
 task<void> major_upgrade::end(error why) {
-    given_up_ = true;
-    here_.upgrading.under_way = false;
+    lock_->owns_server = false;
     here_.tell({severity::error,
                 "upgrade_failed",
                 "the " + reason_of(*journal_) + " needs a person: " + to_string(why),
                 {}});
     doing_ = "failed: " + why.message;
+    lock_->failure = error{errc::needs_person, "could not undo the " + reason_of(*journal_), doing_,
+                           "Mend that, and start repld again on this host: it goes on."};
     co_return;
 }
 
@@ -266,6 +259,7 @@ task<void> major_upgrade::gather_statistics() {
         if (!done) here_.log.warning("type ANALYZE in every database: " + to_string(done.error()));
     }
     journal_.reset();
+    update_lock();
     doing_.clear();
     const auto written = co_await write_down();
     if (!written) here_.log.warning(to_string(written.error()));
@@ -281,10 +275,12 @@ task<result<void>> major_upgrade::read_left() {
     auto found = co_await here_.disk.run(std::move(look), look_limit);
     if (!found) co_return found.error();
     journal_ = std::move(*found);
-    here_.upgrading = {};
-    if (journal_)
-        here_.upgrading = {!journal_->served && journal_->step != upgrade_step::preparing,
-                           journal_->programs.string()};
+    unread_.reset();
+    lock_.reset();
+    update_lock();
+    if (!journal_) co_return result<void>{};
+    lock_->owns_server = !journal_->served && journal_->step != upgrade_step::preparing;
+    here_.upgrade_programs = journal_->programs.string();
     co_return result<void>{};
 }
 
@@ -294,7 +290,10 @@ task<void> major_upgrade::find_unfinished() {
     if (read) co_return;
     // The journal alone says which data may serve. A server that runs goes on.
     unread_ = read.error();
-    here_.upgrading.under_way = true;
+    update_lock();
+    lock_->owns_server = true;
+    lock_->failure = unread_;
+    lock_->pause.reset();
 }
 
 task<void> major_upgrade::read_at_last() {
@@ -309,7 +308,6 @@ task<void> major_upgrade::read_at_last() {
     while (unread_ && !here_.stopped) {
         const auto read = co_await read_left();
         if (read) {
-            unread_.reset();
             here_.log.info("the journal of upgrades can be read again");
             break;
         }

@@ -104,6 +104,6 @@ TEST_CASE("R34 a restore under way needs its pause, and one that cannot be read 
     std::filesystem::remove(file);
     CHECK_FALSE(host.needs(8));
     // Before its note is written.
-    host.here.restores->replacing = true;
+    const auto lock = host.here.operations.acquire(operation::kind::restore);
     CHECK(host.needs(8));
 }
