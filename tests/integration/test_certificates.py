@@ -8,7 +8,7 @@ import pytest
 
 from conftest import PATIENT, PATIENT_LEASE, Shelf, needs_product
 from lab import sandbox, settings
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for, writes_continue
 from lab.pki import Site
 
 
@@ -113,8 +113,7 @@ def test_renewed_while_all_runs(trio, site):
         for host in (trio["w"], standby_of(trio)):
             restart(trio, host)
         trio.wait_healthy()
-        time.sleep(PATIENT_LEASE)
-        assert record.first(primary.name, after=time.monotonic_ns() - 10**9), "writes go on"
+        writes_continue(record, PATIENT_LEASE)
     assert record.refused(primary.name) == [], "no write fails"
     assert record.longest_gap(since=moment).seconds < PATIENT_LEASE and trio.primary() is primary
     for host in trio.hosts.values():
@@ -135,7 +134,7 @@ def test_a_slip_in_a_renewal_and_a_restart(trio, site):
         restart(trio, primary)
         wait_for(lambda: path in warnings(trio, primary), 15, "cluster show names the file")
         trio.wait_healthy()
-        time.sleep(PATIENT_LEASE)
+        writes_continue(record, PATIENT_LEASE)
         os.chmod(path, 0o600)
         wait_for(lambda: path not in warnings(trio, primary), 15, "cluster show is content")
     assert record.refused(primary.name) == [] and trio.primary() is primary
@@ -203,7 +202,7 @@ def test_from_the_key_to_certificates_and_back(new_lab, site):
     def restart_alone(host):
         """For a lease after its start a daemon promises nothing: two at once would cost the primary its majority."""
         restart(lab, host)
-        time.sleep(PATIENT_LEASE)
+        holds_for(PATIENT_LEASE, lambda: lab.primaries() == [primary], "the primary stays")
         assert lab.wait_healthy() is primary
 
     def configure(host, wanted):
@@ -258,7 +257,7 @@ def test_all_certificates_have_ended(trio, site):
         wait_for(lambda: len(record.acknowledged(primary.name)) > 50, 20, "writes")
         for host in hosts:
             restart(trio, host)
-            time.sleep(PATIENT_LEASE)
+            writes_continue(record, PATIENT_LEASE)
             assert trio.wait_healthy() is primary
     assert record.refused(primary.name) == [], "no write fails"
 

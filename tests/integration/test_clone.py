@@ -4,14 +4,13 @@ import os
 import shutil
 import signal
 import subprocess
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from conftest import SETTINGS, needs_product
 from hosts import folder, others
 from lab import sandbox, settings
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 
 
 def events(host, name):
@@ -287,5 +286,4 @@ def test_a_host_that_waits_for_its_first_copy_raises_no_alarm(new_lab):
     lab = new_lab("waits")
     host = lab.add("n1", 1)
     lab.start_daemon(host)
-    time.sleep(5)   # not for a state: a member tells of an unknown server after 3 s
-    assert "does not know whether its PostgreSQL is writable" not in host.log_text()
+    holds_for(5, lambda: "does not know whether its PostgreSQL is writable" not in host.log_text(), "no warning, which a member gives after 3 s")

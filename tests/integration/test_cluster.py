@@ -6,7 +6,7 @@ import pytest
 
 from compat import answers
 from lab import http
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 
 NODE_KEYS = {"id", "name", "role", "state", "reachable", "upstream", "timeline", "receive_lsn", "replay_lsn",
              "lag_bytes", "lag_seconds", "location", "priority", "voter", "last_seen_seconds", "conninfo"}
@@ -117,8 +117,7 @@ def test_monitoring_history(trio):
         primary.replctl("cluster", "settings", "history", "off")
     time.sleep(1)
     before = rows()
-    time.sleep(2)
-    assert rows() == before
+    holds_for(2, lambda: rows() == before, "no more rows")
     primary.sql("delete from repld.monitoring_history returning 1", database="repld")
 
 

@@ -2,11 +2,10 @@
 import os
 import re
 import shutil
-import time
 
 from conftest import LEASE, SETTINGS
 from lab import sandbox
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 from lab.pki import Site
 
 
@@ -140,7 +139,7 @@ def test_a_standby_that_lacks_commits(new_lab):
     lab.each(lambda host: lab.start_daemon(host, limit=30), [n2, witness])
     wait_for(lambda: "primary_wait" in n2.replctl("cluster", "explain").out, 40, "n2 waits")
     assert recommendation(witness, "promote")["known_loss_bytes"] > 0
-    time.sleep(2 * LEASE)   # in which n2 must not be elected
+    holds_for(2 * LEASE, lambda: not lab.primaries([n2]), "n2 is not elected")
     lab.start_daemon(n1, limit=30)
     primary = lab.wait_healthy(60)
     assert len(orders(primary)) == 20000

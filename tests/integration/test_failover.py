@@ -5,7 +5,7 @@ import time
 
 import psycopg2
 
-from lab.lab import PATIENCE, wait_for
+from lab.lab import PATIENCE, holds_for, wait_for
 from lab.settings import write_file
 
 
@@ -46,19 +46,19 @@ def test_three_in_a_row(trio):
 
 
 def test_rejoin_needs_no_rewind_when_nothing_diverged(trio):
-    """Nobody writes: the old primary's WAL does not go beyond the fork, so it starts as it is."""
+    """The standbys have all WAL of the old primary, which therefore starts as it is."""
     old = trio.primary()
-    for host in trio.data_hosts():
-        host.sql("select 1")
-    time.sleep(1.0)   # not for a state: lets checkpoints and status writes of the set-up come to an end
-    identity = _inode(old)
+    # pg_rewind removes files that the source lacks, and so does a clone.
+    marker = os.path.join(old.data, "only_here")
+    write_file(marker, "")
+    # A backend that outlives the postmaster must have nothing to write.
+    old.sql("checkpoint")
+    wait_for(lambda: old.value("select bool_and(flush_lsn = pg_current_wal_insert_lsn()) from pg_stat_replication"), 30,
+             "the standbys have all WAL")
     old.kill_postmaster()
-    trio.wait_healthy(60)
-    assert _inode(old) == identity, "the data directory is the same one"
-
-
-def _inode(host):
-    return os.stat(host.data).st_ino
+    assert trio.wait_healthy(60) is not old
+    assert os.path.exists(marker), "it was rewound or cloned"
+    os.unlink(marker)
 
 
 def test_a_backend_that_dies_is_no_failover(trio):
@@ -137,8 +137,7 @@ def test_the_source_of_a_rewind_is_lost(trio):
             history = source.value("select left(pg_walfile_name(pg_current_wal_lsn()), 8)") + ".history"
             trio.network.heal(old.name)
             wait_for(lambda: _rewound_and_down(old, history), 60, "the old primary is rewound, and not up")
-            time.sleep(1)
-            assert _rewound_and_down(old, history), "it has all that it needs, so this shows nothing"
+            holds_for(1, lambda: _rewound_and_down(old, history), "the rewound server lacks WAL; otherwise this test shows nothing")
             source.power_off()
             wait_for(lambda: record.reigns()[-1].node == third.name, 60, "the third host acknowledges writes")
             wait_for(lambda: "was cloned again" in old.log_text()[told:], 120, "the old primary is cloned")

@@ -7,7 +7,7 @@ import pytest
 
 from conftest import LEASE, SETTINGS, needs_product
 from lab import sandbox
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for, writes_continue
 
 
 @pytest.fixture
@@ -31,8 +31,7 @@ def test_last_node_leads_when_a_person_says_so(pair):
         refused = left.replctl("cluster", "force-quorum", "--lost", "w", "--yes", check=False)
         assert refused.code == 2, refused
         primary.power_off()
-        time.sleep(4 * LEASE)   # in which nobody may be elected
-        assert pair.primaries([left]) == []
+        holds_for(4 * LEASE, lambda: not pair.primaries([left]), "no node is elected")
         told = left.replctl("cluster", "explain").out
         assert "force-quorum --lost n1 --lost w" in told.replace("--lost w --lost n1", "--lost n1 --lost w"), told
         would = force(left, "--dry-run", check=True)
@@ -47,7 +46,7 @@ def test_last_node_leads_when_a_person_says_so(pair):
     # The lost primary comes back as it was: it leads nothing and accepts nothing.
     with pair.writers([left, primary]) as record:
         pair.start_daemon(primary, limit=30)
-        time.sleep(3 * LEASE)   # in which nothing may be acknowledged there
+        writes_continue(record, 3 * LEASE)
         assert record.acknowledged(primary.name) == []
     assert pair.primaries() == [left]
     primary.stop_daemon()

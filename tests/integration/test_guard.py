@@ -9,7 +9,7 @@ import pytest
 from conftest import LEASE
 from guarded import elsewhere, guard_of, no_overlap, wait_writes
 from lab import processes
-from lab.lab import wait_for
+from lab.lab import wait_for, writes_continue
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
@@ -22,7 +22,7 @@ def test_daemon_does_not_come_back(trio, number):
         new = trio[elsewhere(record, old)]
         assert old.postmaster() is None, "the guard has fenced it"
         assert record.last(old.name) < ended + LEASE * 1e9
-        time.sleep(LEASE)   # in which one that somehow still took writes would be caught
+        writes_continue(record, LEASE)
         trio.start_daemon(old)
         assert trio.wait_healthy(180) is new
     no_overlap(record, old, new)
@@ -39,10 +39,10 @@ def test_daemon_is_stopped_and_goes_on(trio):
         wait_writes(record, old)
         os.kill(old.daemon.pid, signal.SIGSTOP)
         new = trio[elsewhere(record, old)]
-        time.sleep(3 * LEASE)
+        writes_continue(record, 3 * LEASE)
         os.kill(old.daemon.pid, signal.SIGCONT)
         assert trio.wait_healthy(180) is new
-        time.sleep(LEASE)
+        writes_continue(record, LEASE)
     no_overlap(record, old, new)
 
 

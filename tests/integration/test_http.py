@@ -10,7 +10,7 @@ import time
 from conftest import LEASE
 from hosts import others
 from lab import http, settings
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 
 # path: codes of primary, standby, witness
 CODES = {
@@ -125,8 +125,7 @@ def test_pause(trio):
     wait_for(lambda: http.ask(trio["w"], "/cluster").json["paused"], 10, "all know of the pause")
     expect_codes(trio, primary)
     trio.network.cut(primary.name)
-    time.sleep(2 * LEASE)
-    assert http.ask_inside(primary, "/primary").code == 200
+    holds_for(2 * LEASE, lambda: http.ask_inside(primary, "/primary").code == 200, "the primary stays")
     assert [http.ask(host, "/primary").code for host in others(trio, primary)] == [503, 503]
     trio.network.heal()
     wait_for(lambda: primary.replctl("cluster", "resume", check=False).code == 0, 30, "resumed")
@@ -139,7 +138,7 @@ def test_failover(trio):
     with trio.writers() as record, Watch(trio.data_hosts()) as watch:
         old, new, _ = trio.crash_primary(record)
         wait_for(lambda: http.ask(new, "/primary").code == 200, 10, "the new primary says so")
-        time.sleep(0.5)
+        wait_for(lambda: watch.yes[new.name], 10, "the watch has seen that")
     expect_codes(trio, new)
     if old is not new:
         # The last yes of the old one was asked for before the first of the new one was answered.
@@ -193,10 +192,7 @@ def test_silent_clients_hurt_nobody(trio):
     try:
         for link in silent[::2]:
             link.sendall(b"GET /primary HTTP/1.1\r\nX-Slow: ")
-        end = time.monotonic() + 2 * LEASE
-        while time.monotonic() < end:
-            assert http.ask(primary, "/primary").code == 200
-            time.sleep(0.05)
+        holds_for(2 * LEASE, lambda: http.ask(primary, "/primary").code == 200, "other clients are answered")
     finally:
         for link in silent:
             link.close()

@@ -8,7 +8,7 @@ import pytest
 
 from conftest import LEASE, SETTINGS, needs_product, with_all
 from lab import settings
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 from upgraded import Cluster, begin_upgrade, programs_of, refuses_columns
 
 
@@ -234,10 +234,7 @@ def test_a_journal_that_cannot_be_read(new_lab):
     settings.write_file(journal, "{")
     lab.start_daemon(host)
     wait_for(lambda: "starts no PostgreSQL here" in host.log_text(), 20, "people are told")
-    end = time.monotonic() + 2 * LEASE
-    while time.monotonic() < end:   # in which nothing may start
-        assert host.postmaster() is None
-        time.sleep(0.1)
+    holds_for(2 * LEASE, lambda: host.postmaster() is None, "nothing starts")
     os.unlink(journal)
     lab.wait_healthy()
 

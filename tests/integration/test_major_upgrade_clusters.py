@@ -5,7 +5,7 @@ import time
 
 from conftest import LEASE, SETTINGS, with_all
 from lab.host import Host
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 from test_cascade import whole
 from test_upgrade import released_programs
 from upgraded import Cluster
@@ -140,7 +140,7 @@ def test_resume_by_force_in_the_middle(new_lab):
     cluster.wait_linking()
     old.power_off()
     command.wait(30)
-    time.sleep(2 * LEASE)   # until n2 gives it up
+    holds_for(2 * LEASE, lambda: not lab.primaries([new]), "n2 is not elected")
     new.replctl("cluster", "resume", "--force", "--yes", limit=60)
     wait_for(lambda: lab.primaries([new]), 60, "n2 is the primary")
     new.sql("insert into kept values (0)")
@@ -148,10 +148,7 @@ def test_resume_by_force_in_the_middle(new_lab):
     lab.network.cut(old.name, "link")
     lab.start_daemon(old)
     wait_for(lambda: not os.path.exists(old.data + ".repld-old-pg15"), 60, "the old data are back in their place")
-    end = time.monotonic() + 4 * LEASE
-    while time.monotonic() < end:   # in which nothing may happen
-        assert not lab.primaries([old]), "two servers accept writes"
-        time.sleep(0.1)
+    holds_for(4 * LEASE, lambda: not lab.primaries([old]), "only one server accepts writes")
     lab.network.heal()
     assert cluster.serves(15) is new
     assert old.value("select count(*) from kept where n = 0") == 1

@@ -10,7 +10,7 @@ import pytest
 from conftest import Shelf, needs_product
 from guarded import fence_limit
 from lab import sandbox
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for, writes_continue
 
 SETTINGS = {"lease_duration": "3s", "heartbeat_interval": "1s", "failover_limit": "off"}
 
@@ -185,8 +185,7 @@ def test_state_directory_of_a_former_primary_is_lost(trio, checked):
             late = record.acknowledged(old.name, since=answered)
             assert not late or late[-1].end - answered < 2 * fence_limit() * 1e9
             moment = time.monotonic_ns() + 2 * 10**8   # answers on their way
-        time.sleep(1)   # in which nothing may be acknowledged
-        wait_writes(record, primary)
+        writes_continue(record, 1)
         assert record.acknowledged(old.name, since=moment) == []
         said = old.replctl("daemon", "status", check=False).out + old.replctl("cluster", "show", check=False).err
         assert "--adopt-marked" in said + old.log_text()[told:]
@@ -242,7 +241,7 @@ def test_left_nodes_lose_the_mark(new_lab, trio_shelf):
     wait_for(lambda: mark(leaving) is None, 20, "the server is let go")
     # New files of its owner there stay the owner's, also under such a name.
     leaving.sql("select pg_create_physical_replication_slot('repld_backup', true)")
-    time.sleep(12)   # the daemon has looked at the slots once more
-    assert leaving.value("select count(*) from pg_replication_slots where slot_name = 'repld_backup'") == 1
+    holds_for(12, lambda: leaving.value("select count(*) from pg_replication_slots where slot_name = 'repld_backup'") == 1,
+              "the slot survives a check of the slots")
     leaving.stop_daemon()
     assert leaving.value("select count(*) from pg_replication_slots where slot_name = 'repld_backup'") == 1

@@ -11,7 +11,7 @@ import pytest
 from conftest import LEASE
 from hosts import others
 from lab import processes, settings
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 
 # ---- switchover -------------------------------------------------------------------------------------------
 
@@ -311,8 +311,7 @@ def test_the_slot_of_another_tool_that_reads_from_a_standby(trio):
         left_at, there = standby.value(place), primary.value(place)
         primary.sql("select pg_switch_wal()")
         wait_for(lambda: primary.value(place) != there, 40, "the primary's slot has moved")
-        time.sleep(12)   # the daemon has looked at such slots once more
-        assert standby.value(place) == left_at
+        holds_for(12, lambda: standby.value(place) == left_at, "the slot stays through a check of such slots")
     for host in (primary, standby):
         host.sql("select pg_drop_replication_slot('barman')")
 
@@ -396,7 +395,7 @@ def test_manual_failover(trio):
     assert refused.code == 2 and "alive" in refused.err and "switchover" in refused.err, refused
     primary.replctl("cluster", "settings", "failover", "manual")
     primary.power_off()
-    time.sleep(4 * LEASE)
+    holds_for(4 * LEASE, lambda: not trio.primaries(others(trio, primary)), "no node is elected")
     rest = others(trio, primary)
     assert trio.primaries(rest) == []
     told = standby.replctl("cluster", "explain").out

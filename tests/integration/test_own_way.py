@@ -6,7 +6,7 @@ import time
 
 from conftest import LEASE
 from hosts import others
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 
 
 def test_a_server_that_left_goes_its_own_way(trio):
@@ -20,8 +20,7 @@ def test_a_server_that_left_goes_its_own_way(trio):
     leaving.pg("pg_ctl", "promote", "-D", leaving.data, "-w", "-s")
     leaving.sql("create table own_way (i int)")
     postmaster = leaving.postmaster()
-    time.sleep(2 * LEASE)   # in which nobody may stop it
-    assert leaving.postmaster() == postmaster and not leaving.value("select pg_is_in_recovery()")
+    holds_for(2 * LEASE, lambda: leaving.postmaster() == postmaster and not leaving.value("select pg_is_in_recovery()"), "it is left alone")
     for daemon in (True, False):
         if not daemon:
             leaving.stop_daemon()
@@ -37,8 +36,7 @@ def test_a_server_that_left_goes_its_own_way(trio):
     leaving.sql("select pg_reload_conf()")
     leaving.replctl("cluster", "create", "--name", "second")
     assert trio.show(leaving)["cluster"] == "second"
-    time.sleep(LEASE)   # in which the name was taken away
-    assert leaving.value("show synchronous_standby_names") == "backup_server"
+    holds_for(LEASE, lambda: leaving.value("show synchronous_standby_names") == "backup_server", "the name stays")
     leaving.sql("alter system reset synchronous_standby_names")
     leaving.sql("select pg_reload_conf()")
     leaving.sql("insert into own_way values (1)")
@@ -86,8 +84,7 @@ def test_the_owners_synchronous_names_stay(trio):
     primary.sql(f"alter system set synchronous_standby_names = 'FIRST 1 ({name})'")
     primary.sql("select pg_reload_conf()")
     try:
-        time.sleep(2 * LEASE)   # in which it was emptied
-        assert primary.value("show synchronous_standby_names") == f"FIRST 1 ({name})"
+        holds_for(2 * LEASE, lambda: primary.value("show synchronous_standby_names") == f"FIRST 1 ({name})", "the name stays")
         trio.network.cut(primary.name, "link")
         wait_for(lambda: "_repld_hold" in primary.value("show synchronous_standby_names"), 3 * LEASE, "commits are held")
         trio.network.heal()

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from conftest import Shelf, needs_product
-from lab.lab import copy_key, wait_for
+from lab.lab import copy_key, holds_for, wait_for, writes_continue
 
 LEASE = 1.0
 SETTINGS = {"lease_duration": "1s", "heartbeat_interval": "200ms", "failover_limit": "off"}
@@ -59,7 +59,7 @@ def test_second_data_node_without_witness_does_not_vote(pair):
         moment = time.monotonic_ns()
         n2.stop_daemon()
         n2.stop_server()
-        time.sleep(3 * LEASE)
+        writes_continue(record, 3 * LEASE)
         until = time.monotonic_ns()
         pair.start_daemon(n2)
         assert pair.wait_healthy(members=[n1, n2]) is n1
@@ -82,10 +82,7 @@ def test_short_lease_is_stable(pair):
     primary = pair.primary()
     term = pair.show(primary)["term"]
     with pair.writers([primary], pace=0.01) as record:
-        end = time.monotonic() + STABLE_SECONDS
-        while time.monotonic() < end:
-            assert pair.primaries() == [primary]
-            time.sleep(min(2.0, max(0.0, end - time.monotonic())))
+        holds_for(STABLE_SECONDS, lambda: pair.primaries() == [primary], "the primary stays")
     assert [reign.node for reign in record.reigns()] == [primary.name]
     assert record.longest_gap().seconds < 1 and record.lost(primary) == []
     assert pair.show(primary)["term"] == term, "nobody was elected"

@@ -5,7 +5,7 @@ import time
 import pytest
 
 from conftest import LEASE
-from lab.lab import wait_for
+from lab.lab import wait_for, writes_continue
 
 
 def read(host, name):
@@ -23,7 +23,7 @@ def test_primary_is_cut_off_and_comes_back(trio, how):
         moment = time.monotonic_ns()
         trio.network.cut(old.name, how)
         wait_for(lambda: record.reigns()[-1].node != old.name, 20, "another host acknowledges writes")
-        time.sleep(2 * LEASE)   # the time in which a cut-off primary that still takes writes would be caught
+        writes_continue(record, 2 * LEASE)   # a cut-off primary that still accepts writes would show
         assert wait_for(lambda: [old.postmaster() is None or old.value("select pg_is_in_recovery()")], 20,
                         "it is stopped, or answers")[0]
         trio.network.heal(old.name)
@@ -82,7 +82,7 @@ def test_bridge_partition(trio):
         wait_for(lambda: len(record.acknowledged()) > 100, 20, "writes")
         moment = time.monotonic_ns()
         trio.network.cut_pair(primary.name, standby.name)
-        time.sleep(3 * LEASE)
+        writes_continue(record, 3 * LEASE)
         trio.network.heal()
         assert trio.wait_healthy() is primary
     assert [reign.node for reign in record.reigns()] == [primary.name]

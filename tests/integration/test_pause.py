@@ -4,7 +4,7 @@ import time
 from compat.answers import ask
 from conftest import LEASE
 from hosts import others
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 
 
 def paused(host):
@@ -39,8 +39,7 @@ def test_paused_nobody_is_elected_until_resumed(trio):
     primary = trio.primary()
     others(trio, primary)[0].replctl("cluster", "pause", "--reason", "test")
     primary.kill_postmaster()
-    time.sleep(4 * LEASE)   # in which nothing may happen
-    assert trio.primaries() == []
+    holds_for(4 * LEASE, lambda: not trio.primaries(), "no node is elected")
     resume(others(trio, primary)[1])
     wait_for(lambda: len(trio.primaries()) == 1, 40, "a primary is elected after the pause")
     trio.wait_healthy(60)
@@ -54,12 +53,10 @@ def test_paused_nothing_is_fenced(trio):
         wait_for(lambda: len(record.acknowledged()) > 50, 20, "writes")
         moment = time.monotonic_ns()
         trio.network.cut(primary.name, "link")
-        time.sleep(3 * LEASE)
-        assert primary.postmaster() == postmaster and trio.primaries() == [primary]
+        holds_for(3 * LEASE, lambda: primary.postmaster() == postmaster and trio.primaries() == [primary], "the primary stays")
         trio.network.heal()
         assert primary.stop_daemon() == 0
-        time.sleep(2 * LEASE)
-        assert primary.postmaster() == postmaster and trio.primaries() == [primary]
+        holds_for(2 * LEASE, lambda: primary.postmaster() == postmaster and trio.primaries() == [primary], "the primary stays")
         record.refresh()
         assert record.longest_gap(since=moment).seconds < LEASE / 2
     trio.start_daemon(primary)
@@ -87,7 +84,7 @@ def test_resume_by_force(trio):
     refused = standby.replctl("cluster", "resume", "--force", "--yes", check=False)
     assert refused.code == 2 and "alive" in refused.err, refused
     primary.power_off()
-    time.sleep(2 * LEASE)
+    holds_for(2 * LEASE, lambda: not trio.primaries([standby]), "the standby is not elected")
     refused = standby.replctl("cluster", "resume", check=False)
     assert refused.code == 3 and "--force" in refused.err, refused
     refused = standby.replctl("cluster", "resume", "--force", check=False)

@@ -12,7 +12,7 @@ from conftest import with_all
 from hosts import lose_and_return
 from restorable import back_up, has_data, mistake, note_of, side_query
 from lab import sandbox
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 
 archived = restorable.archived
 
@@ -177,7 +177,7 @@ def test_another_node_is_promoted_in_the_middle(archived):
         primary.power_off()
         command.wait(30)
     assert archived.show(standby)["paused"], "the host died too late for this test"
-    time.sleep(4)   # twice the lease
+    holds_for(4, lambda: not archived.primaries([standby]), "the standby is not elected in two leases")
     standby.replctl("cluster", "resume", "--force", "--yes")
     archived.wait_healthy(60, members=[standby, archived["w"]])
     has_data(archived, restored=False)

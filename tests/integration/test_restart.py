@@ -8,7 +8,7 @@ import pytest
 
 from conftest import PATIENT, Shelf, needs_product
 from guarded import guard_of, undisturbed, wait_reign, wait_writes
-from lab.lab import wait_for
+from lab.lab import wait_for, writes_continue
 
 
 @pytest.fixture(scope="module")
@@ -67,7 +67,7 @@ def test_guard_alone_is_killed(patient):
                 return now["pid"] not in (None, before) and now["armed"] and now["trouble"] == ""
             wait_for(replaced, 20, "another guard is armed")
             assert primary.guard_pid() == guard_of(primary)["pid"]
-        time.sleep(7)   # more than the lease: one that was not armed in truth would show by now
+        writes_continue(record, 7)   # longer than the lease
         wait_writes(record, primary)
         assert patient.wait_healthy() is primary
     undisturbed(record, primary, moment)
@@ -83,8 +83,7 @@ def test_second_daemon_by_mistake(patient):
         moment = time.monotonic_ns()
         outcome = primary.run(patient.binary("repld"), "--config", primary.config, check=False, limit=30)
         assert outcome.code == 2 and "another repld" in outcome.err and f"Process {daemon} " in outcome.err
-        time.sleep(2)   # in which a daemon that was to be ended would end
-        wait_writes(record, primary)
+        writes_continue(record, 2)
     undisturbed(record, primary, moment)
     assert primary.daemon_runs() and primary.daemon.pid == daemon
     assert (primary.postmaster(), primary.guard_pid()) == (server, guard)
@@ -105,8 +104,7 @@ def test_second_daemon_while_the_socket_is_gone(patient, which):
             moment = time.monotonic_ns()
             outcome = host.run(patient.binary("repld"), "--config", host.config, check=False, limit=60)
             assert outcome.code == 2 and f"Process {daemon} does not answer" in outcome.err
-            time.sleep(2)   # in which a daemon that was to be ended would end
-            wait_writes(record, primary)
+            writes_continue(record, 2)
         undisturbed(record, primary, moment)
     finally:
         os.rename(path + ".away", path)

@@ -6,14 +6,13 @@ import signal
 import stat
 import subprocess
 import threading
-import time
 
 import pytest
 
 from conftest import SETTINGS, needs_product
 from lab import processes, sandbox, settings
 from lab.host import Host
-from lab.lab import wait_for
+from lab.lab import wait_for, writes_continue
 
 PASSWORD = "Zebra-Quagga-4711"
 KEY_PASSWORD = "Okapi-Tapir-0815"   # of a client key
@@ -145,7 +144,7 @@ def test_password_is_nowhere_to_be_seen(guarded):
         wait_for(lambda: len(record.acknowledged()) > 100, 20, "writes")
         lab.network.cut(old.name, "drop")   # the way back takes pg_rewind
         wait_for(lambda: record.first(new.name), 30, "another one leads")
-        time.sleep(1)   # writes on both sides of the fork
+        writes_continue(record, 1)
         lab.network.heal()
         lab.wait_healthy(60)
     assert certificates_shown(new) == {old.name: f"/CN={old.name}"}

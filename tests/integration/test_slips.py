@@ -13,7 +13,7 @@ import pytest
 from conftest import PATIENT, Shelf, needs_product
 from guarded import guard_of, undisturbed, wait_reign, wait_writes
 from lab import sandbox, settings
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for, writes_continue
 
 
 @pytest.fixture(scope="module")
@@ -56,8 +56,7 @@ def test_no_cluster_without_a_guard(lone):
     assert refused.code == 2 and "guard" in refused.err and "Nothing was changed" in refused.err
     assert "guard.program" in refused.err, "says how to mend it"
     assert host.value("select count(*) from pg_roles where rolname = 'repld'") == 0
-    time.sleep(3)
-    assert host.value("select pg_is_in_recovery()") is False
+    holds_for(3, lambda: host.value("select pg_is_in_recovery()") is False, "the server stays writable")
     host.stop_daemon()
     settings.write_repld(host)
 
@@ -110,8 +109,7 @@ def restarts_unnoticed(lab, host, words, between=lambda: None, watched=0):
         between()
         lab.start_daemon(host)
         wait_reign(lab, host, term)
-        time.sleep(watched)
-        wait_writes(record, host)
+        writes_continue(record, watched)
     undisturbed(record, host, moment)
     assert host.postmaster() == server
     wait_for(lambda: words in shown(host).out, 20, f"cluster show says: {words}")
@@ -274,7 +272,7 @@ def test_the_last_member_leaves(lone, host):
         assert "ended cluster" in left.out and host.key_file in left.out + left.err, left
         assert not os.path.exists(os.path.join(host.data, "repld.member"))
         assert host.sql("select slot_name from pg_replication_slots") == []
-        time.sleep(7)   # more than a lease, in which its guard may not stop it
+        writes_continue(record, 7)   # longer than a lease: the guard must not stop the server
         host.stop_daemon()
         lone.start_daemon(host)
         wait_writes(record, host)

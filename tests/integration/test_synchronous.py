@@ -4,7 +4,7 @@ import time
 import pytest
 
 from conftest import LEASE
-from lab.lab import wait_for
+from lab.lab import wait_for, writes_continue
 
 HEARTBEAT = 0.4
 
@@ -51,7 +51,7 @@ def test_cut_off_primary_loses_nothing(synchronous_trio):
         moment = time.monotonic_ns()
         lab.network.cut(old.name, "drop")
         wait_for(lambda: record.reigns()[-1].node != old.name, 20, "another host acknowledges writes")
-        time.sleep(LEASE)
+        writes_continue(record, LEASE)
         lab.network.heal(old.name)
         new = lab.wait_healthy(90)
     assert new is not old
@@ -83,7 +83,7 @@ def test_commit_hold(trio):
         moment = time.monotonic_ns()
         trio.network.cut(old.name, "drop")
         wait_for(lambda: record.reigns()[-1].node != old.name, 20, "another host acknowledges writes")
-        time.sleep(LEASE)
+        writes_continue(record, LEASE)
         trio.network.heal(old.name)
         new = trio.wait_healthy(90)
     last = (record.last(old.name) - moment) / 1e9

@@ -1,22 +1,31 @@
 """Commands that look at all nodes, and those that take one server in hand."""
 import json
 import os
+import select
 import signal
 import subprocess
-import time
 
 import psycopg2
 
 from conftest import LEASE
 from hosts import others
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 
 
 def started(host, *words):
     """A command of replctl that runs on; its output is collected."""
     line = host.words([host.lab.binary("replctl"), "--config", host.config, *words])
-    return subprocess.Popen(line, cwd=host.dir, env=host.environment(), stdin=subprocess.DEVNULL,
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    running = subprocess.Popen(line, cwd=host.dir, env=host.environment(), stdin=subprocess.DEVNULL,
+                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    running.printed = b""
+    return running
+
+
+def output(running):
+    """What a started command has printed so far."""
+    while select.select([running.stdout], [], [], 0)[0] and (more := os.read(running.stdout.fileno(), 65536)):
+        running.printed += more
+    return running.printed.decode()
 
 
 def interrupt(lab, host, running):
@@ -25,8 +34,8 @@ def interrupt(lab, host, running):
         with open(f"/proc/{pid}/cmdline", encoding="utf-8", errors="replace") as file:
             if file.read().startswith(lab.binary("replctl") + "\0"):
                 os.kill(pid, signal.SIGINT)
-    out, _ = running.communicate(timeout=20)
-    return out, running.returncode
+    rest, _ = running.communicate(timeout=20)
+    return (running.printed + rest).decode(), running.returncode
 
 
 # ---- connections among nodes -------------------------------------------------------------------------------------
@@ -317,8 +326,7 @@ def test_service_of_the_primary_in_a_pause(trio):
     primary.replctl("cluster", "pause", "--reason", "kernel")
     try:
         service(primary, "stop")
-        time.sleep(2 * LEASE)   # in which nobody may be elected
-        assert trio.primaries() == []
+        holds_for(2 * LEASE, lambda: not trio.primaries(), "no node is elected")
         service(primary, "start")
         assert trio.primaries() == [primary]
         postmaster = primary.postmaster()
@@ -341,13 +349,11 @@ def test_watch_and_follow(trio):
     primary = trio.primary()
     watching = started(trio["w"], "cluster", "watch", "--interval", "200ms")
     following = started(primary, "--format", "json", "cluster", "event", "--follow", "--limit", "1")
-    time.sleep(2)
+    wait_for(lambda: " ID | Name" in output(watching) and output(following), 20, "both commands have started")
     primary.replctl("cluster", "pause", "--reason", "seen")
-    wait_for(lambda: trio.show(trio["w"])["paused"], 10, "the witness knows of it")
-    time.sleep(2)
+    wait_for(lambda: "the cluster is paused" in output(watching), 10, "the witness shows the pause")
     primary.replctl("cluster", "resume", limit=60)
-    wait_for(lambda: not trio.show(trio["w"])["paused"], 10, "the witness knows of it")
-    time.sleep(2)
+    wait_for(lambda: "not paused any more" in output(watching) and '"resumed"' in output(following), 10, "both show its end")
     out, code = interrupt(trio, trio["w"], watching)
     assert code == 0 and " ID | Name" in out, (code, out)
     assert "the cluster is paused" in out and "not paused any more" in out, out

@@ -7,7 +7,7 @@ import pytest
 
 from conftest import LEASE, SETTINGS, Shelf, needs_product
 from lab import settings
-from lab.lab import wait_for
+from lab.lab import wait_for, writes_continue
 
 HBA = "host all repld {net} scram-sha-256\nhost replication repld {net} scram-sha-256\n"
 
@@ -86,8 +86,7 @@ def test_a_new_cluster_key(trio):
             host.stop_daemon()
             trio.start_daemon(host)
         trio.wait_healthy()
-        time.sleep(LEASE)
-        assert record.first(primary.name, after=time.monotonic_ns() - 10**9), "writes go on"
+        writes_continue(record, LEASE)
     assert record.refused(primary.name) == [], "no write fails"
     assert record.longest_gap(since=moment).seconds < LEASE and trio.primary() is primary
     assert not os.path.exists(os.path.join(trio["n1"].dir, "state", "other-keys"))

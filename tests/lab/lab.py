@@ -60,6 +60,23 @@ def wait_for(condition, limit, what):
             time.sleep(min(max(0.03, now - begin), 0.2))
 
 
+def holds_for(seconds, condition, what):
+    """For what must not happen although a timer of repld expires: fails as soon as condition() is false."""
+    end = time.monotonic() + seconds
+    while True:
+        last = time.monotonic() >= end
+        assert condition(), f"did not hold for {seconds:g} s: {what}"
+        if last:
+            return
+        time.sleep(0.1)
+
+
+def writes_continue(record, seconds):
+    """Waits for a write that is acknowledged at least `seconds` from now. The caller then judges the record."""
+    moment = time.monotonic_ns() + int(seconds * 1e9)
+    wait_for(lambda: record.acknowledged(since=moment), seconds + 20, f"writes continue for {seconds:g} s")
+
+
 class Lab:
     """Use it as a context manager: after any error inside, everything that was started is ended.
     One lab per sandbox at a time in namespaces (it owns their bridge)."""
