@@ -4,6 +4,8 @@
 #include <functional>
 #include <string>
 
+#include "api/codec.hpp"
+#include "api/command.hpp"
 #include "client.hpp"
 #include "console.hpp"
 #include "exit_codes.hpp"
@@ -28,6 +30,33 @@ struct outcome {
 };
 [[nodiscard]] outcome ask(session& s, const request& question, const patience& wait,
                           progress_display* display = nullptr);
+
+// The untyped form of a request of lib/api.
+template <class Request>
+[[nodiscard]] request to_request(const Request& typed, effect what = effect::reads) {
+    return {Request::command.name, what, api::encode(typed)};
+}
+
+// Fields that the daemon did not send, or sent with another type, have their defaults.
+template <class Response>
+[[nodiscard]] Response read_result(const response& answer) {
+    return api::decode<Response>(answer.result).value_or(Response{});
+}
+
+template <class Response>
+struct typed_outcome {
+    exit_code code = exit_code::done;
+    std::optional<Response> answer{};  // its texts need printable()
+    json result{};                     // as received, for --format json and csv
+};
+template <class Request>
+[[nodiscard]] typed_outcome<typename Request::response> ask(session& s, const Request& typed,
+                                                            effect what, const patience& wait,
+                                                            progress_display* display = nullptr) {
+    auto [code, answer] = ask(s, to_request(typed, what), wait, display);
+    if (!answer) return {code};
+    return {code, read_result<typename Request::response>(*answer), std::move(answer->result)};
+}
 
 // Prints notices and the failure of an answer. True when there is a result to show.
 [[nodiscard]] bool report(session& s, const response& answer);

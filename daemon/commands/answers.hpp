@@ -2,16 +2,12 @@
 // "result"?, "error"?}.
 #pragma once
 
-#include <nlohmann/json.hpp>
-
-#include "core/result.hpp"
+#include "api/reply.hpp"
 
 namespace repld {
 
-using json = nlohmann::json;
-
 [[nodiscard]] json answer(json result, int exit_code = 0);
 [[nodiscard]] json refuse(const error& e);
-[[nodiscard]] int exit_code_of(errc code);
+using api::exit_code_of;
 
 }  // namespace repld

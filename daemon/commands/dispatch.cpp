@@ -73,12 +73,12 @@ task<std::string> name_of_asker(node_parts& here, std::uint32_t user) {
 
 // Looked at here, where the token was made; the leader may be another node.
 std::optional<error> why_not_by_token(local_node& here, const net::request_origin& origin,
-                                      const command& row, const json& args) {
+                                      const command_entry& row, const json& args) {
     const auto asking = protocol::decode_member(args.at("member"));
     if (!asking) return asking.error();
     const member* known = here.state()->find(asking->id);
     if (known != nullptr && known->identity == asking->identity) return std::nullopt;
-    if (!takes_token(row, args)) return std::nullopt;
+    if (!takes_token(row.spec, args)) return std::nullopt;
     if (here.proofs.tokens().use(origin.psk_identity, asking->identity, asking->id,
                                  platform::boot_now()))
         return std::nullopt;
@@ -100,16 +100,19 @@ task<void> wait_for_first_check(local_node& here) {
     co_await here.changes.until(checked, here.process.started + first_check_patience);
 }
 
+bool is_read_only(const command_entry& row, const json& args) {
+    return row.is_read_only != nullptr && row.is_read_only(args);
+}
+
 // Completes a person's request: it gets the name of its author, and is refused if this node may not
 // pass it on. Reading a setting needs neither.
-task<std::optional<error>> prepare_typed(node_parts& here, const command& row, std::uint32_t user,
-                                         json& args) {
-    if (row.runs == command::place::leader_for_change && !row.is_for_leader(args))
-        co_return std::nullopt;
+task<std::optional<error>> prepare_typed(node_parts& here, const command_entry& row,
+                                         std::uint32_t user, json& args) {
+    if (is_read_only(row, args)) co_return std::nullopt;
     const bool needs_others =
-        row.is_for(command::member) || row.needs == command::condition::admitted;
+        row.spec.allows(api::caller::member) || row.spec.needs == api::condition::admitted;
     if (needs_others && !here.is_member()) co_return no_member_here(here.config.node.role);
-    if (row.needs == command::condition::led) co_await wait_for_leader_after_start(here);
+    if (row.spec.needs == api::condition::led) co_await wait_for_leader_after_start(here);
     // Filled in by the daemon of the node where the command was typed, never by the person.
     std::string by = co_await name_of_asker(here, user);
     args["by"] = std::move(by);
@@ -118,18 +121,19 @@ task<std::optional<error>> prepare_typed(node_parts& here, const command& row, s
 }
 
 // Other hosts have no business with one that is in no cluster.
-bool is_asked_apart(const node_parts& here, const command& row, const net::request_origin& origin) {
-    return row.needs == command::condition::anywhere &&
+bool is_asked_apart(const node_parts& here, const command_entry& row,
+                    const net::request_origin& origin) {
+    return row.spec.needs == api::condition::anywhere &&
            origin.from == net::request_origin::channel::local &&
            !here.core.core().durable().in_cluster();
 }
 
-task<json> run_command(node_parts& here, const command& row, json args, net::request_origin origin,
-                       net::progress_sink progress) {
+task<json> run_command(node_parts& here, const command_entry& row, json args,
+                       net::request_origin origin, net::progress_sink progress) {
     if (is_asked_apart(here, row, origin)) {
         std::string by = co_await name_of_asker(here, origin.user_id);
         args["by"] = std::move(by);
-    } else if (row.needs != command::condition::none) {
+    } else if (row.spec.needs != api::condition::none) {
         if (here.state() == nullptr) co_return refuse(here.not_in_a_cluster());
         if (origin.from == net::request_origin::channel::local) {
             const auto why = co_await prepare_typed(here, row, origin.user_id, args);
@@ -137,20 +141,24 @@ task<json> run_command(node_parts& here, const command& row, json args, net::req
         }
         if (has_token_only(origin))
             if (const auto why = why_not_by_token(here, origin, row, args)) co_return refuse(*why);
-        if (row.settle != nullptr)
-            if (const auto why = row.settle(here, args)) co_return refuse(*why);
-        if (row.is_for_leader(args) && !here.leads()) {
+        if (row.prepare)
+            if (const auto why = row.prepare(args)) co_return refuse(*why);
+        if (row.spec.runs_on == api::place::leader && !is_read_only(row, args) && !here.leads()) {
             const duration limit =
-                row.limit + std::chrono::seconds(args.value("wait_seconds", std::int64_t{0}));
-            co_return co_await here.ask_leader(row.name, std::move(args), std::move(progress),
+                row.spec.limit + std::chrono::seconds(args.value("wait_seconds", std::int64_t{0}));
+            co_return co_await here.ask_leader(row.spec.name, std::move(args), std::move(progress),
                                                limit);
         }
     }
-    command_call call;
-    call.args = std::move(args);
+    request_context call;
+    if (args.is_object()) {
+        if (row.spec.needs != api::condition::none) call.by = args.value("by", std::string());
+        call.forwarded = args.value("forwarded", false);
+    }
+    call.arguments = args.is_null() ? json::object() : std::move(args);
     call.from = origin.node;
     call.progress = std::move(progress);
-    co_return co_await row.run(here, std::move(call));
+    co_return co_await row.run(std::move(call));
 }
 
 }  // namespace
@@ -161,21 +169,21 @@ task<json> answer_request(node_parts& here, json request, net::request_origin or
     const std::string name = request.is_object() ? request.value("command", std::string()) : "";
     json args = json::object();
     if (request.is_object() && request.contains("args")) args = std::move(request["args"]);
-    const command* const row = find_command(name);
+    const command_entry* const row = here.commands.find(name);
     if (row == nullptr && origin.from == net::request_origin::channel::local) {
         if (here.state() == nullptr) co_return refuse(here.not_in_a_cluster());
         co_return refuse({errc::usage, "unknown request \"" + name + "\""});
     }
-    if (row == nullptr || !may_ask(origin, *row, here.state()))
+    if (row == nullptr || !may_ask(origin, row->spec, here.state()))
         co_return refuse(forbidden(name, origin, here.state()));
-    // A starting server and a second daemon ask these two, and need the answer at once.
-    if (origin.from == net::request_origin::channel::local && name != "node start-check" &&
-        name != "daemon status")
+    if (origin.from == net::request_origin::channel::local && !row->spec.immediate)
         co_await wait_for_first_check(here);
     std::string wrong;
     try {
         co_return co_await run_command(here, *row, std::move(args), std::move(origin),
                                        std::move(progress));
+    } catch (const invalid_arguments& e) {
+        wrong = e.detail;
     } catch (const json::exception& e) {
         wrong = e.what();  // an argument of the wrong kind
     }

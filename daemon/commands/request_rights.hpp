@@ -1,9 +1,7 @@
 // Whether a caller may make a request. Pure.
 #pragma once
 
-#include <string>
-
-#include "commands/table.hpp"
+#include "api/reply.hpp"
 #include "core/cluster_state.hpp"
 #include "net/rpc.hpp"
 
@@ -11,14 +9,11 @@ namespace repld {
 
 // `known`: the agreed value, or null where this node has not heard of one. A peer counts as a
 // member by its id and its installation. Others with the key may join and read.
-[[nodiscard]] bool may_ask(const net::request_origin& origin, const command& what,
-                           const cluster_state* known);
-// False also where there is no such command.
-[[nodiscard]] bool may_ask(const net::request_origin& origin, const std::string& name,
+[[nodiscard]] bool may_ask(const net::request_origin& origin, const api::command_spec& what,
                            const cluster_state* known);
 // A new host that has nothing but a join token.
 [[nodiscard]] bool has_token_only(const net::request_origin& origin);
 // Whether the join token of such a host admits nobody else after this request.
-[[nodiscard]] bool takes_token(const command& what, const json& args);
+[[nodiscard]] bool takes_token(const api::command_spec& what, const json& args);
 
 }  // namespace repld

@@ -1,64 +1,91 @@
-// A row for each command, as `command` in table.hpp has its members. table.cpp reads the rows twice.
-COMMAND("cluster abort",        api_abort,            people,           led,        here)
-COMMAND("cluster acknowledge",  api_acknowledge,      people,           in_cluster, here)
-COMMAND("cluster addresses",    api_cluster_addresses, person,          in_cluster, here)
-COMMAND("cluster cleanup",      api_cleanup,          people,           led,        leader, 70s)
-COMMAND("cluster create",       api_create,           person,           none,       here)
-COMMAND("cluster crosscheck",   api_crosscheck,       person,           admitted,   here)
-COMMAND("cluster event",        api_events,           person | reader,  none,       here)
-COMMAND("cluster explain",      api_explain,          person,           in_cluster, here)
-COMMAND("cluster force-quorum", api_force_quorum,     person,           in_cluster, here)
-COMMAND("cluster key",          api_rotate_key,       people,           in_cluster, leader, 32s)
-COMMAND("cluster matrix",       api_matrix,           person,           admitted,   here)
-COMMAND("cluster password",     api_password,         people,           in_cluster, leader, 32s)
-COMMAND("cluster pause",        api_pause,            people,           led,        leader, 15s, settle_pause)
-COMMAND("cluster restore",      api_restore,          people,           anywhere,   here)
-COMMAND("cluster restore-new",  api_restore_new,      person,           anywhere,   here)
-COMMAND("cluster resume",       api_resume,           people,           led,        here)
-COMMAND("cluster secrets",      api_cluster_secrets,  member,           in_cluster, here)
-COMMAND("cluster settings",     api_settings,         people,           led,        leader_for_change)
-COMMAND("cluster show",         api_show,             people | reader,  none,       here)
-COMMAND("cluster status",       api_cluster_status,   person,           none,       here)
-COMMAND("cluster token",        api_token,            person,           none,       here)
-COMMAND("cluster upgrade",      api_upgrade,          people,           led,        leader, 70s)
-COMMAND("daemon status",        api_daemon_status,    person | reader,  none,       here)
-COMMAND("doctor",               api_doctor,           person,           admitted,   here)
-COMMAND("join.begin",           join_begin,           anybody | trying, in_cluster, leader)
-COMMAND("join.cancel",          join_cancel,          anybody,          in_cluster, leader)
-COMMAND("join.finish",          join_finish,          anybody,          in_cluster, leader)
-COMMAND("node addresses",       api_node_addresses,   member,           in_cluster, here)
-COMMAND("node adopt",           api_adopt,            person,           in_cluster, here)
-COMMAND("node check",           api_node_check,       person,           in_cluster, here)
-COMMAND("node clock",           api_node_clock,       people,           in_cluster, here)
-COMMAND("node connections",     api_node_connections, people,           in_cluster, here)
-COMMAND("node doctor",          api_node_doctor,      people,           in_cluster, here)
-COMMAND("node events",          api_node_events,      member,           in_cluster, here)
-COMMAND("node explanation",     api_node_explanation, people,           in_cluster, here)
-COMMAND("node join",            api_join,             person,           none,       here)
-COMMAND("node leave",           api_leave,            people,           led,        here)
-COMMAND("node rejoin",          api_rejoin,           people,           led,        here)
-COMMAND("node secrets",         api_node_secrets,     member,           in_cluster, here)
-COMMAND("node service",         api_service,          person,           in_cluster, here)
-COMMAND("node start-check",     api_start_check,      person,           none,       here)
-COMMAND("node status",          api_node_status,      person,           in_cluster, here)
-COMMAND("node upstream",        api_choose_upstream,  people,           in_cluster, leader)
-COMMAND("node voter",           api_voter,            people,           led,        leader, 15s, settle_voter)
-COMMAND("own status",           api_own_status,       member,           in_cluster, here)
-COMMAND("poolers pause",        api_pause_poolers,    member,           in_cluster, here,   65s)
-COMMAND("poolers prepare",      api_prepare_poolers,  member,           in_cluster, here)
-COMMAND("poolers resume",       api_resume_poolers,   member,           in_cluster, here)
-COMMAND("primary register",     api_register_primary, person,           none,       here)
-COMMAND("server facts",         api_server_facts,     people,           in_cluster, here)
-COMMAND("standby clone",        api_clone,            person,           led,        here)
-COMMAND("standby follow",       api_follow,           person,           led,        here)
-COMMAND("standby promote",      api_promote,          person,           led,        here)
-COMMAND("standby register",     api_register_standby, person,           none,       here)
-COMMAND("standby replay",       api_replay,           person,           in_cluster, here)
-COMMAND("standby switchover",   api_switchover,       people,           led,        leader, 24h, settle_switchover)
-COMMAND("unsent wal",           api_unsent_wal,       member,           in_cluster, here)
-COMMAND("upgrade facts",        api_upgrade_facts,    member,           in_cluster, here)
-COMMAND("upgrade old-data",     api_old_data,         member,           in_cluster, here)
-COMMAND("upgrade seed",         api_upgrade_seed,     member,           in_cluster, here)
-COMMAND("upgrade trial",        api_upgrade_trial,    member,           in_cluster, here)
-COMMAND("wal close",            api_close_wal,        member,           in_cluster, leader, 75s)
-COMMAND("witness join",         api_join_witness,     person,           none,       here)
+// Untyped commands, by the directory that they belong to. legacy.cpp reads the rows twice.
+
+// commands
+COMMAND("cluster explain", api_explain, person, in_cluster, here)
+COMMAND("node explanation", api_node_explanation, people, in_cluster, here)
+COMMAND("node service", api_service, person, in_cluster, here)
+COMMAND("node start-check", api_start_check, person, none, here, 15s, nullptr, true)
+COMMAND("node upstream", api_choose_upstream, people, in_cluster, leader)
+COMMAND("standby follow", api_follow, person, led, here)
+COMMAND("standby promote", api_promote, person, led, here)
+COMMAND("standby replay", api_replay, person, in_cluster, here)
+COMMAND("unsent wal", api_unsent_wal, member, in_cluster, here)
+
+// doctor
+COMMAND("cluster crosscheck", api_crosscheck, person, admitted, here)
+COMMAND("cluster matrix", api_matrix, person, admitted, here)
+COMMAND("doctor", api_doctor, person, admitted, here)
+COMMAND("node check", api_node_check, person, in_cluster, here)
+COMMAND("node clock", api_node_clock, people, in_cluster, here)
+COMMAND("node connections", api_node_connections, people, in_cluster, here)
+COMMAND("node doctor", api_node_doctor, people, in_cluster, here)
+
+// events
+COMMAND("cluster cleanup", api_cleanup, people, led, leader, 70s)
+COMMAND("cluster event", api_events, person | reader, none, here)
+COMMAND("node events", api_node_events, member, in_cluster, here)
+
+// membership
+COMMAND("cluster create", api_create, person, none, here)
+COMMAND("cluster force-quorum", api_force_quorum, person, in_cluster, here)
+COMMAND("join.begin", join_begin, anybody | dry_run, in_cluster, leader)
+COMMAND("join.cancel", join_cancel, anybody, in_cluster, leader)
+COMMAND("join.finish", join_finish, anybody, in_cluster, leader)
+COMMAND("node adopt", api_adopt, person, in_cluster, here)
+COMMAND("node leave", api_leave, people, led, here)
+COMMAND("node voter", api_voter, people, led, leader, 15s, settle_voter)
+COMMAND("primary register", api_register_primary, person, none, here)
+COMMAND("standby register", api_register_standby, person, none, here)
+
+// operations
+COMMAND("cluster abort", api_abort, people, led, here)
+COMMAND("cluster acknowledge", api_acknowledge, people, in_cluster, here)
+COMMAND("cluster pause", api_pause, people, led, leader, 15s, settle_pause)
+COMMAND("cluster resume", api_resume, people, led, here)
+
+// operations/join
+COMMAND("node join", api_join, person, none, here)
+COMMAND("witness join", api_join_witness, person, none, here)
+
+// operations/rejoin
+COMMAND("node rejoin", api_rejoin, people, led, here)
+COMMAND("standby clone", api_clone, person, led, here)
+
+// operations/restore
+COMMAND("cluster restore", api_restore, people, anywhere, here)
+COMMAND("cluster restore-new", api_restore_new, person, anywhere, here)
+COMMAND("wal close", api_close_wal, member, in_cluster, leader, 75s)
+
+// operations/switchover
+COMMAND("server facts", api_server_facts, people, in_cluster, here)
+COMMAND("standby switchover", api_switchover, people, led, leader, 24h, settle_switchover)
+
+// operations/upgrade
+COMMAND("cluster upgrade", api_upgrade, people, led, leader, 70s)
+COMMAND("upgrade facts", api_upgrade_facts, member, in_cluster, here)
+COMMAND("upgrade old-data", api_old_data, member, in_cluster, here)
+COMMAND("upgrade seed", api_upgrade_seed, member, in_cluster, here)
+COMMAND("upgrade trial", api_upgrade_trial, member, in_cluster, here)
+
+// poolers
+COMMAND("poolers pause", api_pause_poolers, member, in_cluster, here, 65s)
+COMMAND("poolers prepare", api_prepare_poolers, member, in_cluster, here)
+COMMAND("poolers resume", api_resume_poolers, member, in_cluster, here)
+
+// probes
+COMMAND("cluster addresses", api_cluster_addresses, person, in_cluster, here)
+COMMAND("node addresses", api_node_addresses, member, in_cluster, here)
+
+// security
+COMMAND("cluster key", api_rotate_key, people, in_cluster, leader, 32s)
+COMMAND("cluster password", api_password, people, in_cluster, leader, 32s)
+COMMAND("cluster secrets", api_cluster_secrets, member, in_cluster, here)
+COMMAND("cluster token", api_token, person, none, here)
+COMMAND("node secrets", api_node_secrets, member, in_cluster, here)
+
+// status
+COMMAND("cluster show", api_show, people | reader, none, here)
+COMMAND("cluster status", api_cluster_status, person, none, here)
+COMMAND("daemon status", api_daemon_status, person | reader, none, here, 15s, nullptr, true)
+COMMAND("node status", api_node_status, person, in_cluster, here)
+COMMAND("own status", api_own_status, member, in_cluster, here)

@@ -1,65 +1,108 @@
-// The requests that daemons answer: a row for each command in rows.inc.
+// The commands that a daemon answers. Each feature adds its own; see README.md.
 #pragma once
 
+#include <functional>
+#include <map>
 #include <optional>
 #include <string>
+#include <type_traits>
+#include <utility>
 
+#include "api/request_context.hpp"
 #include "async/asio.hpp"
-#include "commands/answers.hpp"
-#include "core/time.hpp"
-#include "core/types.hpp"
-#include "net/rpc.hpp"
+#include "commands/legacy.hpp"
 
 namespace repld {
 
-class node_parts;
-
-struct command_call {
-    json args{};
-    node_id from = 0;  // the peer that asks; 0: a person at this node's socket, or a new host
-    net::progress_sink progress{};
-};
-using command_handler = task<json>(node_parts& here, command_call call);
-
-struct command {
-    // The callers that may ask; several count.
-    enum caller : unsigned {
-        person = 1,   // at the local socket
-        member = 2,   // a member's daemon, mostly for a person at its own socket
-        reader = 4,   // anybody else with the cluster key
-        joining = 8,  // a new host with a join token
-        trying = 16,  // the same, in a dry run, which leaves the token as it is
-    };
-    enum class condition {
-        none,        // also on a host that is in no cluster
-        anywhere,    // the same for people there, who are named; in a cluster like in_cluster
-        in_cluster,  // this node has heard of the cluster's state
-        admitted,    // the same, and it has not left: the others answer members only
-        led,         // like in_cluster; a daemon that was started lately waits for a leader first
-    };
-    enum class place {
-        here,               // some ask others on the way
-        leader,             // passed on where this node does not lead
-        leader_for_change,  // the same with an argument "value"; reading is answered here
-    };
-
-    const char* name;
-    command_handler* run;
-    unsigned callers;
-    condition needs;
-    place runs;
-    // The time limit of the leader's answer. The argument "wait_seconds" is added to it.
-    duration limit = std::chrono::seconds(15);
-    // Called before the request is passed on. Adds the defaults of this node, and refuses wrong
-    // arguments.
-    std::optional<error> (*settle)(const node_parts& here, json& args) = nullptr;
-
-    [[nodiscard]] bool is_for(caller one) const { return (callers & one) != 0; }
-    // True: with these arguments the leader answers.
-    [[nodiscard]] bool is_for_leader(const json& args) const;
+// A command with its types erased. The functions throw invalid_arguments.
+struct command_entry {
+    api::command_spec spec;
+    std::function<task<json>(request_context)> run;
+    std::function<std::optional<error>(json& arguments)> prepare{};  // may be empty
+    bool (*is_read_only)(const json& arguments) = nullptr;           // may be null
 };
 
-// Null: there is no such command.
-[[nodiscard]] const command* find_command(const std::string& name);
+struct invalid_arguments {
+    std::string detail;
+};
+
+class command_table {
+public:
+    // Registers `handler(bound..., request, context)` for Request::command. The handler may leave
+    // out the context, or both the request and the context. It returns an api::reply_to<Request>
+    // or anything that converts to one, directly or as a task. As with std::bind_front, `bound` is
+    // copied: pass a pointer (`this` for a member function), std::ref() or a struct of references.
+    // The copies live as long as the table.
+    template <class Request, class Handler, class... Bound>
+    void add(Handler handler, Bound... bound) {
+        command_entry entry;
+        entry.spec = Request::command;
+        entry.run = [function = std::bind_front(std::move(handler), std::move(bound)...)](
+                        request_context context) mutable {
+            return invoke<Request>(function, std::move(context));
+        };
+        if constexpr (requires(const Request request) { request.is_read_only(); })
+            entry.is_read_only = [](const json& from) {
+                return parse<Request>(from).is_read_only();
+            };
+        insert(std::move(entry));
+    }
+
+    // Registers `check(bound..., Request&) -> std::optional<error>`, which runs on every node that
+    // the request passes, before it is forwarded. It may fill in that node's defaults.
+    // Precondition: the command was added.
+    template <class Request, class Check, class... Bound>
+    void before_forwarding(Check check, Bound... bound) {
+        at(Request::command.name).prepare =
+            [function = std::bind_front(std::move(check), std::move(bound)...)](json& arguments) {
+                auto request = parse<Request>(arguments);
+                const json before = api::encode(request);
+                std::optional<error> refusal = function(request);
+                api::apply_changes(arguments, before, api::encode(request));
+                return refusal;
+            };
+    }
+
+    // Precondition: the name is new.
+    void insert(command_entry entry);
+    // Null: there is no such command.
+    [[nodiscard]] const command_entry* find(const std::string& name) const;
+
+private:
+    [[nodiscard]] command_entry& at(const std::string& name);
+
+    template <class Request>
+    static Request parse(const json& arguments) {
+        auto request = api::decode<Request>(arguments, api::strictness::strict);
+        if (!request) throw invalid_arguments{request.error().detail};
+        return std::move(*request);
+    }
+
+    template <class Function, class Request>
+    static auto start(Function& function, Request& request, request_context& context) {
+        if constexpr (std::is_invocable_v<Function&, Request, request_context>)
+            return function(std::move(request), std::move(context));
+        else if constexpr (std::is_invocable_v<Function&, Request>)
+            return function(std::move(request));
+        else
+            return function();
+    }
+
+    // The request and the context outlive the handler, which may take them by const reference.
+    template <class Request, class Function>
+    static task<json> invoke(Function& function, request_context context) {
+        using reply = api::reply_to<Request>;
+        auto request = parse<Request>(context.arguments);
+        auto started = start(function, request, context);
+        if constexpr (requires { typename decltype(started)::executor_type; }) {
+            auto outcome = co_await std::move(started);
+            co_return api::encode_reply(reply(std::move(outcome)));
+        } else {
+            co_return api::encode_reply(reply(std::move(started)));
+        }
+    }
+
+    std::map<std::string, command_entry> entries_;
+};
 
 }  // namespace repld

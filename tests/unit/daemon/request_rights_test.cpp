@@ -1,6 +1,8 @@
 #include "commands/request_rights.hpp"
 
+#include "api/settings.hpp"
 #include "catch.hpp"
+#include "commands/legacy.hpp"
 
 using namespace repld;
 
@@ -19,6 +21,21 @@ cluster_state with_member(node_id id, nonce identity) {
 
 net::request_origin peer(node_id id, nonce identity) {
     return {.from = channel::peer, .node = id, .identity = identity};
+}
+
+const api::command_spec* find_command(const std::string& name) {
+    for (const api::command_spec* spec : {
+             &api::settings_request::command,
+         })
+        if (spec->name == name) return spec;
+    return find_untyped_command(name);
+}
+
+bool may_ask(const net::request_origin& origin, const std::string& name,
+             const cluster_state* known) {
+    const api::command_spec* spec = find_command(name);
+    REQUIRE(spec != nullptr);
+    return repld::may_ask(origin, *spec, known);
 }
 
 }  // namespace

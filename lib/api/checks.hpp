@@ -1,0 +1,45 @@
+// The checks that run before a switchover or an upgrade.
+#pragma once
+
+#include "api/command.hpp"
+
+namespace repld::api {
+
+struct finding {
+    enum class verdict {
+        good,
+        warning,  // the operation proceeds
+        blocked,  // refused, unless --force is given
+        refused   // refused in any case
+    };
+    std::string check;
+    verdict is = verdict::good;
+    std::string text;
+    std::string hint{};
+
+    void fields(auto& field) {
+        field("check", check);
+        field("verdict", is);
+        field("finding", text);
+        field("hint", hint);
+    }
+};
+
+constexpr auto wire_names(finding::verdict) {
+    return std::array{"ok", "warning", "blocked", "refused"};
+}
+
+// The member "refused" of a response, which still lists the checks.
+struct refusal {
+    std::string message;
+    std::string detail{};
+    std::string hint{};
+
+    void fields(auto& field) {
+        field("message", message);
+        field("detail", detail);
+        field("hint", hint);
+    }
+};
+
+}  // namespace repld::api
