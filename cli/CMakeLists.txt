@@ -4,7 +4,7 @@ configure_file(version.hpp.in ${CMAKE_CURRENT_BINARY_DIR}/version.hpp @ONLY)
 repld_library(repld_cli EXCLUDE "^(manual/|main.cpp)")
 target_include_directories(repld_cli PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(repld_cli
-  PUBLIC repld_core repld_options nlohmann_json::nlohmann_json
+  PUBLIC repld_core repld_api repld_options nlohmann_json::nlohmann_json
   PRIVATE repld_config repld_import repld_logging repld_net repld_platform repld_postgres repld_protocol
           repld_storage CLI11::CLI11)
 target_precompile_headers(repld_cli PRIVATE

@@ -3,6 +3,7 @@
 
 #include <memory>
 
+#include "api/settings.hpp"
 #include "cmd_cluster_show.hpp"
 #include "commands.hpp"
 #include "core/units.hpp"
@@ -129,49 +130,48 @@ exit_code run_token(session& s, const token_options& options) {
     return code;
 }
 
-table settings_table(const session& s, const json& result) {
+table settings_table(const session& s, const api::settings_response& shown) {
     const bool csv = s.out.format == output_format::as_csv;
     table rows(csv ? std::vector<std::string>{"key", "value", "default", "meaning"}
                    : std::vector<std::string>{"Key", "Value", "Default", "Meaning"});
-    for (const auto& entry : array_of(result, "settings")) {
-        rows.add({text_of(entry, "key"), text_of(entry, "value"), text_of(entry, "default"),
-                  text_of(entry, "meaning")});
+    for (const api::setting& entry : shown.settings) {
+        rows.add({printable(entry.key), printable(entry.value),
+                  printable(entry.default_value.value_or("")),
+                  printable(entry.meaning.value_or(""))});
     }
     return rows;
 }
 
-std::string value_of(const json& result, const std::string& key) {
-    for (const auto& entry : array_of(result, "settings")) {
-        if (text_of(entry, "key") == key) return text_of(entry, "value");
+std::string value_of(const api::settings_response& shown, const std::string& key) {
+    for (const api::setting& entry : shown.settings) {
+        if (entry.key == key) return printable(entry.value);
     }
     return {};
 }
 
 exit_code run_settings(session& s, const settings_options& options) {
-    request question{"cluster settings"};
-    if (!options.key.empty()) question.args["key"] = options.key;
-    // The value before the change is asked for as well, so that a person can take it back.
-    auto before = ask(s, question, {reading_limit});
+    api::settings_request question{options.key};
+    // The old value is shown too, so that the operator can revert the change.
+    const auto before = ask(s, question, effect::reads, {reading_limit});
     if (!before.answer) return before.code;
     if (!options.change) {
         if (s.out.format == output_format::as_json) {
-            s.out.print(pretty(before.answer->result));
+            s.out.print(pretty(before.result));
         } else {
-            s.out.print(settings_table(s, before.answer->result));
+            s.out.print(settings_table(s, *before.answer));
         }
         return before.code;
     }
-    question.what = effect::changes;
-    question.args["value"] = options.value;
-    question.args["dry_run"] = options.dry_run;
-    auto [code, answer] = ask(s, question, {changing_limit});
+    question.value = options.value;
+    question.dry_run = options.dry_run;
+    const auto [code, answer, result] = ask(s, question, effect::changes, {changing_limit});
     if (!answer) return code;
     switch (s.out.format) {
-        case output_format::as_json: s.out.print(pretty(answer->result)); break;
-        case output_format::as_csv: s.out.print(settings_table(s, answer->result)); break;
+        case output_format::as_json: s.out.print(pretty(result)); break;
+        case output_format::as_csv: s.out.print(settings_table(s, *answer)); break;
         case output_format::as_table: {
-            const std::string was = value_of(before.answer->result, options.key);
-            std::string now = value_of(answer->result, options.key);
+            const std::string was = value_of(*before.answer, options.key);
+            std::string now = value_of(*answer, options.key);
             // On a dry run the daemon may answer with the value that is still in effect.
             if (options.dry_run || now.empty()) now = printable(options.value);
             s.out.print((options.dry_run ? "would set " : "") + printable(options.key) + ": " +

@@ -1,6 +1,7 @@
 #include "node_parts.hpp"
 
 #include "async/spawn.hpp"
+#include "membership/settings.hpp"
 #include "operations/restore/restore_host.hpp"
 #include "status/http.hpp"
 #include "status/status_exchange.hpp"
@@ -39,6 +40,8 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
       trial(*this),
       late_pauses(*this, [this](nonce work) { return needs_pause(work); }) {
     health.add_source([this] { return host_troubles(); });
+    add_untyped_commands(commands, *this);
+    add_settings_command(commands, *this);
 }
 
 node_parts::~node_parts() = default;

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "async/disk_worker.hpp"
+#include "commands/table.hpp"
 #include "events/metadata.hpp"
 #include "host_files.hpp"
 #include "local_node.hpp"
@@ -51,6 +52,7 @@ public:
     // need it.
     task<bool> needs_pause(nonce work);
 
+    command_table commands;
     async::disk_worker names;  // looks up user names: a directory service can hang for long
     // Looks at the free space on the disks of the server. A disk that hangs delays nothing else.
     async::disk_worker rooms;
