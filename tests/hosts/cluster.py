@@ -66,7 +66,7 @@ class Outcome:
 
 class Cluster:
     """Boots the hosts, which are also attributes (n1, n2, n3, w). Data hosts get Debian's default PostgreSQL cluster and,
-    like the witness, their package file in /root."""
+    like the witness, their package file in /srv."""
 
     def __init__(self, site, names=("n1", "n2", "w")):
         self.hosts = [site.add(name, NUMBERS[name], "plain" if name == "w" else "postgres") for name in names]
@@ -78,7 +78,7 @@ class Cluster:
 
     def _boot(self, host):
         host.boot()
-        shutil.copy(package("repld" if host in self.data else "repld-witness"), host.path("/root"))
+        shutil.copy(package("repld" if host in self.data else "repld-witness"), host.path("/srv"))
         if host in self.data:
             host.run(f"""pg_createcluster {PG} main -- --no-sync
                 sed -i '1i host all postgres 10.0.0.1/32 trust' {CONFIG}/pg_hba.conf
@@ -86,7 +86,7 @@ class Cluster:
 
     def prepare(self, host, how="setup"):
         """Installs and starts repld: by "setup", or by hand with service commands ("service") or without ("pg_ctl")."""
-        host.run("apt-get install /root/repld*.deb")
+        host.run("apt-get install /srv/repld*.deb")
         if host not in self.data:
             host.write("/etc/repld/repld.yaml", f"node: {{id: 9, name: w, role: witness}}\npeer: {{advertise: {host.ip}:7432}}\n")
             host.run("systemctl enable --now repld-witness")

@@ -44,7 +44,7 @@ def test_installation_starts_nothing(new_cluster):
     cluster = new_cluster(["n1", "w"])
     before = postmaster(cluster.n1)
     for host in cluster.hosts:
-        host.run("apt-get install /root/repld*.deb")
+        host.run("apt-get install /srv/repld*.deb")
         assert not processes(host)
         assert "repld" not in host.run("systemctl list-unit-files --state=enabled").stdout
         units = host.run("cd /lib/systemd/system; ls repld*.service").stdout.replace("@.", "@x.").split()
@@ -66,8 +66,8 @@ def test_a_lost_host_boots_as_a_standby(cluster):
 def test_a_package_upgrade_leaves_the_primary_alone(cluster, tmp_path):
     primary, began = cluster.primary(), time.monotonic()
     server, before = postmaster(primary), processes(primary)
-    shutil.copy(newer(package("repld"), tmp_path), primary.path("/root"))
-    primary.run("apt-get install /root/newer.deb")
+    shutil.copy(newer(package("repld"), tmp_path), primary.path("/srv"))
+    primary.run("apt-get install /srv/newer.deb")
     assert cluster.wait_healthy() is primary and postmaster(primary) == server
     assert len(processes(primary)) == 2 and not processes(primary) & before
     outcome = cluster.outcome_since(began)
@@ -102,11 +102,11 @@ def test_rpms_install_and_uninstall(new_cluster, tmp_path):
     run(f"{REPOSITORY}/config/packages/build.sh", "rpm",
         env={"REPLD_BUILD": f"{REPOSITORY}/build/release", **os.environ, "REPLD_PACKAGES": str(tmp_path)})
     host = new_cluster(["w"]).w
-    host.run('apt-get install rpm; apt-get satisfy "$(dpkg-deb -f /root/repld*.deb Depends)"')
+    host.run('apt-get install rpm; apt-get satisfy "$(dpkg-deb -f /srv/repld*.deb Depends)"')
     for name, user in (("repld", "postgres"), ("repld-witness", "repld")):
         (path,) = glob.glob(f"{tmp_path}/{name}-[0-9]*.rpm")
-        shutil.copy(path, host.path("/root/package.rpm"))
-        host.run("rpm -i --nodeps /root/package.rpm")
+        shutil.copy(path, host.path("/srv/package.rpm"))
+        host.run("rpm -i --nodeps /srv/package.rpm")
         assert not processes(host)
         assert host.run("stat -c %U /etc/repld /var/lib/repld").stdout.split() == [user, user]
         if name == "repld":

@@ -12,17 +12,18 @@ from hosts import others
 from lab.lab import holds_for, wait_for
 
 
-def started(host, *words):
-    """A command of replctl that runs on; its output is collected."""
-    line = host.words([host.lab.binary("replctl"), "--config", host.config, *words])
-    running = subprocess.Popen(line, cwd=host.dir, env=host.environment(), stdin=subprocess.DEVNULL,
-                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    running.printed = b""
-    return running
+class Started(subprocess.Popen):
+    """A replctl command that keeps running."""
+
+    def __init__(self, host, *words):
+        line = host.words([host.lab.binary("replctl"), "--config", host.config, *words])
+        super().__init__(line, cwd=host.dir, env=host.environment(), stdin=subprocess.DEVNULL,
+                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        self.printed = b""
 
 
 def output(running):
-    """What a started command has printed so far."""
+    """What it has printed so far."""
     while select.select([running.stdout], [], [], 0)[0] and (more := os.read(running.stdout.fileno(), 65536)):
         running.printed += more
     return running.printed.decode()
@@ -347,8 +348,8 @@ def test_service_of_the_primary_in_a_pause(trio):
 
 def test_watch_and_follow(trio):
     primary = trio.primary()
-    watching = started(trio["w"], "cluster", "watch", "--interval", "200ms")
-    following = started(primary, "--format", "json", "cluster", "event", "--follow", "--limit", "1")
+    watching = Started(trio["w"], "cluster", "watch", "--interval", "200ms")
+    following = Started(primary, "--format", "json", "cluster", "event", "--follow", "--limit", "1")
     wait_for(lambda: " ID | Name" in output(watching) and output(following), 20, "both commands have started")
     primary.replctl("cluster", "pause", "--reason", "seen")
     wait_for(lambda: "the cluster is paused" in output(watching), 10, "the witness shows the pause")

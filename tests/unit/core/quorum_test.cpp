@@ -50,12 +50,19 @@ TEST_CASE("votes among up to seven voters agree with their definition") {
 }
 
 TEST_CASE("two winning sets of one voter set always meet") {
-    for (unsigned voters = 1; voters < 128; ++voters)
-        for (unsigned a = 0; a < 128; ++a)
-            for (unsigned b = 0; b < 128; ++b)
-                if (is_majority(a, voters) && is_majority(b, voters) && (a & b & voters) == 0)
-                    FAIL("voters " << voters);
-    SUCCEED();
+    for (unsigned voters = 1; voters < 128; ++voters) {
+        std::vector<unsigned> winning;
+        for (unsigned yes = 0; yes < 128; ++yes) {
+            const auto answer = [&](node_id id) {
+                return yes >> (id - 1) & 1U ? ballot_answer::yes : ballot_answer::no;
+            };
+            if (count_votes(voters_of(voters), answer) == tally::won) winning.push_back(yes);
+        }
+        REQUIRE_FALSE(winning.empty());
+        for (const unsigned a : winning)
+            for (const unsigned b : winning)
+                if ((a & b & voters) == 0) FAIL("voters " << voters);
+    }
 }
 
 TEST_CASE("while voters change, a vote needs both sets") {
