@@ -7,6 +7,7 @@
 #include "cmd_cluster_show.hpp"
 #include "commands.hpp"
 #include "core/units.hpp"
+#include "if_needed.hpp"
 #include "text.hpp"
 
 namespace repld::cli {
@@ -17,6 +18,7 @@ struct create_options {
     std::vector<std::string> settings;
     bool adopt_marked = false;
     std::vector<std::string> lost;
+    bool if_needed = false;
     bool dry_run = false;
 };
 
@@ -69,30 +71,34 @@ exit_code run_create(session& s, const create_options& options) {
     question.args = {{"settings", std::move(settings)}, {"dry_run", options.dry_run}};
     if (!options.name.empty()) question.args["name"] = options.name;
     if (options.adopt_marked) question.args["adopt_marked"] = true;
+    if (options.if_needed) question.args["if_needed"] = true;
     if (!options.lost.empty()) question.args["lost"] = options.lost;
     progress_display display(isatty(STDERR_FILENO) == 1);
     auto [code, answer] = ask(s, question, {changing_limit, silence_limit}, &display);
     if (!answer) return code;
     if (s.out.format == output_format::as_json) {
         s.out.print(pretty(answer->result));
+    } else if (was_already_done(answer->result)) {
+        s.out.print(text_of(answer->result, "text") + "\n");
     } else {
         show_created(s, answer->result, options.dry_run);
     }
     return code;
 }
 
-// The token lets its owner join, so it goes to stdout alone, where a variable or a pipe takes it
-// up, and is repeated only on the terminal that shows it anyway.
+// On stderr, so that T=$(replctl cluster token) gets the token alone.
 void explain_token(const session& s, const json& result) {
-    const bool seen = isatty(STDOUT_FILENO) == 1 && isatty(STDERR_FILENO) == 1;
-    const std::string token = seen ? text_of(result, "token") : "TOKEN";
+    const std::string token = text_of(result, "token");
     const std::string address = text_of(result, "address");
     s.out.remark("The token lets one host join within " +
                  seconds_text(number_of(result, "expires_seconds").value_or(0)) +
                  ". Type on that host:");
-    s.out.remark("  replctl node join " + address + " --token " + token);
+    s.out.remark("  replctl node join " + address + " --token " + token + " --replace");
     s.out.remark("or, on a witness host:");
     s.out.remark("  replctl witness join " + address + " --token " + token);
+    s.out.remark(
+        "--replace sets that host's data directory aside and clones the primary. Omit it to keep "
+        "an existing standby of this cluster.");
 }
 
 exit_code run_token(session& s, const token_options& options) {
@@ -201,6 +207,7 @@ void add_create(CLI::App* group, command& chosen) {
         ->type_name("NAME")
         ->expected(1)
         ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
+    add_if_needed(app, options->if_needed, "this node is a member of that cluster");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     app->callback(
         [options, &chosen] { chosen = [options](session& s) { return run_create(s, *options); }; });

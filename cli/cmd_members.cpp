@@ -4,6 +4,7 @@
 
 #include "commands.hpp"
 #include "confirm.hpp"
+#include "if_needed.hpp"
 #include "outcome_view.hpp"
 #include "text.hpp"
 
@@ -16,6 +17,7 @@ constexpr duration removal_limit = std::chrono::seconds(60);
 struct remove_options {
     std::string node;
     bool force = false;
+    bool if_needed = false;
     bool dry_run = false;
 };
 
@@ -35,6 +37,7 @@ exit_code run_remove(session& s, const std::string& command, const std::string& 
     request question{command, effect::changes};
     question.args = {{"force", options.force}, {"dry_run", options.dry_run}, {"role", role}};
     if (!options.node.empty()) question.args["node"] = options.node;
+    if (options.if_needed) question.args["if_needed"] = true;
     return ask_and_show(s, question, {removal_limit});
 }
 
@@ -49,6 +52,7 @@ void add_remove(CLI::App* group, command& chosen, const char* name, const char* 
     }
     app->add_flag("-F,--force", options->force,
                   "also if synchronous commits would then wait for ever");
+    add_if_needed(app, options->if_needed, "the node is not a member");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     app->callback(
         [options, request_name = std::move(request_name), role = std::move(role), &chosen] {

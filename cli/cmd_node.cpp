@@ -7,6 +7,7 @@
 #include "commands.hpp"
 #include "config/typed_text.hpp"
 #include "copy_options.hpp"
+#include "if_needed.hpp"
 #include "platform/files.hpp"
 
 namespace repld::cli {
@@ -20,6 +21,7 @@ struct join_options {
     std::string upstream;
     bool replace = false;
     bool replace_member = false;
+    bool if_needed = false;
     bool dry_run = false;
 };
 
@@ -74,7 +76,8 @@ exit_code run_join(session& s, member_kind kind, const join_options& options) {
         return exit_code::usage;
     }
     const auto token = read_token(options);
-    if (!token) {
+    // A member needs no token, and its token file may be gone.
+    if (!token && !options.if_needed) {
         s.out.fail(token.error());
         return exit_code::usage;
     }
@@ -86,7 +89,9 @@ exit_code run_join(session& s, member_kind kind, const join_options& options) {
                      {"dry_run", options.dry_run}};
     if (options.replace_member) question.args["replace_member"] = true;
     put_copy_options(options.copy, question.args);
-    if (!token->empty()) question.args["token"] = *token;
+    if (token && !token->empty()) question.args["token"] = *token;
+    if (options.if_needed) question.args["if_needed"] = true;
+    if (!token) question.args["token_error"] = token.error().message;
     if (!options.upstream.empty()) question.args["upstream"] = options.upstream;
     progress_display display(isatty(STDERR_FILENO) == 1);
     auto [code, answer] = ask(s, question, {changing_limit, silence_limit}, &display);
@@ -124,6 +129,7 @@ void add_join(CLI::App* group, command& chosen, member_kind kind, const char* me
     app->add_flag("--replace-member", options->replace_member,
                   "this host takes the place of the member that has its id, name or address and is "
                   "gone for good");
+    add_if_needed(app, options->if_needed, "this node is a member of that cluster");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     app->callback([options, kind, &chosen] {
         chosen = [options, kind](session& s) { return run_join(s, kind, *options); };

@@ -6,6 +6,7 @@
 #include "commands.hpp"
 #include "confirm.hpp"
 #include "core/units.hpp"
+#include "if_needed.hpp"
 #include "moment.hpp"
 #include "outcome_view.hpp"
 #include "platform/boottime.hpp"
@@ -20,6 +21,7 @@ struct switchover_options {
     std::string timeout;
     std::string wait;
     bool force = false;
+    bool if_needed = false;
     bool dry_run = false;
 };
 
@@ -43,6 +45,7 @@ void show_switchover(const session& s, const json& result, bool dry_run) {
         s.out.print(pretty(result));
         return;
     }
+    if (was_already_done(result)) return show_outcome(s, result);
     if (show_checks(s, result, dry_run)) return;
     if (const auto at = number_of(result, "at_seconds")) {
         json told = result;
@@ -61,6 +64,7 @@ exit_code run_switchover(session& s, const switchover_options& options) {
     request question{"standby switchover", effect::changes};
     question.args = {{"dry_run", options.dry_run}, {"force", options.force}};
     if (!options.to.empty()) question.args["to"] = options.to;
+    if (options.if_needed) question.args["if_needed"] = true;
     if (!options.at.empty()) {
         const auto moment = parse_moment(options.at, platform::realtime_since_epoch());
         if (!moment) {
@@ -112,6 +116,7 @@ void add_switchover(CLI::App* group, command& chosen) {
         ->type_name("TIME");
     app->add_flag("-F,--force", options->force,
                   "override checks that say \"blocked\"; \"refused\" cannot be overridden");
+    add_if_needed(app, options->if_needed, "that node is the primary");
     app->add_flag("--dry-run", options->dry_run, "only make the checks, change nothing");
     app->callback([options, &chosen] {
         chosen = [options](session& s) { return run_switchover(s, *options); };

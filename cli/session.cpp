@@ -1,5 +1,7 @@
 #include "session.hpp"
 
+#include "if_needed.hpp"
+
 namespace repld::cli {
 
 bool report(session& s, const response& answer) {
@@ -26,6 +28,7 @@ outcome ask(session& s, const request& question, const patience& wait, progress_
     }
     const exit_code code = answer->code;
     if (!report(s, *answer)) return {code, std::nullopt};
+    fill_in_changed(question.args, code == exit_code::done, answer->result);
     return {code, std::move(*answer)};
 }
 

@@ -207,6 +207,26 @@ task<result<void>> none_of_repmgr_leads(node_parts& here, json args) {
                                                      ask_limit);
 }
 
+// For --if-needed. Any member counts, since the primary may have moved since the creation.
+std::optional<json> created_before(const node_parts& here, const json& args,
+                                   const cluster_settings& requested) {
+    if (!args.value("if_needed", false) || !here.server || !here.is_member()) return std::nullopt;
+    const cluster_state& state = *here.state();
+    if (args.value("name", state.cluster) != state.cluster) return std::nullopt;
+    json reply = already_done({{"cluster", state.cluster},
+                               {"system_identifier", std::to_string(state.data_identifier())}},
+                              fmt::format("cluster \"{}\" already exists", state.cluster));
+    const json given = args.value("settings", json::object());
+    const auto wanted = list_settings(requested);
+    const auto current = list_settings(state.settings);
+    for (std::size_t i = 0; i < wanted.size(); ++i)
+        if (given.contains(wanted[i].key) && wanted[i].value != current[i].value)
+            reply["notices"].push_back(fmt::format(
+                "{0} is {1}, not {2}; to change it, run \"replctl cluster settings {0} {2}\"",
+                wanted[i].key, current[i].value, wanted[i].value));
+    return reply;
+}
+
 }  // namespace
 
 task<result<void>> may_create_cluster(node_parts& here, std::string name) {
@@ -222,6 +242,7 @@ task<json> api_create(node_parts& here, command_call call) {
     const auto chosen = first_settings(call.args);
     if (!chosen) co_return refuse(chosen.error());
     const cluster_settings settings = *chosen;
+    if (auto done = created_before(here, call.args, settings)) co_return std::move(*done);
     const std::string name =
         call.args.value("name", json()).is_string() ? call.args["name"].get<std::string>() : "main";
     const auto may = co_await may_create_cluster(here, name);

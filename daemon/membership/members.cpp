@@ -103,6 +103,8 @@ task<json> api_leave(node_parts& here, command_call call) {
         co_return reply;
     }
     const member* found = member_called(*here.state(), name);
+    if (found == nullptr && call.args.value("if_needed", false))
+        co_return already_done({{"node", name}}, "there is no member \"" + name + "\"");
     if (found == nullptr) co_return refuse(no_such_member(*here.state(), name));
     const member target = *found;
     const auto role = call.args.value("role", std::string());

@@ -1,5 +1,7 @@
 #include "membership/moved_member.hpp"
 
+#include <algorithm>
+
 #include "checks/own_address.hpp"
 #include "checks/own_reach.hpp"
 #include "checks/reach.hpp"
@@ -17,8 +19,8 @@ namespace {
 
 constexpr duration reach_limit = std::chrono::seconds(2);
 
-task<result<node_id>> who_answers_at(local_node& here, node_id id, std::string address,
-                                     std::string name) {
+task<result<json>> daemon_status_at(local_node& here, node_id id, std::string address,
+                                    std::string name) {
     const auto at = config::parse_endpoint(address);
     if (!at) co_return at.error();
     if (!here.proofs.has_own()) co_return error{errc::refused, "this node has no cluster key"};
@@ -27,7 +29,14 @@ task<result<node_id>> who_answers_at(local_node& here, node_id id, std::string a
         here.loop.get_executor(), at->host, at->port, here.proofs.own_for(id), here.own_hello(),
         std::move(request), reach_limit, {}, std::move(name));
     if (!reply) co_return reply.error();
-    const auto told = number_in(member_of(*reply, "result"), "id");
+    co_return member_of(*reply, "result");
+}
+
+task<result<node_id>> who_answers_at(local_node& here, node_id id, std::string address,
+                                     std::string name) {
+    const auto status = co_await daemon_status_at(here, id, std::move(address), std::move(name));
+    if (!status) co_return status.error();
+    const auto told = number_in(*status, "id");
     co_return told ? static_cast<node_id>(*told) : node_id{0};
 }
 
@@ -43,6 +52,21 @@ task<std::optional<member>> find_moved_member(local_node& here, std::string addr
         if (!there && there.error().code != errc::refused) break;
     }
     co_return std::nullopt;
+}
+
+task<result<node_id>> identify_member_at(local_node& here, std::string address) {
+    const std::vector<member> members = here.state()->members;
+    const auto listed = std::ranges::find(members, address, &member::address);
+    const node_id expected = listed != members.end() ? listed->id : 0;
+    std::string name = expected != 0 ? listed->name : std::string();
+    const auto there = co_await daemon_status_at(here, expected, address, std::move(name));
+    if (!there && there.error().code != errc::refused && expected != 0) co_return expected;
+    if (!there) co_return there.error();
+    const member* found = here.state()->find(text_in(*there, "node"));
+    if (found == nullptr || number_in(*there, "id") != found->id ||
+        text_in(*there, "cluster") != here.state()->cluster)
+        co_return error{errc::refused, "the daemon there is not a member of this cluster"};
+    co_return found->id;
 }
 
 task<std::optional<error>> why_not_moved(local_node& here, member before, member now) {

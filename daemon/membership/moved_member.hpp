@@ -18,4 +18,8 @@ class local_node;
 // The member that answers at `address`, if this node has no link to it and lists it elsewhere.
 [[nodiscard]] task<std::optional<member>> find_moved_member(local_node& here, std::string address);
 
+// The member of this node's cluster that `address` stands for. Error: the daemon there belongs to
+// another cluster, or it is unreachable and the address is no member's.
+[[nodiscard]] task<result<node_id>> identify_member_at(local_node& here, std::string address);
+
 }  // namespace repld

@@ -58,6 +58,7 @@ foreach(topic
     synchronous
     health
     membership
+    if_needed
     addresses
     input
     shared_witness

@@ -1,9 +1,12 @@
 // The new host's part of joining (`node join`, `witness join`). A host that fails on the way is not
 // a member and may try again.
+#include <spdlog/fmt/fmt.h>
+
 #include <filesystem>
 
 #include "checks/own_address.hpp"
 #include "checks/own_reach.hpp"
+#include "commands/names.hpp"
 #include "commands/table.hpp"
 #include "config/endpoint.hpp"
 #include "membership/moved_member.hpp"
@@ -293,6 +296,39 @@ task<json> reconnect(node_parts& here, member moved, std::string address, bool d
                                              "; the primary records it in the list of members"}});
 }
 
+// For --if-needed: the answer of a member. Nothing if it has to join, or if only the leader can say
+// so: a node that was removed while offline still lists itself, but has no leader and no links.
+task<std::optional<json>> joined_before(node_parts& here, json args, node_role role) {
+    const member* own = here.is_member() ? here.state()->find(here.id()) : nullptr;
+    if (own == nullptr || own->leaving || own->role != role || here.joining.under_way())
+        co_return std::nullopt;
+    const std::string address = args.value("address", std::string());
+    const auto there = co_await identify_member_at(here, address);
+    const auto confirmed = [&] { return here.leader() != 0 || link_to(here, *there).ok; };
+    const std::string cluster = here.state()->cluster;
+    if (!there && here.leader() == 0) co_return std::nullopt;
+    if (!there)
+        co_return refuse(
+            {there.error().code,
+             fmt::format("this node is a member of cluster \"{}\", and {} is not known to be one",
+                         cluster, address),
+             there.error().message,
+             "Check the address. To join another cluster, first run \"replctl node leave\"."});
+    const bool member_still =
+        co_await here.changes.until(confirmed, platform::boot_now() + member_limit);
+    if (!member_still || !here.is_member()) co_return std::nullopt;
+    json reply = already_done({{"node", here.config.node.name}, {"cluster", cluster}},
+                              fmt::format("node \"{}\" is already a member of cluster \"{}\"",
+                                          here.config.node.name, cluster));
+    const auto upstream = args.value("upstream", std::string());
+    const auto wanted = upstream_called(*here.state(), upstream);
+    if (!upstream.empty() && (!wanted || *wanted != here.state()->find(here.id())->upstream))
+        reply["notices"].push_back(fmt::format(
+            "its upstream is not {0}; to change it, run \"replctl standby follow --upstream {0}\"",
+            upstream));
+    co_return reply;
+}
+
 // Who looks at the cluster next does not find the node joining.
 task<json> join_and_tell(node_parts& here, command_call call, node_role role) {
     if (here.is_member()) {
@@ -300,6 +336,12 @@ task<json> join_and_tell(node_parts& here, command_call call, node_role role) {
         const bool dry_run = call.args.value("dry_run", false);
         const auto moved = co_await find_moved_member(here, address);
         if (moved) co_return co_await reconnect(here, *moved, address, dry_run);
+    }
+    if (call.args.value("if_needed", false)) {
+        auto done = co_await joined_before(here, call.args, role);
+        if (done) co_return std::move(*done);
+        if (call.args.contains("token_error"))
+            co_return refuse({errc::usage, call.args.value("token_error", std::string())});
     }
     json reply = co_await join_as(here, std::move(call), role);
     publish_status(here);

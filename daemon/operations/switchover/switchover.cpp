@@ -337,6 +337,18 @@ error no_such_node(const node_parts& here, const std::string& name) {
             "The standbys of this cluster are: " + names + "."};
 }
 
+// For --if-needed: the target is the writable primary, or this very switchover is scheduled.
+std::optional<json> switched_before(const node_parts& here, const member& to, const json& args) {
+    const cluster_state& state = *here.state();
+    if (!args.value("if_needed", false) || state.switchover) return std::nullopt;
+    if (to.id == here.id() && here.core.core().view().writable)
+        return already_done({{"to", to.name}}, "\"" + to.name + "\" is already the primary");
+    if (state.planned && state.planned->to == to.id &&
+        state.planned->at == std::chrono::seconds(args.value("at_seconds", std::int64_t{0})))
+        return already_done({{"to", to.name}}, "this switchover is already scheduled");
+    return std::nullopt;
+}
+
 }  // namespace
 
 std::optional<error> settle_switchover(const node_parts& here, json& args) {
@@ -362,6 +374,7 @@ task<json> api_switchover(node_parts& here, command_call call) {
     const auto stop = call.args.value("stop_seconds", std::int64_t{0});
     const member* target = here.state()->find(to);
     if (target == nullptr) co_return refuse(no_such_node(here, to));
+    if (auto done = switched_before(here, *target, call.args)) co_return std::move(*done);
     const bool force = call.args.value("force", false);
     const node_id id = target->id;
     const wait_limit limit(call.args);
