@@ -1,6 +1,8 @@
 #include "runtime/service_adapters.hpp"
 
-#include "runtime/local_node.hpp"
+#include "runtime/node_parts.hpp"
+#include "status/node_status.hpp"
+#include "status/status_exchange.hpp"
 
 namespace repld {
 
@@ -54,8 +56,16 @@ public:
     std::optional<boot_time> heard_at(node_id of) const override {
         return node_.board.heard_at(of);
     }
+    task<bool> refresh_status(node_id of, duration limit) override {
+        return ask_for_status(parts(), of, limit);
+    }
+    task<void> refresh_statuses() override { return renew_statuses(parts()); }
+    node_status own_status() const override { return repld::own_status(parts()); }
+    void publish_status() override { repld::publish_status(parts()); }
 
 private:
+    node_parts& parts() const { return static_cast<node_parts&>(node_); }
+
     local_node& node_;
 };
 
@@ -69,6 +79,7 @@ public:
     const std::string& doing() const override { return node_.server->doing(); }
     void expect_no_restart() override { node_.server->expect_no_restart(); }
     postgres::local_server& instance() override { return node_.server->server(); }
+    task<void> checkpoint_timeline() override { return node_.server->checkpoint_timeline(); }
     task<bool> complete_archive(duration limit) override { return node_.archive->complete(limit); }
     std::vector<std::filesystem::path> program_places(int version) const override {
         return node_.program_places(version);
@@ -89,7 +100,7 @@ public:
     bool leaving() const override { return node_.leaving; }
     bool stopped() const override { return node_.stopped; }
     bool joining() const override { return node_.joining.under_way(); }
-    bool upgrading() const override { return node_.upgrading.under_way; }
+    bool upgrading() const override { return node_.operations.owns_server(); }
     std::string guard_problem() const override {
         return node_.guard ? node_.guard->trouble() : std::string();
     }

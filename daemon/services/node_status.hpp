@@ -19,9 +19,15 @@ struct host_trouble {
     std::string hint{};
     std::string check{};  // its name in `doctor`; empty: "configuration"
     bool operator==(const host_trouble&) const = default;
+
+    void fields(auto& field) {
+        field("text", text);
+        field("hint", hint);
+        field.if_set("check", check);
+    }
 };
 [[nodiscard]] nlohmann::json encode(const std::vector<host_trouble>& troubles);
-// Skips what is malformed. Older daemons send no list.
+// Empty if it is malformed. Older daemons send no list.
 [[nodiscard]] std::vector<host_trouble> decode_troubles(const nlohmann::json& list);
 // Makes one line of an error that may have several.
 [[nodiscard]] host_trouble trouble_of(const error& e);
@@ -32,6 +38,12 @@ struct waiting_switchover {
     std::string by{};
     std::string until{};  // what it waits for; empty: its checks
     bool operator==(const waiting_switchover&) const = default;
+
+    void fields(auto& field) {
+        field.required("to", to);
+        field("by", by);
+        field("until", until);
+    }
 };
 
 struct node_status {
@@ -52,11 +64,11 @@ struct node_status {
     node_id leader = 0;
     int server_version = 0;
     std::string program_version;
-    // The trouble of its guard; "off": switched off; empty: none, or a witness.
+    // The problem of its guard; "off": switched off; empty: none, or a witness.
     std::string guard;
     // The history files up to this timeline's are in the archive, as far as it knows; 0: unknown.
     timeline_id archived_history = 0;
-    std::vector<host_trouble> troubles;  // problems there that a person has to solve
+    std::vector<host_trouble> troubles;  // problems there that an operator has to solve
     // The fingerprint of the certificate that it shows; empty: none, or an earlier version.
     std::string certificate;
     std::int64_t certificate_begin = 0;  // in seconds since 1970
@@ -72,6 +84,50 @@ struct node_status {
     std::int64_t paused_ms = 0;  // how long the cluster has been paused
     std::vector<waiting_switchover> waiting;
     bool operator==(const node_status&) const = default;
+
+    // The values of `state`, `guard` and `poolers` that other nodes act on.
+    static constexpr const char* running = "running";
+    static constexpr const char* guard_off = "off";
+    static constexpr const char* poolers_abort = "abort";
+    [[nodiscard]] bool is_running() const { return state == running; }
+    [[nodiscard]] bool is_witness() const { return role == "witness"; }
+    [[nodiscard]] bool guard_disabled() const { return guard == guard_off; }
+    [[nodiscard]] bool guard_failed() const { return !guard.empty() && !guard_disabled(); }
+
+    // The required fields were in the first release.
+    void fields(auto& field) {
+        field.required("id", id);
+        field.required("role", role);
+        field.required("state", state);
+        field.required("reason", reason);
+        field.required("upstream", upstream);
+        field.required("streaming", streaming);
+        field.required("writable", writable);
+        field.required("timeline", timeline);
+        field.required("receive", receive.value);
+        field.required("replay", replay.value);
+        field.required("lag_seconds", lag_seconds);
+        field.required("term", term);
+        field.required("leader", leader);
+        field.required("server_version", server_version);
+        field.required("program_version", program_version);
+        field.required("leads", leads);
+        field.required("has_quorum", has_quorum);
+        field.required("voters", voters);
+        field.required("reached", reached);
+        field.required("lease_left_ms", lease_left_ms);
+        field("replay_age_seconds", replay_age_seconds);
+        field("troubles", troubles);
+        field("guard", guard);
+        field("archived_history", archived_history);
+        field("paused_ms", paused_ms);
+        field("certificate", certificate);
+        field("certificate_begin", certificate_begin);
+        field("few_rounds", few_rounds);
+        field("poolers", poolers);
+        field.if_set("shutting_down", shutting_down);
+        field.if_set("waiting", waiting);
+    }
 };
 
 [[nodiscard]] nlohmann::json encode(const node_status& s);

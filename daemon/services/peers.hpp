@@ -6,36 +6,14 @@
 #include <string>
 #include <vector>
 
-#include "async/asio.hpp"
+#include "api/client.hpp"
 #include "net/peer_mesh.hpp"
 #include "services/node_status.hpp"
 
 namespace repld {
 
-using json = net::json;
-
-class peer_service {
+class peer_service : public command_client {
 public:
-    static constexpr duration forward_limit = std::chrono::seconds(15);
-
-    peer_service() = default;
-    peer_service(const peer_service&) = delete;
-    peer_service& operator=(const peer_service&) = delete;
-    virtual ~peer_service() = default;
-
-    // Sends {"command", "args"} and returns the whole reply. errc::unreachable at once without a
-    // link.
-    virtual task<result<json>> call(node_id to, json request, duration limit,
-                                    net::progress_sink progress = {}) = 0;
-    // Forwards an operator's command to the leader, which may be this node, and returns its reply
-    // or a refusal. Waits some seconds for a leader; `limit` counts from then on.
-    virtual task<json> ask_leader(std::string command, json args, net::progress_sink progress = {},
-                                  duration limit = forward_limit) = 0;
-    // The same for a given node. A command is forwarded at most once.
-    virtual task<json> pass_to(node_id to, std::string command, json args,
-                               net::progress_sink progress = {},
-                               duration limit = forward_limit) = 0;
-
     // Best effort. False: there is no link.
     virtual bool send(node_id to, json message) = 0;
     // To every other member with a link.
@@ -51,6 +29,16 @@ public:
     [[nodiscard]] virtual duration status_age(node_id of) const = 0;
     // When anything last came from that node. Nothing: it has never reported its status.
     [[nodiscard]] virtual std::optional<boot_time> heard_at(node_id of) const = 0;
+
+    // Asks that node for its status. False: it did not answer in time.
+    virtual task<bool> refresh_status(node_id of, duration limit) = 0;
+    // The same for all members whose status is outdated; takes half a second at most.
+    virtual task<void> refresh_statuses() = 0;
+
+    // This node's status at this moment.
+    [[nodiscard]] virtual node_status own_status() const = 0;
+    // Sends it to every member at once.
+    virtual void publish_status() = 0;
 
     [[nodiscard]] bool is_linked(node_id to) const {
         for (const net::link_status& link : links())

@@ -32,6 +32,8 @@ public:
 
     // Queries, files, start and stop.
     [[nodiscard]] virtual postgres::local_server& instance() = 0;
+    // Writes a checkpoint on a new primary: pg_rewind on the other nodes needs one on its timeline.
+    virtual task<void> checkpoint_timeline() = 0;
     // Completes the history files in the WAL archive. False: not within `limit`.
     virtual task<bool> complete_archive(duration limit) = 0;
 
