@@ -130,14 +130,15 @@ bool is_asked_apart(const node_parts& here, const command_entry& row,
 
 // `node leave --if-needed`, repeated on the node that left. No leader would listen to it.
 bool has_left_already(const node_parts& here, const command_entry& row, const json& args) {
-    if (std::string_view(row.name) != "node leave" || !args.value("if_needed", false)) return false;
+    if (std::string_view(row.spec.name) != "node leave" || !args.value("if_needed", false))
+        return false;
     const auto node = args.value("node", here.config.node.name);
     return here.core.core().durable().has_left() && !args.value("forwarded", false) &&
            (node == here.config.node.name || node == std::to_string(here.id()));
 }
 
-task<json> run_command(node_parts& here, const command& row, json args, net::request_origin origin,
-                       net::progress_sink progress) {
+task<json> run_command(node_parts& here, const command_entry& row, json args,
+                       net::request_origin origin, net::progress_sink progress) {
     if (has_left_already(here, row, args))
         co_return already_done({{"node", here.config.node.name}}, "this node has already left");
     if (is_asked_apart(here, row, origin)) {
