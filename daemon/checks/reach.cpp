@@ -1,105 +1,120 @@
 #include "checks/reach.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "logging/redact.hpp"
 #include "platform/boottime.hpp"
+#include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/not_up.hpp"
-#include "protocol/codec.hpp"
+#include "services/cluster.hpp"
+#include "services/host.hpp"
+#include "services/peers.hpp"
 
 namespace repld {
 
-using json = nlohmann::json;
-
 namespace {
 
-constexpr std::string_view sqlstate_not_let_in = "28000";
-constexpr std::string_view sqlstate_no_place = "53300";  // too_many_connections, also of walsenders
+constexpr std::string_view invalid_authorization = "28000";
+constexpr std::string_view too_many_connections = "53300";  // also too many walsenders
 
-tried not_reached(const error& e) {
-    const std::string text = e.detail.empty() ? e.message : e.message + ": " + e.detail;
-    // A role that does not exist or may not log in is refused with the same SQLSTATE. Only a
-    // refusal by pg_hba.conf names that file, in every language.
-    const bool not_let_in = postgres::sqlstate_of(e) == sqlstate_not_let_in &&
-                            text.find("pg_hba.conf") != std::string::npos;
-    const bool not_now = postgres::is_not_up(e) || postgres::sqlstate_of(e) == sqlstate_no_place;
-    return {false, logging::redact(text), postgres::is_wrong_password(e), not_now, not_let_in};
+api::probe_result failed_probe(const error& e) {
+    const std::string text =
+        e.detail.empty() ? e.message : fmt::format("{}: {}", e.message, e.detail);
+    api::probe_result failed{false, logging::redact(text)};
+    failed.wrong_password = postgres::is_wrong_password(e);
+    failed.transient = postgres::is_not_up(e) || postgres::sqlstate_of(e) == too_many_connections;
+    // A role that does not exist or may not log in gets the same SQLSTATE. Only a rejection by
+    // pg_hba.conf names that file, in every language.
+    failed.rejected_by_hba = postgres::sqlstate_of(e) == invalid_authorization &&
+                             text.find("pg_hba.conf") != std::string::npos;
+    return failed;
 }
 
-template <class Codec>
-void way_fields(Codec c, typename Codec::template of<tried>& way) {
-    c("ok", way.ok);
-    c("failure", way.failure);
-    c.if_set("not_authenticated", way.password);
-    c.if_set("not_let_in", way.not_let_in);
+struct server_identity {
+    std::string instance;  // the postmaster's start time in microseconds, and the system identifier
+    std::string address;   // as the server sees it
+};
+
+task<result<server_identity>> identify_server(std::string conninfo) {
+    const boot_time deadline = platform::boot_now() + probe_limit;
+    auto opened = co_await postgres::connection::open(std::move(conninfo), probe_limit);
+    if (!opened) co_return opened.error();
+    const auto rows = co_await (*opened)->query_simple(
+        "SELECT extract(epoch FROM pg_catalog.pg_postmaster_start_time())::text || ' ' || "
+        "(SELECT system_identifier FROM pg_catalog.pg_control_system())::text AS instance, "
+        "coalesce(pg_catalog.host(pg_catalog.inet_server_addr()), 'a local socket') || ', port ' "
+        "|| current_setting('port') AS address",
+        deadline - platform::boot_now());
+    if (!rows) co_return rows.error();
+    co_return server_identity{rows->text(0, "instance"), rows->text(0, "address")};
 }
 
-template <class Codec>
-void reach_fields(Codec c, typename Codec::template of<reach>& r) {
-    c("to", r.to);
-    c("ways", r.ways);
+address_check leads_elsewhere(const server_identity& found, bool server_runs) {
+    return {error{errc::refused, "postgres.conninfo does not lead to the PostgreSQL of this host",
+                  fmt::format("A server at {} answers there{}.", found.address,
+                              server_runs ? "" : ", and none runs here"),
+                  "It must name this host's own address: no proxy, no virtual address, no other "
+                  "node."}};
 }
 
 }  // namespace
 
-// The codec finds these two by the type of the map.
-static json encode(const std::map<std::string, tried>& ways) {
-    json body = json::object();
-    for (const auto& [name, way] : ways)
-        way_fields(protocol::field_writer(body).inside(name.c_str()), way);
-    return body;
-}
-
-static void read_value(const json& object, const char* key, std::map<std::string, tried>& into) {
-    const json& ways = protocol::field(object, key);
-    if (!ways.is_object()) throw protocol::bad_field{"the ways are no object"};
-    for (const auto& [name, body] : ways.items()) {
-        try {
-            tried way;
-            way_fields(protocol::field_reader(body), way);
-            into.emplace(name, std::move(way));
-        } catch (const protocol::bad_field&) {
-            continue;
-        }
-    }
-}
-
-json encode(const reach& r) {
-    json body = json::object();
-    reach_fields(protocol::field_writer(body), r);
-    return body;
-}
-
-std::optional<reach> decode_reach(const json& body) {
-    try {
-        reach r;
-        reach_fields(protocol::field_reader(body), r);
-        return r;
-    } catch (const protocol::bad_field&) {
-        return std::nullopt;
-    }
-}
-
-task<tried> try_server(std::string conninfo, sql_kind kind, std::uint64_t system_identifier,
-                       duration limit) {
+task<api::probe_result> probe_server(std::string conninfo, sql_kind kind,
+                                     std::uint64_t system_identifier, duration limit) {
     const boot_time deadline = platform::boot_now() + limit;
     auto parsed = postgres::conninfo::parse(conninfo);
-    if (!parsed) co_return not_reached(parsed.error());
+    if (!parsed) co_return failed_probe(parsed.error());
     if (kind == sql_kind::replication) parsed->set("replication", "true");
     auto opened = co_await postgres::connection::open(parsed->to_string(), limit);
-    if (!opened) co_return not_reached(opened.error());
-    std::string question = kind == sql_kind::replication
-                               ? "IDENTIFY_SYSTEM"
-                               : "SELECT system_identifier::text AS systemid FROM "
-                                 "pg_catalog.pg_control_system()";
+    if (!opened) co_return failed_probe(opened.error());
+    std::string sql = kind == sql_kind::replication
+                          ? "IDENTIFY_SYSTEM"
+                          : "SELECT system_identifier::text AS systemid FROM "
+                            "pg_catalog.pg_control_system()";
     const auto rows =
-        co_await (*opened)->query_simple(std::move(question), deadline - platform::boot_now());
-    if (!rows) co_return not_reached(rows.error());
+        co_await (*opened)->query_simple(std::move(sql), deadline - platform::boot_now());
+    if (!rows) co_return failed_probe(rows.error());
     const std::string theirs = rows->empty() ? std::string() : rows->text(0, "systemid");
-    if (theirs == std::to_string(system_identifier)) co_return tried{true, {}, false};
-    tried other{false,
-                "a server of another cluster answers there, with system identifier " + theirs,
-                false};
-    co_return other;
+    if (theirs == fmt::to_string(system_identifier)) co_return api::probe_result{true};
+    co_return api::probe_result{
+        false, fmt::format("a server of another cluster answers there, with system identifier {}",
+                           theirs)};
+}
+
+task<api::probe_result> probe_upstream(const host_service& host, const cluster_service& cluster,
+                                       node_id id) {
+    auto conninfo = postgres::conninfo::parse(host.conninfo.upstream(id));
+    if (!conninfo) co_return api::probe_result{false, conninfo.error().message};
+    conninfo->set("application_name", probe_application_name);
+    co_return co_await probe_server(conninfo->to_string(), sql_kind::replication,
+                                    cluster.state()->data_identifier(), probe_limit);
+}
+
+api::probe_result link_state(const peer_service& peers, node_id id) {
+    for (const net::link_status& link : peers.links()) {
+        if (link.peer != id) continue;
+        if (link.up) return {true};
+        if (!link.last_failure.empty()) return {false, link.last_failure};
+    }
+    return {false, "no connection"};
+}
+
+task<address_check> check_own_address(const host_service& host, std::string passfile,
+                                      bool server_runs) {
+    auto advertised = postgres::conninfo::parse(host.config.postgres->conninfo);
+    if (!advertised) co_return address_check{std::nullopt, advertised.error()};
+    if (!passfile.empty()) {
+        advertised->remove("password");
+        advertised->set("passfile", passfile);
+    }
+    const auto remote = co_await identify_server(advertised->to_string());
+    if (!remote) co_return address_check{std::nullopt, remote.error()};
+    if (!server_runs) co_return leads_elsewhere(*remote, server_runs);
+    const auto local = co_await identify_server(host.conninfo.own_session());
+    if (!local) co_return address_check{std::nullopt, local.error()};
+    if (local->instance != remote->instance) co_return leads_elsewhere(*remote, server_runs);
+    co_return address_check();
 }
 
 }  // namespace repld

@@ -1,56 +1,49 @@
-// How one node reaches another. Every connection that some command may need later is really tried.
+// Tests whether this node can connect to a daemon or a server, by really connecting.
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
 
-#include <nlohmann/json.hpp>
-
+#include "api/doctor.hpp"
 #include "async/asio.hpp"
 #include "core/result.hpp"
-#include "core/time.hpp"
-#include "core/types.hpp"
 
 namespace repld {
 
-struct tried {
-    bool ok = false;
-    std::string failure{};  // one line, for people
-    bool password = false;  // it was refused, or there was none
-    // The server starts, stops, or has all its connections in use. That says nothing of its
-    // settings.
-    bool not_now = false;
-    bool not_let_in = false;  // by the server's pg_hba.conf
-};
+class cluster_service;
+class host_service;
+class peer_service;
 
-// From one node to the node `to`. The names of the ways:
-//   "link"         between the two daemons
-//   "sql"          the remote role, to the metadata database
-//   "replication"  the same role, for streaming and clones
-//   "peer port"    a fresh connection to the address that the other one advertises
-// A way that the first node never needs is not there (a witness does not stream).
-struct reach {
-    node_id to = 0;
-    std::map<std::string, tried> ways{};
-};
-
-// The extent of the tries: those that `cluster matrix` shows, or all of the above.
-enum class reach_wish { links_and_sql, everything };
-
-[[nodiscard]] nlohmann::json encode(const reach& r);
-// Nothing when it is not one; ways of the wrong kind are left out.
-[[nodiscard]] std::optional<reach> decode_reach(const nlohmann::json& body);
+// The application_name of a probe. No member can have this name, so a probe never counts as a
+// synchronous standby (R21).
+inline constexpr const char* probe_application_name = "repld:trial";
+inline constexpr duration probe_limit = std::chrono::seconds(2);
 
 enum class sql_kind { query, replication };
 
-// The application_name of a trial. No member can bear it, so that no commit rule takes a trial for
-// a standby (R21).
-inline constexpr const char* trial_name = "repld:trial";
+// Connects, and verifies that the server has this system identifier.
+[[nodiscard]] task<api::probe_result> probe_server(std::string conninfo, sql_kind kind,
+                                                   std::uint64_t system_identifier, duration limit);
 
-// Connects, and makes sure that the server is one of the cluster with this system identifier.
-[[nodiscard]] task<tried> try_server(std::string conninfo, sql_kind kind,
-                                     std::uint64_t system_identifier, duration limit);
+// Connects as a standby of that node would.
+[[nodiscard]] task<api::probe_result> probe_upstream(const host_service& host,
+                                                     const cluster_service& cluster, node_id id);
+
+// The state of the link between the two daemons.
+[[nodiscard]] api::probe_result link_state(const peer_service& peers, node_id id);
+
+struct address_check {
+    std::optional<error> wrong{};        // it leads to another server
+    std::optional<error> unreachable{};  // other hosts will not be able to connect either
+};
+
+// Verifies that postgres.conninfo leads to the server of this host, and not to a proxy, another
+// node or a virtual address. If no server runs here, nothing may answer. `passfile`: repld's own;
+// may be empty.
+[[nodiscard]] task<address_check> check_own_address(const host_service& host, std::string passfile,
+                                                    bool server_runs);
 
 }  // namespace repld
+
+#include "checks/legacy.hpp"

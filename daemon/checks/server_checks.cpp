@@ -1,149 +1,193 @@
 #include "checks/server_checks.hpp"
 
-#include <algorithm>
-#include <set>
+#include <spdlog/fmt/fmt.h>
 
-#include "checks/server_facts.hpp"
-#include "checks/setting_checks.hpp"
+#include <algorithm>
+#include <cctype>
+#include <set>
+#include <string_view>
+
 #include "core/upstream.hpp"
 #include "postgres/rewind/rewind_slot.hpp"
 #include "postgres/server/server.hpp"
 #include "services/limits.hpp"
-#include "status/told_values.hpp"
 
 namespace repld {
 
-using json = nlohmann::json;
-
 namespace {
 
-void append(std::string& list, const std::string& one) {
-    list += (list.empty() ? "" : ", ") + one;
+// A standby does not start if one of these is lower than on its primary.
+constexpr const char* standby_limits[] = {"max_connections", "max_worker_processes",
+                                          "max_wal_senders", "max_prepared_transactions",
+                                          "max_locks_per_transaction"};
+
+struct setting_rule {
+    const char* setting;
+    bool matters_to_primary;
+    bool matters_to_standby;
+    bool fatal;
+    bool (*wrong)(std::string_view value);
+    const char* text;
+    const char* hint;
+};
+
+// PostgreSQL's spellings of "off": unique prefixes count, in any case.
+bool is_off(std::string_view value) {
+    const auto begins = [&](std::string_view word) {
+        return !value.empty() && word.starts_with(value);
+    };
+    return value == "0" || begins("false") || begins("no") || (value.size() > 1 && begins("off"));
+}
+
+bool is_minimal(std::string_view value) {
+    return value == "minimal";
+}
+
+constexpr setting_rule setting_rules[] = {
+    {"hot_standby", false, true, true, is_off,
+     "hot_standby is off, so that as a standby it lets nobody in, repld included",
+     "Set hot_standby = on in the file or with ALTER SYSTEM; no restart is needed on a primary."},
+    {"wal_level", true, false, true, is_minimal,
+     "wal_level is minimal, so that as a primary it can have no standbys",
+     "Set wal_level = replica and restart PostgreSQL."},
+    {"full_page_writes", true, true, false, is_off,
+     "full_page_writes is off, so that a power cut may damage its data, and it cannot be rewound",
+     "Set full_page_writes = on and reload the configuration."},
+    {"fsync", true, true, false, is_off,
+     "fsync is off, so that a power cut loses confirmed commits, and damages its data",
+     "Set fsync = on and reload the configuration."},
+};
+
+// As the arguments of a shell command.
+std::string paths_in(const std::string& directory,
+                     const std::optional<std::vector<std::string>>& names) {
+    if (!names || names->empty()) return {};
+    return fmt::format("{}/{}", directory, fmt::join(*names, " " + directory + "/"));
 }
 
 }  // namespace
 
-std::optional<server_remark> why_no_rewind(const json& facts, const json& values) {
-    if (!flag_in(facts, "wal_log_hints") && !flag_in(facts, "data_checksums"))
+std::vector<setting_finding> check_settings(const api::setting_values& values, server_role as) {
+    std::vector<setting_finding> found;
+    for (const setting_rule& r : setting_rules) {
+        const bool matters =
+            as == server_role::primary ? r.matters_to_primary : r.matters_to_standby;
+        if (!matters || !values.contains(r.setting)) continue;
+        std::string value = values.at(r.setting);
+        for (char& c : value) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+        if (r.wrong(value)) found.push_back({r.setting, r.fatal, r.text, r.hint});
+    }
+    return found;
+}
+
+std::vector<std::string> checked_settings() {
+    std::vector<std::string> names;
+    for (const setting_rule& r : setting_rules) names.emplace_back(r.setting);
+    return names;
+}
+
+std::optional<server_remark> check_rewind(const api::server_facts& facts,
+                                          const api::setting_values& values) {
+    if (!facts.wal_log_hints && !facts.data_checksums)
         return server_remark{
             "neither wal_log_hints nor data checksums are on: this server cannot be rewound",
             "Set wal_log_hints = on (a restart), or use pg_checksums."};
-    for (const setting_finding& f : judge_settings(values, server_role::primary))
+    for (const setting_finding& f : check_settings(values, server_role::primary))
         if (f.setting == "full_page_writes") return server_remark{f.text, f.hint};
     return std::nullopt;
 }
 
-std::optional<server_remark> judge_folders(const json& facts) {
-    const std::string data = text_in(facts, "data_directory");
-    const auto paths = [&](const char* key) {
-        std::string all;
-        for (const json& name : member_of(facts, key))
-            if (name.is_string())
-                all += (all.empty() ? "" : " ") + (data + "/" + name.get<std::string>());
-        return all;
-    };
-    if (const std::string closed = paths("closed_folders"); !closed.empty())
+std::optional<server_remark> check_directories(const api::server_facts& facts) {
+    const std::string& data = facts.data_directory;
+    if (const std::string paths = paths_in(data, facts.unreadable_directories); !paths.empty())
         return server_remark{
-            "PostgreSQL's user may not read " + closed +
-                ": this server cannot be rewound, and no other can be cloned or rewound from it",
-            "Type \"chown --reference=" + data + " " + closed +
-                "\" as root, or use a subfolder as the data directory."};
-    if (const std::string exposed = paths("exposed_folders"); !exposed.empty())
-        return server_remark{"a clone has set aside " + exposed +
-                                 ", which pg_rewind would delete: this server is not rewound",
+            fmt::format("PostgreSQL's user may not read {}: this server cannot be rewound, and no "
+                        "other can be cloned or rewound from it",
+                        paths),
+            fmt::format(
+                R"(Type "chown --reference={} {}" as root, or use a subfolder as the data directory.)",
+                data, paths)};
+    if (const std::string paths = paths_in(data, facts.exposed_directories); !paths.empty())
+        return server_remark{fmt::format("a clone has set aside {}, which pg_rewind would delete: "
+                                         "this server is not rewound",
+                                         paths),
                              "Delete it if nobody needs it, or move it out of the data directory."};
     return std::nullopt;
 }
 
-std::optional<server_remark> why_no_copy(const json& facts) {
-    const json& closed = member_of(facts, "closed_folders");
-    // pg_rewind reads neither pg_wal nor the rest of a tablespace's location.
-    const bool in_the_way = std::any_of(closed.begin(), closed.end(), [](const json& name) {
-        return name.is_string() && name.get<std::string>().find('/') == std::string::npos;
-    });
-    return in_the_way ? judge_folders(facts) : std::nullopt;
+std::optional<server_remark> check_copy_source(const api::server_facts& facts) {
+    if (!facts.unreadable_directories) return std::nullopt;
+    // pg_basebackup reads neither pg_wal nor the rest of a tablespace's location.
+    for (const std::string& name : *facts.unreadable_directories)
+        if (name.find('/') == std::string::npos) return check_directories(facts);
+    return std::nullopt;
 }
 
-std::vector<server_remark> judge_files(const json& facts) {
+std::vector<server_remark> check_config_files(const api::config_file_errors& errors) {
     std::vector<server_remark> found;
-    const auto look = [&](const char* key, const char* where) {
-        std::string errors;
-        for (const json& one : member_of(facts, key))
-            if (one.is_string()) append(errors, one.get<std::string>());
-        if (!errors.empty())
-            found.push_back({std::string("errors in ") + where + ": " + errors,
+    const auto report = [&found](const char* where, const std::vector<std::string>& all) {
+        if (!all.empty())
+            found.push_back({fmt::format("errors in {}: {}", where, fmt::join(all, ", ")),
                              "With them PostgreSQL will not start again: correct them."});
     };
-    look("file_errors", "the configuration");
-    look("hba_errors", "pg_hba.conf");
+    report("the configuration", errors.settings);
+    report("pg_hba.conf", errors.hba);
     return found;
 }
 
-archiver_remark judge_archiver(const json& facts) {
+archiver_remark check_archiver(const api::server_facts& facts) {
     using state = archiver_remark::state;
-    if (text_in(facts, "archive_mode") == "off") return {{"WAL is not archived", {}}, state::off};
-    const double ready = number_in(facts, "archive_ready").value_or(0);
-    const std::string backlog = whole(ready) + " segments wait to be archived";
-    if (flag_in(facts, "archive_failing") && ready > 0)
-        return {{"archiving fails (" + text_in(facts, "archive_failed_wal") + "); " + backlog,
+    if (facts.archive_mode == "off") return {{"WAL is not archived", {}}, state::off};
+    const std::string backlog = fmt::format("{} segments wait to be archived", facts.archive_ready);
+    if (facts.archive_failing && facts.archive_ready > 0)
+        return {{fmt::format("archiving fails ({}); {}", facts.archive_failed_wal.value_or(""),
+                             backlog),
                  "Mend archive_command: a planned stop waits for it, and the disk fills."},
                 state::fails};
-    if (ready > ready_segments_max)
+    if (static_cast<double>(facts.archive_ready) > ready_segments_max)
         return {
             {backlog, "archive_command is slower than WAL is made: a planned stop waits for it."},
             state::slow};
     return {{backlog, {}}, state::keeps_up};
 }
 
-std::string lower_limits(const json& facts, const json& primary) {
-    const json& own = member_of(facts, "limits");
-    const json& theirs = member_of(primary, "limits");
-    std::string lower;
-    if (!own.is_object() || !theirs.is_object()) return lower;
-    for (const char* key : standby_limits) {
-        const double has = number_in(own, key).value_or(0);
-        const double needs = number_in(theirs, key).value_or(0);
-        if (has < needs) append(lower, std::string(key) + " " + whole(has) + " < " + whole(needs));
-    }
-    return lower;
+std::string limits_below(const api::server_facts& standby, const api::server_facts& primary) {
+    if (!standby.answered() || !primary.answered()) return {};
+    std::vector<std::string> lower;
+    for (const char* name : standby_limits)
+        if (standby.limit(name) < primary.limit(name))
+            lower.push_back(
+                fmt::format("{} {} < {}", name, standby.limit(name), primary.limit(name)));
+    return fmt::to_string(fmt::join(lower, ", "));
 }
 
-slot_findings judge_slots(const cluster_state& state, node_id self, bool leads, const json& facts) {
-    std::set<std::string> elsewhere;
+slot_findings check_slots(const cluster_state& state, node_id self, server_role as,
+                          const api::server_facts& facts) {
+    std::set<std::string> cascaded;
     for (const member& m : state.members)
-        if (wished_upstream(state, m.id) != 0) elsewhere.insert(postgres::slot_name(m.id));
+        if (wished_upstream(state, m.id) != 0) cascaded.insert(postgres::slot_name(m.id));
+    std::set<std::string> present_or_coming;
+    if (facts.slots_coming)
+        present_or_coming.insert(facts.slots_coming->begin(), facts.slots_coming->end());
     slot_findings found;
-    std::set<std::string> present;
-    for (const json& slot : member_of(facts, "slots")) {
-        const std::string called = text_in(slot, "name");
-        present.insert(called);
-        if (text_in(slot, "status") == "lost") append(found.lost, called);
-        if (flag_in(slot, "active") || elsewhere.contains(called)) continue;
-        const idle_slot idle{called, number_in(slot, "kept").value_or(0)};
-        if (leads)
-            found.idle.push_back(idle);
-        else if (text_in(slot, "type") == "logical") {
-            if (!flag_in(slot, "synced")) found.idle_logical.push_back(idle);
-        } else if (!called.starts_with("repld_"))
-            found.idle.push_back(idle);
+    for (const api::slot_facts& slot : facts.slots) {
+        present_or_coming.insert(slot.name);
+        if (slot.is_lost()) found.lost.push_back(slot.name);
+        if (slot.active || cascaded.contains(slot.name)) continue;
+        if (as == server_role::standby && slot.is_logical()) {
+            if (!slot.is_synced()) found.idle_logical.push_back(slot);
+        } else if (as == server_role::primary || !slot.name.starts_with("repld_")) {
+            found.idle.push_back(slot);
+        }
     }
-    // repld makes these next, by itself.
-    std::set<std::string> coming;
-    for (const json& name : member_of(facts, "slots_coming"))
-        if (name.is_string()) coming.insert(name.get<std::string>());
     for (const member& m : state.members)
-        if (const std::string called = postgres::slot_name(m.id);
-            m.role == node_role::data && m.id != self && !present.contains(called) &&
-            !coming.contains(called))
-            append(found.missing, called);
-    // Older versions neither have this slot nor report it. If other slots take every place,
-    // max_replication_slots is the problem, not this.
-    const double places =
-        number_in(member_of(facts, "limits"), "max_replication_slots").value_or(1e9);
-    const bool room = static_cast<double>(member_of(facts, "slots").size()) < places;
-    if (facts.contains("rewind_slot") && !facts["rewind_slot"].is_string() && room &&
-        !coming.contains(postgres::rewind_slot))
-        append(found.missing, std::string(postgres::rewind_slot));
+        if (const std::string name = postgres::slot_name(m.id);
+            m.role == node_role::data && m.id != self && !present_or_coming.contains(name))
+            found.missing.push_back(name);
+    // If all slots are taken, the problem is max_replication_slots.
+    const bool has_room = std::ssize(facts.slots) < facts.limit("max_replication_slots");
+    if (!facts.rewind_slot && has_room && !present_or_coming.contains(postgres::rewind_slot))
+        found.missing.emplace_back(postgres::rewind_slot);
     return found;
 }
 

@@ -1,13 +1,12 @@
-// Findings about a server, in one place for `doctor`, `node check` and the checks before a
-// switchover. These decide how bad each finding is for their purpose. Pure.
+// Checks of one server that `doctor`, `node check`, switchover and joining share. A finding has one
+// text and one hint; each caller decides how serious it is. Pure.
 #pragma once
 
 #include <optional>
 #include <string>
 #include <vector>
 
-#include <nlohmann/json.hpp>
-
+#include "api/server_facts.hpp"
 #include "core/cluster_state.hpp"
 
 namespace repld {
@@ -17,47 +16,55 @@ struct server_remark {
     std::string hint;
 };
 
-// Why pg_rewind could not bring this server back; nothing: it could. `facts` are server_facts,
-// `values` those of judge_settings.
-[[nodiscard]] std::optional<server_remark> why_no_rewind(const nlohmann::json& facts,
-                                                         const nlohmann::json& values);
+enum class server_role { primary, standby };
 
-// Folders in the data directory that pg_rewind and pg_basebackup end at, or that pg_rewind would
-// delete; nothing: there is none. `facts` as above.
-[[nodiscard]] std::optional<server_remark> judge_folders(const nlohmann::json& facts);
+struct setting_finding {
+    std::string setting;
+    bool fatal = false;  // the server is useless in that role, and not just less safe
+    std::string text;    // a clause: "hot_standby is off, so ..."
+    std::string hint;
+};
 
-// Only the remarks that keep pg_basebackup from copying this server.
-[[nodiscard]] std::optional<server_remark> why_no_copy(const nlohmann::json& facts);
+// The settings that do harm in that role. Settings missing from `values` are not checked.
+[[nodiscard]] std::vector<setting_finding> check_settings(const api::setting_values& values,
+                                                          server_role as);
+// The settings that check_settings() knows.
+[[nodiscard]] std::vector<std::string> checked_settings();
 
-// Errors in the configuration files, with which PostgreSQL does not start again. `facts` are
-// doctor_facts.
-[[nodiscard]] std::vector<server_remark> judge_files(const nlohmann::json& facts);
+// Why pg_rewind could not rewind this server if it ran with `values`.
+[[nodiscard]] std::optional<server_remark> check_rewind(const api::server_facts& facts,
+                                                        const api::setting_values& values);
+// Directories in the data directory on which pg_rewind or pg_basebackup fails, or which pg_rewind
+// would delete.
+[[nodiscard]] std::optional<server_remark> check_directories(const api::server_facts& facts);
+// Why pg_basebackup could not copy this server.
+[[nodiscard]] std::optional<server_remark> check_copy_source(const api::server_facts& facts);
 
-// A planned stop waits for an archiver that is behind.
+[[nodiscard]] std::vector<server_remark> check_config_files(const api::config_file_errors& errors);
+
+// A clean shutdown waits for an archiver that is behind.
 struct archiver_remark : server_remark {
     enum class state { off, keeps_up, slow, fails };
     state is = state::off;
 };
-[[nodiscard]] archiver_remark judge_archiver(const nlohmann::json& facts);
+[[nodiscard]] archiver_remark check_archiver(const api::server_facts& facts);
 
-// The settings of `facts` that are below those of a primary, which a standby of it does not start
-// with (fault D14): "max_connections 50 < 100, ...".
-[[nodiscard]] std::string lower_limits(const nlohmann::json& facts, const nlohmann::json& primary);
-
-struct idle_slot {
-    std::string name;
-    double kept_bytes = 0;  // of WAL
-};
+// The settings of `standby` that are too low for it to start as a standby of `primary`:
+// "max_connections 50 < 100, ...". Empty: none, or not known.
+[[nodiscard]] std::string limits_below(const api::server_facts& standby,
+                                       const api::server_facts& primary);
 
 struct slot_findings {
-    std::string lost{};     // names whose WAL is gone
-    std::string missing{};  // names that repld makes, and has not made
-    std::vector<idle_slot> idle{};
-    std::vector<idle_slot> idle_logical{};  // on a standby, but for copies of the primary's
+    std::vector<std::string> lost{};
+    std::vector<std::string> missing{};  // repld should have created them
+    std::vector<api::slot_facts> idle{};
+    std::vector<api::slot_facts> idle_logical{};  // on a standby, except copies of the primary's
 };
-// On a standby the slots for other members are idle by design; on the primary that of a member that
-// streams from a standby.
-[[nodiscard]] slot_findings judge_slots(const cluster_state& state, node_id self, bool leads,
-                                        const nlohmann::json& facts);
+// Some slots are idle by design: on a standby those for the other members, and on the primary that
+// of a cascaded standby.
+[[nodiscard]] slot_findings check_slots(const cluster_state& state, node_id self, server_role as,
+                                        const api::server_facts& facts);
 
 }  // namespace repld
+
+#include "checks/legacy.hpp"

@@ -1,19 +1,29 @@
 #include "checks/server_facts.hpp"
 
-#include "checks/setting_checks.hpp"
+#include <spdlog/fmt/fmt.h>
+
+#include "api/codec.hpp"
+#include "checks/server_checks.hpp"
 #include "platform/boottime.hpp"
+#include "poolers/pooler_checks.hpp"
 #include "postgres/client/connection.hpp"
+#include "postgres/client/conninfo.hpp"
+#include "postgres/datadir/foreign_folders.hpp"
 #include "postgres/server/replay_conflicts.hpp"
+#include "postgres/server/server_reload_errors.hpp"
+#include "schema/cluster_objects.hpp"
+#include "services/gather.hpp"
+#include "services/host.hpp"
+#include "services/server.hpp"
 
 namespace repld {
 
-using json = nlohmann::json;
-
 namespace {
 
-// `next_start`: the values of the settings of setting_checks after the next start of PostgreSQL;
-// `copied`: those of them that a clone takes along, since their file lies in the data directory.
-constexpr const char* facts_question = R"(
+constexpr duration facts_limit = std::chrono::seconds(3);
+
+// $1: checked_settings().
+constexpr const char* server_facts_sql = R"(
 WITH file AS (SELECT DISTINCT ON (name) name, setting, sourcefile FROM pg_file_settings
   WHERE name = ANY ($1::text[]) ORDER BY name, seqno DESC)
 SELECT json_build_object(
@@ -65,64 +75,157 @@ SELECT json_build_object(
      FROM pg_stat_replication)
 )::text AS facts)";
 
+// $1: the remote role; $2: the functions that pg_rewind calls. file_errors_sql() completes it.
+constexpr const char* config_facts_sql = R"(
+SELECT pg_catalog.json_build_object(
+  'version', current_setting('server_version'),
+  'role', (SELECT json_build_object('login', rolcanlogin, 'replication', rolreplication,
+       'superuser', rolsuper, 'monitors', pg_has_role(r.oid, 'pg_monitor', 'MEMBER'),
+       'expired', coalesce(rolvaliduntil < now(), false),
+       'more', (SELECT coalesce(json_agg(what), '[]') FROM (
+           SELECT 'CREATEDB' AS what WHERE rolcreatedb
+           UNION ALL SELECT 'CREATEROLE' WHERE rolcreaterole
+           UNION ALL SELECT 'BYPASSRLS' WHERE rolbypassrls
+           UNION ALL SELECT 'membership in ' || roleid::regrole FROM pg_auth_members m
+             WHERE m.member = r.oid AND m.roleid <> 'pg_monitor'::regrole) AS too_much),
+       'not_granted', (SELECT coalesce(json_agg(f), '[]') FROM unnest($2::text[]) AS f
+           WHERE NOT has_function_privilege(r.oid, f, 'EXECUTE')))
+     FROM pg_roles r WHERE rolname = $1),
+  'wal_level', current_setting('wal_level'),
+  'hot_standby', current_setting('hot_standby') = 'on',
+  'full_page_writes', current_setting('full_page_writes') = 'on',
+  'fsync', current_setting('fsync') = 'on',
+  'repmgr_roles', (SELECT coalesce(json_agg(rolname), '[]') FROM pg_roles
+     WHERE rolname = 'repmgr' AND rolsuper AND rolcanlogin),
+  'repmgr_preloaded', current_setting('shared_preload_libraries') ~ '\mrepmgr\M',
+  'tablespaces', (SELECT coalesce(json_agg(spcname), '[]') FROM pg_tablespace
+     WHERE spcname NOT IN ('pg_default', 'pg_global')),
+  'pending_restart', (SELECT coalesce(json_agg(name), '[]') FROM pg_settings
+     WHERE pending_restart),
+  'subscriptions', (SELECT coalesce(json_agg(subname ORDER BY subname), '[]') FROM pg_subscription
+     WHERE subenabled),
+  'local_commits', (SELECT coalesce(json_agg(concat_ws(' in ', 'role ' || r.rolname,
+       'database ' || d.datname, CASE WHEN setrole = 0 AND setdatabase = 0 THEN 'all roles' END)),
+       '[]')
+     FROM pg_db_role_setting LEFT JOIN pg_roles r ON r.oid = setrole
+       LEFT JOIN pg_database d ON d.oid = setdatabase
+     WHERE EXISTS (SELECT FROM unnest(setconfig) c
+       WHERE c ~* '^synchronous_commit=(off|false|no|0|local)$')),
+  'held_settings', (SELECT coalesce(json_agg(name ORDER BY name), '[]') FROM pg_settings WHERE
+     (name = 'synchronous_standby_names' AND setting ~ '_repld_hold')
+     OR (name = 'wal_keep_size' AND setting = '1048577')
+     OR (name = 'restore_command' AND setting = 'false'
+         AND (pg_stat_file('repld.restore_command', true)).size IS NOT NULL)),
+)";
+
+std::string array_literal(const std::vector<std::string>& values) {
+    return fmt::format(R"({{"{}"}})", fmt::join(values, R"(",")"));
+}
+
+template <class Facts>
+result<Facts> parse_facts(const std::string& text) {
+    auto facts = api::decode<Facts>(json::parse(text, nullptr, false));
+    if (!facts) return error{errc::protocol, "could not read what PostgreSQL says of itself"};
+    return facts;
+}
+
+// Blocks on the disk.
+void add_disk_facts(api::server_facts& facts, const std::filesystem::path& data_directory) {
+    std::error_code failed;
+    const auto space = std::filesystem::space(data_directory, failed);
+    if (!failed) facts.free_bytes = space.available;
+    const bool same = std::filesystem::equivalent(data_directory, facts.data_directory, failed);
+    if (!failed) facts.serves_configured_directory = same;
+    if (const auto foreign = postgres::find_foreign_folders(data_directory)) {
+        facts.unreadable_directories = foreign->closed;
+        facts.exposed_directories = foreign->exposed;
+    }
+}
+
+task<api::server_facts> collect_instance_facts(const host_service& host, server_service& server) {
+    const auto queried = co_await query_server_facts(host.conninfo.own_session(), facts_limit);
+    if (!queried) {
+        const error& why = queried.error();
+        api::server_facts failed;
+        failed.failure = fmt::format("{} {}", why.message, why.detail);
+        failed.hint = explain_login(why).hint;
+        co_return failed;
+    }
+    const auto complete = std::make_shared<api::server_facts>(*queried);
+    std::function<result<void>()> job = [complete, data = host.config.postgres->data_directory] {
+        add_disk_facts(*complete, data);
+        return result<void>();
+    };
+    const auto added = co_await server.instance().on_disk(std::move(job), facts_limit);
+    co_return added ? *complete : *queried;
+}
+
+task<api::server_facts> collect_pooler_facts(const host_service& host) {
+    const json found = co_await pooler_facts(host.config.poolers);
+    co_return api::decode<api::server_facts>(found).value_or(api::server_facts());
+}
+
 }  // namespace
 
-task<result<json>> ask_server_facts(std::string conninfo, duration limit) {
+std::string file_errors_sql() {
+    return R"(
+  'hba_errors', CASE WHEN (pg_stat_file(current_setting('hba_file'), true)).size IS NULL
+     THEN '["the file is not there"]' ELSE
+     (SELECT coalesce(json_agg('line ' || line_number || ': ' || error), '[]')
+     FROM pg_catalog.pg_hba_file_rules() WHERE error IS NOT NULL) END,
+  'file_errors', (SELECT coalesce(json_agg(concat_ws(': ',
+       nullif(e->>'file', '') || ':' || (e->>'line'), nullif(e->>'name', ''), e->>'reason')), '[]')
+     FROM json_array_elements()" +
+           postgres::config_errors_sql() + ") e)";
+}
+
+task<result<api::server_facts>> query_server_facts(std::string conninfo, duration limit) {
     const boot_time deadline = platform::boot_now() + limit;
     auto opened = co_await postgres::connection::open(std::move(conninfo), limit);
     if (!opened) co_return opened.error();
-    std::string names;
-    for (const std::string& name : judged_settings()) names += (names.empty() ? "{" : ",") + name;
-    std::vector<std::optional<std::string>> parameters{names + "}"};
-    const auto rows = co_await (*opened)->query(facts_question, std::move(parameters),
+    std::vector<std::optional<std::string>> parameters{array_literal(checked_settings())};
+    const auto rows = co_await (*opened)->query(server_facts_sql, std::move(parameters),
                                                 deadline - platform::boot_now());
     if (!rows) co_return rows.error();
-    json facts = json::parse(rows->text(0, "facts"), nullptr, false);
-    if (!facts.is_object())
-        co_return error{errc::protocol, "could not read what PostgreSQL says of itself"};
-    if (!flag_in(facts, "in_recovery")) co_return facts;
-    // On a standby: the sessions that a promotion would end.
+    auto facts = parse_facts<api::server_facts>(rows->text(0, "facts"));
+    if (!facts || !facts->in_recovery) co_return facts;
     const auto held = co_await (*opened)->query(std::string(postgres::replay_conflicts_sql()), {},
                                                 deadline - platform::boot_now());
-    json sessions = json::array();
+    auto& sessions = facts->replay_held_by.emplace();
     for (std::size_t row = 0; held && row < held->size(); ++row)
         sessions.push_back(postgres::describe_conflict(*held, row));
-    facts["replay_held_by"] = std::move(sessions);
     co_return facts;
 }
 
-std::optional<double> number_in(const json& facts, const char* key) {
-    if (!facts.is_object()) return std::nullopt;
-    const auto found = facts.find(key);
-    if (found == facts.end() || !found->is_number()) return std::nullopt;
-    return found->get<double>();
+task<api::server_facts> collect_server_facts(const host_service& host, server_service* server) {
+    if (server == nullptr) co_return api::server_facts();
+    std::vector<task<api::server_facts>> parts;
+    parts.push_back(collect_instance_facts(host, *server));
+    parts.push_back(collect_pooler_facts(host));
+    auto found = co_await all_of(std::move(parts));
+    api::server_facts facts = std::move(found.front());
+    facts.poolers = std::move(found.back().poolers);
+    facts.pooler_count = facts.poolers.size();
+    co_return facts;
 }
 
-bool flag_in(const json& facts, const char* key) {
-    if (!facts.is_object()) return false;
-    const auto found = facts.find(key);
-    return found != facts.end() && found->is_boolean() && found->get<bool>();
-}
-
-const json& member_of(const json& body, const char* key) {
-    static const json none;
-    if (!body.is_object()) return none;
-    const auto found = body.find(key);
-    return found == body.end() ? none : *found;
-}
-
-std::string text_in(const json& facts, const char* key) {
-    if (!facts.is_object()) return {};
-    const auto found = facts.find(key);
-    return found != facts.end() && found->is_string() ? found->get<std::string>() : std::string();
-}
-
-bool has_synced_slot(const json& facts, const std::string& name) {
-    if (!facts.is_object() || !facts.contains("slots")) return false;
-    for (const json& slot : facts["slots"])
-        if (text_in(slot, "name") == name)
-            return flag_in(slot, "synced") && text_in(slot, "status") != "lost";
-    return false;
+task<std::optional<api::config_facts>> collect_config_facts(const host_service& host) {
+    const boot_time deadline = platform::boot_now() + facts_limit;
+    std::string role = "repld";
+    if (const auto own = postgres::conninfo::parse(host.config.postgres->conninfo))
+        role = own->get("user").value_or(role);
+    // Functions are granted per database.
+    auto opened = co_await postgres::connection::open(host.conninfo.metadata(), facts_limit);
+    if (!opened) co_return std::nullopt;
+    std::vector<std::optional<std::string>> parameters{std::move(role),
+                                                       array_literal(schema::rewind_functions())};
+    std::string sql = fmt::format("{}{})::text AS facts", config_facts_sql, file_errors_sql());
+    const auto rows = co_await (*opened)->query(std::move(sql), std::move(parameters),
+                                                deadline - platform::boot_now());
+    if (!rows) co_return std::nullopt;
+    auto facts = parse_facts<api::config_facts>(rows->text(0, "facts"));
+    if (!facts) co_return std::nullopt;
+    co_return std::move(*facts);
 }
 
 }  // namespace repld

@@ -1,39 +1,35 @@
-// Facts of a data node's server for operators: limits, archiver, backups, slots, disk. Asked on a
-// connection of its own, so that a slow answer delays nothing else. Travels between daemons as
-// JSON; a member that is missing is "not known".
+// Collects the facts of this node's server. The queries use connections of their own, so that a
+// slow answer delays nothing else.
 #pragma once
 
-#include <cstdint>
 #include <optional>
 #include <string>
 
-#include <nlohmann/json.hpp>
-
+#include "api/server_facts.hpp"
 #include "async/asio.hpp"
+#include "checks/json_access.hpp"
 #include "core/result.hpp"
-#include "core/time.hpp"
 
 namespace repld {
 
-// Settings that a standby must have at least as high as its primary had, or it does not start.
-inline constexpr const char* standby_limits[] = {"max_connections", "max_worker_processes",
-                                                 "max_wal_senders", "max_prepared_transactions",
-                                                 "max_locks_per_transaction"};
+class host_service;
+class server_service;
 
-// Errors: those of postgres::connection; protocol when the answer cannot be read. `conninfo` is the
-// superuser's. PostgreSQL 13 and later.
-[[nodiscard]] task<result<nlohmann::json>> ask_server_facts(std::string conninfo, duration limit);
+// Only what SQL can report. `conninfo`: the superuser's. Errors: those of postgres::connection;
+// protocol.
+[[nodiscard]] task<result<api::server_facts>> query_server_facts(std::string conninfo,
+                                                                 duration limit);
 
-// Lenient reading: nothing when the member is not there or of another kind.
-[[nodiscard]] std::optional<double> number_in(const nlohmann::json& facts, const char* key);
-[[nodiscard]] bool flag_in(const nlohmann::json& facts, const char* key);
-[[nodiscard]] std::string text_in(const nlohmann::json& facts, const char* key);
-// Null when `body` is no object or has no such member.
-[[nodiscard]] const nlohmann::json& member_of(const nlohmann::json& body, const char* key);
+// The same with the facts of its disk and its poolers. `server`: null on a witness.
+[[nodiscard]] task<api::server_facts> collect_server_facts(const host_service& host,
+                                                           server_service* server);
 
-// Whether a standby has a copy of a logical slot of its primary that outlives a promotion: since
-// PostgreSQL 17, for slots with `failover`, where `sync_replication_slots` is on. A copy that is
-// still temporary is dropped by the promotion (src/backend/replication/logical/slotsync.c).
-[[nodiscard]] bool has_synced_slot(const nlohmann::json& facts, const std::string& name);
+// Nothing: the server does not answer. Precondition: this is a data node.
+[[nodiscard]] task<std::optional<api::config_facts>> collect_config_facts(const host_service& host);
+
+// The arguments of json_build_object() that yield an api::config_file_errors.
+[[nodiscard]] std::string file_errors_sql();
 
 }  // namespace repld
+
+#include "checks/legacy.hpp"

@@ -1,118 +1,197 @@
-// `cluster matrix` and `cluster crosscheck`: every node tries its own connections and tells. A node
-// that does not answer here is asked through the others in a crosscheck.
-#include "checks/own_reach.hpp"
+#include "doctor/connections.hpp"
+
+#include <algorithm>
+
+#include "checks/reach.hpp"
 #include "commands/table.hpp"
 #include "config/endpoint.hpp"
-#include "doctor/connection_matrix.hpp"
 #include "net/call_peer.hpp"
-#include "net/key_file.hpp"
 #include "postgres/client/conninfo.hpp"
-#include "runtime/node_parts.hpp"
+#include "security/proofs.hpp"
 #include "services/gather.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
 namespace {
 
-// The tries of a node, and the way there and back.
-constexpr duration answer_limit = std::chrono::seconds(3);
+using connections_reply = api::reply<api::connections_response>;
+
+// A node's probes, plus the round trip.
+constexpr duration report_limit = std::chrono::seconds(3);
 constexpr duration relay_limit = std::chrono::milliseconds(3500);
 
-// The connections of node `of`, as it tells them. Node `through` asks it, and may be the same node.
-task<result<std::vector<reach>>> ask_reach(node_parts& here, node_id of, node_id through,
-                                           duration limit) {
-    json request = {{"command", "node connections"}, {"args", {{"of", of}}}};
-    const auto reply = co_await here.mesh.call(through, std::move(request), limit, {});
-    if (!reply) co_return reply.error();
-    // An answer that cannot be read must not throw here: nobody would catch it.
-    const json::json_pointer rows("/result/connections");
-    const json::json_pointer why("/error/message");
-    if (!reply->contains(rows) || !reply->at(rows).is_array()) {
-        const bool said = reply->contains(why) && reply->at(why).is_string();
-        co_return error{errc::unreachable,
-                        said ? reply->at(why).get<std::string>() : "its answer cannot be read"};
+// Connects as a client, which leaves the links between the daemons alone.
+task<api::probe_result> probe_peer_port(const node_services& services, const host_proofs& proofs,
+                                        member to) {
+    const auto at = config::parse_endpoint(to.address);
+    if (!at) co_return api::probe_result{false, at.error().message};
+    if (!proofs.has_own()) co_return api::probe_result{false, "this node has no cluster key"};
+    json request = {{"command", "daemon status"}, {"args", json::object()}};
+    const auto reply = co_await net::call_peer(
+        services.host.loop.get_executor(), at->host, at->port, proofs.own_for(to.id),
+        services.peers.own_hello(), std::move(request), probe_limit, {}, to.name);
+    if (!reply) co_return api::probe_result{false, reply.error().message};
+    co_return api::probe_result{true};
+}
+
+task<api::probe_result> delayed(duration delay, task<api::probe_result> probe) {
+    if (delay > duration::zero()) {
+        asio::steady_timer timer(co_await asio::this_coro::executor, delay);
+        co_await timer.async_wait(as_result);
     }
-    std::vector<reach> told;
-    for (const json& row : reply->at(rows))
-        if (auto r = decode_reach(row)) told.push_back(std::move(*r));
-    co_return told;
+    co_return co_await std::move(probe);
 }
 
-task<result<std::vector<reach>>> ask_own_reach(node_parts& here) {
-    auto seen = co_await own_reach(here, reach_wish::links_and_sql);
-    co_return result<std::vector<reach>>(std::move(seen));
+task<connections_reply> report_connections(const node_services& services, const host_proofs& proofs,
+                                           api::connections_request request) {
+    if (const node_id of = request.of.value_or(services.cluster.id());
+        of != services.cluster.id()) {
+        request.of.reset();
+        co_return co_await services.peers.call(of, request, report_limit);
+    }
+    auto own = co_await probe_members(services, proofs, probe_scope::links_and_sql);
+    co_return api::connections_response{std::move(own)};
 }
 
-// Every node that answers is asked about every node that does not. The first answer counts.
-task<void> ask_through_others(node_parts& here, matrix_view& view, std::vector<node_id> silent) {
-    std::vector<std::pair<node_id, node_id>> asked;  // of this node, through that one
-    std::vector<task<result<std::vector<reach>>>> work;
-    for (const node_id of : silent)
-        for (const auto& [through, told] : view.told) {
-            if (through == here.config.node.id) continue;
-            asked.emplace_back(of, through);
-            work.push_back(ask_reach(here, of, through, relay_limit));
+// Asks every node that has answered about every node that has not. The first answer counts.
+task<void> ask_through_others(peer_service& peers, matrix_view& view) {
+    std::vector<std::pair<node_id, node_id>> routes;
+    std::vector<task<connections_reply>> calls;
+    for (const auto& [of, failure] : view.failures)
+        for (const auto& [through, report] : view.reports) {
+            if (through == view.self) continue;
+            routes.emplace_back(of, through);
+            calls.push_back(peers.call(through, api::connections_request{of}, relay_limit));
         }
-    auto told = co_await all_of(std::move(work));
-    for (std::size_t i = 0; i < asked.size(); ++i) {
-        if (!told[i] || view.told.contains(asked[i].first)) continue;
-        view.told[asked[i].first] = {asked[i].second, std::move(*told[i])};
-        view.silent.erase(asked[i].first);
+    auto replies = co_await all_of(std::move(calls));
+    for (std::size_t i = 0; i < routes.size(); ++i) {
+        const auto [of, through] = routes[i];
+        if (!replies[i] || view.reports.contains(of)) continue;
+        view.reports[of] = {through, std::move(replies[i]->connections)};
+        view.failures.erase(of);
     }
+}
+
+enum class relay { never, if_unreachable };
+
+task<api::reply<api::matrix_response>> collect_matrix(const node_services& services,
+                                                      const host_proofs& proofs, relay mode) {
+    const cluster_state state = *services.cluster.state();  // it may change while the others answer
+    matrix_view view;
+    view.state = &state;
+    view.self = services.cluster.id();
+    std::vector<task<connections_reply>> calls;
+    for (const member& m : state.members) {
+        const api::connections_request request{m.id};
+        calls.push_back(m.id == view.self ? report_connections(services, proofs, request)
+                                          : services.peers.call(m.id, request, report_limit));
+    }
+    auto replies = co_await all_of(std::move(calls));
+    for (std::size_t i = 0; i < replies.size(); ++i) {
+        const node_id id = state.members[i].id;
+        if (replies[i])
+            view.reports[id] = {view.self, std::move(replies[i]->connections)};
+        else
+            view.failures[id] = replies[i].error().message;
+    }
+    if (mode == relay::if_unreachable) co_await ask_through_others(services.peers, view);
+    api::reply<api::matrix_response> reply(build_matrix(view));
+    if (!all_connected(*reply)) reply.exit_code = api::exit_problems;
+    co_return reply;
+}
+
+api::matrix_node describe_node(const matrix_view& view, const member& m) {
+    api::matrix_node node{m.id, m.name, m.role == node_role::witness ? "witness" : "data",
+                          view.reports.contains(m.id)};
+    if (view.failures.contains(m.id)) node.failure = view.failures.at(m.id);
+    if (node.answered && view.reports.at(m.id).through != view.self)
+        if (const member* other = view.state->find(view.reports.at(m.id).through))
+            node.through = other->name;
+    return node;
+}
+
+api::matrix_cell describe_cell(const matrix_view& view, const member& from, const member& to) {
+    api::matrix_cell cell{from.id, to.id, from.name, to.name};
+    if (!view.reports.contains(from.id)) return cell;
+    for (const api::node_connections& row : view.reports.at(from.id).connections) {
+        // A witness has nothing to test about itself.
+        if (row.to != to.id || (row.probes.empty() && from.id != to.id)) continue;
+        cell.probes = row.probes;
+        const bool ok = std::all_of(row.probes.begin(), row.probes.end(),
+                                    [](const auto& probe) { return probe.second.ok; });
+        cell.state = ok ? api::connection_state::ok : api::connection_state::failed;
+    }
+    return cell;
 }
 
 }  // namespace
 
-// {"of"}: of another node, asked in the name of a node that does not reach it.
-task<json> api_node_connections(node_parts& here, command_call call) {
-    const auto of = call.args.value("of", here.config.node.id);
-    if (of != here.config.node.id) {
-        json request = {{"command", "node connections"}, {"args", json::object()}};
-        auto reply = co_await here.mesh.call(of, std::move(request), answer_limit, {});
-        if (!reply) co_return refuse(reply.error());
-        co_return std::move(*reply);
-    }
-    const auto seen = co_await own_reach(here, reach_wish::links_and_sql);
-    json rows = json::array();
-    for (const reach& r : seen) rows.push_back(encode(r));
-    co_return answer({{"connections", std::move(rows)}});
+void add_matrix_commands(command_table& table, const node_services& services,
+                         const host_proofs& proofs) {
+    table.add<api::connections_request>(report_connections, services, std::ref(proofs));
+    table.add<api::matrix_request>(collect_matrix, services, std::ref(proofs), relay::never);
+    table.add<api::crosscheck_request>(collect_matrix, services, std::ref(proofs),
+                                       relay::if_unreachable);
 }
 
-task<json> matrix_of(node_parts& here, asking way) {
-    const cluster_state known = *here.state();  // it may change while the others answer
-    matrix_view view;
-    view.state = &known;
-    view.self = here.config.node.id;
-    std::vector<node_id> asked;
-    std::vector<task<result<std::vector<reach>>>> work;
-    for (const member& m : known.members) {
-        if (m.id == here.config.node.id) continue;
-        asked.push_back(m.id);
-        work.push_back(ask_reach(here, m.id, m.id, answer_limit));
-    }
-    work.push_back(ask_own_reach(here));
-    auto told = co_await all_of(std::move(work));
-    view.told[here.config.node.id] = {here.config.node.id, std::move(*told.back())};
-    std::vector<node_id> silent;
-    for (std::size_t i = 0; i < asked.size(); ++i) {
-        if (told[i]) {
-            view.told[asked[i]] = {here.config.node.id, std::move(*told[i])};
-        } else {
-            view.silent[asked[i]] = told[i].error().message;
-            silent.push_back(asked[i]);
-        }
-    }
-    if (way == asking::through_others) co_await ask_through_others(here, view, silent);
-    auto matrix = build_matrix(view);
-    co_return answer(std::move(matrix.body), matrix.problems ? 25 : 0);
+duration probe_delay(std::size_t from, std::size_t to, std::size_t members) {
+    const auto count = static_cast<duration::rep>(members);
+    const auto distance = static_cast<duration::rep>((to + members - from) % members);
+    return distance * std::min<duration>(probe_interval, probe_spread_max / count);
 }
 
-task<json> api_matrix(node_parts& here, command_call) {
-    return matrix_of(here, asking::directly);
+task<std::vector<api::node_connections>> probe_members(const node_services& services,
+                                                       const host_proofs& proofs,
+                                                       probe_scope scope) {
+    const std::vector<member> members = services.cluster.state()->members;
+    const std::uint64_t identifier = services.cluster.state()->data_identifier();
+    const node_id self = services.cluster.id();
+    const auto own_index = static_cast<std::size_t>(
+        std::find_if(members.begin(), members.end(), [&](auto& m) { return m.id == self; }) -
+        members.begin());
+    std::vector<api::node_connections> rows(members.size());
+    std::vector<api::probe_result*> slots;  // where the result of each probe goes
+    std::vector<task<api::probe_result>> probes;
+    for (std::size_t i = 0; i < members.size(); ++i) {
+        const member& m = members[i];
+        const auto start = [&](const char* kind, task<api::probe_result> probe) {
+            slots.push_back(&rows[i].probes[kind]);
+            probes.push_back(delayed(probe_delay(own_index, i, members.size()), std::move(probe)));
+        };
+        const bool thorough = scope == probe_scope::everything && m.id != self;
+        rows[i].to = m.id;
+        if (m.id != self) rows[i].probes[api::probe::link] = link_state(services.peers, m.id);
+        if (thorough) start(api::probe::peer_port, probe_peer_port(services, proofs, m));
+        if (services.server == nullptr || m.role != node_role::data || m.conninfo.empty()) continue;
+        auto parsed = postgres::conninfo::parse(services.host.conninfo.streaming(m.conninfo));
+        if (!parsed) continue;
+        parsed->set("application_name", probe_application_name);
+        const std::string conninfo = parsed->to_string();
+        start(api::probe::sql, probe_server(conninfo, sql_kind::query, identifier, probe_limit));
+        if (thorough)
+            start(api::probe::replication,
+                  probe_server(conninfo, sql_kind::replication, identifier, probe_limit));
+    }
+    auto results = co_await all_of(std::move(probes));
+    for (std::size_t i = 0; i < slots.size(); ++i) *slots[i] = std::move(results[i]);
+    co_return rows;
 }
 
-task<json> api_crosscheck(node_parts& here, command_call) {
-    return matrix_of(here, asking::through_others);
+api::matrix_response build_matrix(const matrix_view& view) {
+    api::matrix_response matrix{view.state->cluster};
+    for (const member& from : view.state->members) {
+        if (from.id == view.self) matrix.source = from.name;
+        matrix.nodes.push_back(describe_node(view, from));
+        for (const member& to : view.state->members)
+            matrix.cells.push_back(describe_cell(view, from, to));
+    }
+    return matrix;
+}
+
+bool all_connected(const api::matrix_response& matrix) {
+    return std::all_of(matrix.cells.begin(), matrix.cells.end(),
+                       [](const auto& cell) { return cell.state == api::connection_state::ok; });
 }
 
 }  // namespace repld

@@ -1,370 +1,467 @@
+// The checks of the cluster and of each host. To add one, write a function and list it in
+// `cluster_checks` or `host_checks` at the end.
 #include "doctor/doctor_checks.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
-#include <cmath>
-#include <cstdio>
 #include <set>
 
 #include "checks/server_disks.hpp"
-#include "checks/server_facts.hpp"
 #include "config/endpoint.hpp"
 #include "core/units.hpp"
-#include "poolers/pooler_checks.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "schema/hba_lines.hpp"
+#include "security/certificates.hpp"
 
 namespace repld {
 
-using json = nlohmann::json;
-using verdict = doctor_finding::verdict;
+using api::doctor_verdict;
 
 namespace {
 
-constexpr double state_bytes_least = 16.0 * 1024 * 1024;
-constexpr auto data_bytes_least = static_cast<double>(server_disk_bytes_least);
-// Less than this says nothing about rates of 1 %.
+constexpr std::uint64_t state_bytes_least = 16ULL * 1024 * 1024;
+// A shorter time cannot reveal a drift of 1 %.
 constexpr duration rate_span_least = std::chrono::milliseconds(500);
+constexpr const char* see_explain = R"(See "replctl cluster explain".)";
 
-std::string listed(const std::set<std::string>& names) {
-    std::string text;
-    for (const std::string& name : names) text += (text.empty() ? "" : ", ") + name;
-    return text;
+std::string member_name(const cluster_state& state, node_id id) {
+    const member* m = state.find(id);
+    return m != nullptr ? m->name : fmt::to_string(id);
 }
 
-std::string percent(double part) {
-    char text[32];
-    std::snprintf(text, sizeof text, "%+.2f %%", part * 100);
-    return text;
+// --- the cluster --------------------------------------------------------------------------------
+
+void check_leader(const doctor_view& view, finding_sink& out) {
+    if (view.leader == 0) return out.problem("primary", "no node holds the lease", see_explain);
+    out.ok("primary", fmt::format("{} holds the lease", member_name(*view.state, view.leader)));
 }
 
-// An earlier daemon sends only the text of a refusal, in the language of the server. For its sake
-// these two look there, too.
-bool wrong_password(const tried& way) {
-    return way.password || way.failure.find("password authentication") != std::string::npos;
+void check_failover_limit(const doctor_view& view, finding_sink& out) {
+    if (view.failovers_suspended_for <= duration::zero()) return;
+    const auto left = std::chrono::ceil<std::chrono::seconds>(view.failovers_suspended_for);
+    out.problem("failover",
+                fmt::format("none happens by itself for the next {}: failover_limit is reached",
+                            format_duration(left)),
+                R"("replctl cluster resume --acknowledge" allows it at once.)");
 }
 
-bool not_let_in(const tried& way) {
-    return way.not_let_in || way.failure.find("pg_hba.conf") != std::string::npos;
+void check_voters(const doctor_view& view, finding_sink& out) {
+    const cluster_state& state = *view.state;
+    const auto all = std::ssize(state.voters);
+    const auto answering = std::count_if(state.voters.begin(), state.voters.end(),
+                                         [&](node_id id) { return view.reports.contains(id); });
+    const auto data_nodes =
+        std::count_if(state.members.begin(), state.members.end(),
+                      [](const member& m) { return m.role == node_role::data; });
+    const std::string text = fmt::format("{} of {} voters answer", answering, all);
+    if (2 * answering <= all)
+        out.problem("voters", text, "Without a majority no node can lead: bring hosts back.");
+    else if (all < 3)
+        out.warning("voters", text + "; the cluster does not survive the loss of a host",
+                    data_nodes < 2 ? R"(Add a standby: "replctl node join".)"
+                                   : R"(Add a witness: "replctl witness join".)");
+    else if (2 * (answering - 1) <= all)
+        out.warning("voters", text + "; one more loss ends the majority",
+                    "Bring the silent ones back.");
+    else
+        out.ok("voters", text);
 }
 
-// Checks of the whole cluster, and those of each node that do not concern its server.
-class checkup {
-public:
-    explicit checkup(const doctor_view& view) : v_(view), state_(*view.state) {}
+void check_repld_versions(const doctor_view& view, finding_sink& out) {
+    std::set<std::string> versions;
+    for (const auto& [id, report] : view.reports)
+        if (!report.program_version.empty()) versions.insert(report.program_version);
+    const std::string text = fmt::to_string(fmt::join(versions, ", "));
+    if (versions.size() > 1) return out.warning("repld versions", text, "Upgrade the older ones.");
+    out.ok("repld versions", text);
+}
 
-    std::vector<doctor_finding> all() {
-        cluster();
-        for (const member& m : state_.members) node(m);
-        for (doctor_finding& f : examine_certificates(v_)) found_.push_back(std::move(f));
-        shown();
-        return std::move(found_);
+void check_server_versions(const doctor_view& view, finding_sink& out) {
+    constexpr const char* check = "PostgreSQL versions";
+    std::set<int> majors;
+    std::set<int> minors;
+    for (const auto& [id, report] : view.reports) {
+        if (!report.server.answered()) continue;
+        majors.insert(report.server.server_version / 10000);
+        minors.insert(report.server.server_version);
     }
+    const std::string text = fmt::to_string(fmt::join(minors, ", "));
+    if (majors.size() > 1)
+        out.problem(
+            check, fmt::format("different major versions: {}", fmt::join(majors, ", ")),
+            "A standby needs the primary's major version: clone it with the right programs.");
+    else if (minors.size() > 1)
+        out.warning(check, text, "Upgrade the older ones, standbys first.");
+    else
+        out.ok(check, text);
+}
 
-private:
-    void add(node_id node, std::string check, verdict is, std::string text, std::string hint = {}) {
-        found_.push_back({node, std::move(check), is, std::move(text), std::move(hint)});
-    }
-    [[nodiscard]] std::string name(node_id id) const {
-        const member* m = state_.find(id);
-        return m != nullptr ? m->name : std::to_string(id);
-    }
+// --- each host ----------------------------------------------------------------------------------
 
-    void cluster() {
-        if (v_.leader != 0)
-            add(0, "primary", verdict::ok, name(v_.leader) + " holds the lease");
-        else
-            add(0, "primary", verdict::problem, "no node holds the lease",
-                "See \"replctl cluster explain\".");
-        if (v_.failovers_rest > duration::zero())
-            add(0, "failover", verdict::problem,
-                "none happens by itself for the next " +
-                    format_duration(std::chrono::ceil<std::chrono::seconds>(v_.failovers_rest)) +
-                    ": failover_limit is reached",
-                "\"replctl cluster resume --acknowledge\" allows it at once.");
-        voters();
-        versions();
+void check_host_problems(const examined_node& n, finding_sink& out) {
+    if (!n.report.problems) return;
+    bool configuration_ok = true;
+    for (const api::host_problem& p : *n.report.problems) {
+        // check_certificates() and check_disks() report these two.
+        if (n.report.credentials.has_expired() && p.check == "certificate") continue;
+        if (!n.report.state_writable && p.check == "state directory") continue;
+        out.problem(p.check.empty() ? "configuration" : p.check, p.text, p.hint);
+        if (p.check.empty()) configuration_ok = false;
     }
+    if (configuration_ok)
+        out.ok("configuration", "repld.yaml, the cluster key and the addresses are right");
+}
 
-    // Warnings of `cluster show` that no check here has reported.
-    void shown() {
-        for (const json& w : v_.warnings) {
-            const member* m = state_.find(text_in(w, "node"));
-            const node_id node = m != nullptr ? m->id : 0;
-            const std::string named = text_in(w, "check");
-            const std::string check = named.empty() ? "cluster" : named;
-            const bool found =
-                std::any_of(found_.begin(), found_.end(), [&](const doctor_finding& f) {
-                    return f.node == node && f.check == check && f.is != verdict::ok;
-                });
-            if (found) continue;
-            const std::string hint = text_in(w, "hint");
-            add(node, check, verdict::problem, text_in(w, "text"),
-                hint.empty() ? "See \"replctl cluster explain\"." : hint);
-        }
-    }
+// What has to change on host `to`.
+std::string connection_hint(std::string_view probe, const member& from, const member& to,
+                            const api::probe_result& failed) {
+    if (probe == api::probe::link || probe == api::probe::peer_port)
+        return fmt::format(
+            "Open {} for this host (firewall, peer.listen). If something answers there: does that "
+            "repld have this cluster's configuration and key?",
+            to.address);
+    // An older daemon sends only the server's message, without the two flags.
+    const auto mentions = [&](const char* text) {
+        return failed.failure.find(text) != std::string::npos;
+    };
+    if (failed.wrong_password || mentions("password authentication"))
+        return "The password was changed, or never reached this node: \"replctl cluster "
+               "password\" sets it everywhere.";
+    const auto parsed = postgres::conninfo::parse(to.conninfo);
+    if (!(failed.rejected_by_hba || mentions("pg_hba.conf")) || !parsed)
+        return fmt::format(
+            "The conninfo of {} must lead to its server, with a password in the passfile here: {}",
+            to.name, to.conninfo);
+    const auto at = config::parse_endpoint(from.address);
+    const std::string host = schema::refused_host(failed.failure, at ? at->host : std::string());
+    const auto lines = schema::hba_lines(parsed->get("user").value_or("repld"),
+                                         parsed->get("dbname").value_or("repld"), {host});
+    return fmt::format("pg_hba.conf of {} needs: {}", to.name, fmt::join(lines, "; "));
+}
 
-    [[nodiscard]] std::ptrdiff_t data_nodes() const {
-        return std::count_if(state_.members.begin(), state_.members.end(),
-                             [](const member& m) { return m.role == node_role::data; });
-    }
-
-    void voters() {
-        std::size_t answer = 0;
-        for (const node_id id : state_.voters) answer += v_.told.contains(id) ? 1 : 0;
-        const std::size_t all = state_.voters.size();
-        const std::string text =
-            std::to_string(answer) + " of " + std::to_string(all) + " voters answer";
-        if (2 * answer <= all)
-            add(0, "voters", verdict::problem, text,
-                "Without a majority no node can lead: bring hosts back.");
-        else if (all < 3)
-            add(0, "voters", verdict::warning,
-                text + "; the cluster does not survive the loss of a host",
-                data_nodes() < 2 ? "Add a standby: \"replctl node join\"."
-                                 : "Add a witness: \"replctl witness join\".");
-        else if (2 * (answer - 1) <= all)
-            add(0, "voters", verdict::warning, text + "; one more loss ends the majority",
-                "Bring the silent ones back.");
-        else
-            add(0, "voters", verdict::ok, text);
-    }
-
-    void versions() {
-        std::set<std::string> daemons;
-        std::set<std::string> majors;
-        std::set<std::string> minors;
-        for (const auto& [id, told] : v_.told) {
-            if (!told.program_version.empty()) daemons.insert(told.program_version);
-            if (const auto number = number_in(told.server, "server_version")) {
-                majors.insert(std::to_string(static_cast<int>(*number) / 10000));
-                minors.insert(std::to_string(static_cast<int>(*number)));
+void check_connections(const examined_node& n, finding_sink& out) {
+    constexpr std::pair<const char*, const char*> kinds[] = {
+        {api::probe::link, "links"},
+        {api::probe::peer_port, "peer ports"},
+        {api::probe::replication, "replication connections"},
+        {api::probe::sql, "connections"}};
+    for (const auto& [probe, check] : kinds) {
+        std::size_t working = 0;
+        bool failed = false;
+        for (const api::node_connections& row : n.report.connections) {
+            if (!row.probes.contains(probe)) continue;
+            const api::probe_result& outcome = row.probes.at(probe);
+            if (outcome.ok) {
+                ++working;
+                continue;
             }
+            failed = true;
+            const member* to = n.state().find(row.to);
+            out.problem(check,
+                        fmt::format("to {}: {}", member_name(n.state(), row.to), outcome.failure),
+                        to != nullptr ? connection_hint(probe, n.node, *to, outcome) : "");
         }
-        add(0, "repld versions", daemons.size() > 1 ? verdict::warning : verdict::ok,
-            listed(daemons), daemons.size() > 1 ? "Upgrade the older ones." : "");
-        if (majors.size() > 1)
-            add(0, "PostgreSQL versions", verdict::problem,
-                "different major versions: " + listed(majors),
-                "A standby needs the primary's major version: clone it with the right programs.");
-        else
-            add(0, "PostgreSQL versions", minors.size() > 1 ? verdict::warning : verdict::ok,
-                listed(minors), minors.size() > 1 ? "Upgrade the older ones, standbys first." : "");
+        if (!failed && working > 0) out.ok(check, fmt::format("to {} tried, all work", working));
     }
+}
 
-    void node(const member& m) {
-        const auto told = v_.told.find(m.id);
-        if (told == v_.told.end()) {
-            const auto why = v_.silent.find(m.id);
-            add(m.id, "daemon", verdict::problem,
-                "does not answer" + (why == v_.silent.end() ? std::string() : ": " + why->second),
-                std::string("Nothing else could be checked there. \"systemctl status repld") +
-                    (m.role == node_role::witness ? "-witness" : "") + "\" on that host.");
-            return;
-        }
-        add(m.id, "daemon", verdict::ok, "answers");
-        files(m, told->second);
-        connections(m, told->second);
-        if (m.role == node_role::data) guard(m, told->second);
-        clock(m, told->second);
-        if (!told->second.host.is_object())
-            add(m.id, "host", verdict::unknown, "its disks and units could not be checked",
-                "Its disk may hang; see the log of the daemon there.");
-        disk(m, told->second);
-        units(m, told->second);
-        for (doctor_finding& f : examine_managers(m, told->second)) found_.push_back(std::move(f));
-        if (m.role != node_role::data) return;
-        tablespaces(m, told->second);
-        services(m, told->second);
-        programs(m, told->second);
-        for (doctor_finding& f : examine_poolers(m, told->second.server))
-            found_.push_back(std::move(f));
-        for (doctor_finding& f : examine_server(v_, m, told->second))
-            found_.push_back(std::move(f));
-    }
+void check_guard(const examined_node& n, finding_sink& out) {
+    if (n.report.guard == "off")
+        out.warning("guard", "is switched off",
+                    "If the daemon hangs, nothing stops its PostgreSQL. Set guard: {enabled: on}.");
+    else if (!n.report.guard.empty())
+        out.problem("guard", n.report.guard, "Without it this node never becomes the primary.");
+    else
+        out.ok("guard", "is attached");
+}
 
-    void files(const member& m, const doctor_told& told) {
-        if (!told.troubles) return;
-        // examine_certificates() tells of the end of a certificate.
-        const bool ended = number_in(told.proofs, "ends_in_seconds").value_or(1) <= 0;
-        bool right = true;
-        for (const host_trouble& t : *told.troubles) {
-            if (ended && t.check == "certificate") continue;
-            if (!told.state_writable && t.check == "state directory") continue;  // see disk()
-            add(m.id, t.check.empty() ? "configuration" : t.check, verdict::problem, t.text,
-                t.hint);
-            right = right && !t.check.empty();
-        }
-        if (right)
-            add(m.id, "configuration", verdict::ok,
-                "repld.yaml, the cluster key and the addresses are right");
-    }
-
-    void connections(const member& m, const doctor_told& told) {
-        const std::map<std::string, std::string> checks = {
-            {"link", "links"},
-            {"peer port", "peer ports"},
-            {"sql", "connections"},
-            {"replication", "replication connections"}};
-        for (const auto& [way, check] : checks) {
-            std::size_t tried_ways = 0;
-            bool failed = false;
-            for (const reach& r : told.reached) {
-                const auto found = r.ways.find(way);
-                if (found == r.ways.end()) continue;
-                ++tried_ways;
-                if (found->second.ok) continue;
-                failed = true;
-                add(m.id, check, verdict::problem,
-                    "to " + name(r.to) + ": " + found->second.failure,
-                    remedy(way, m, r.to, found->second));
-            }
-            if (failed || tried_ways == 0) continue;
-            add(m.id, check, verdict::ok, "to " + std::to_string(tried_ways) + " tried, all work");
-        }
-    }
-
-    // The change that the other host needs.
-    [[nodiscard]] std::string remedy(const std::string& way, const member& from, node_id to,
-                                     const tried& outcome) const {
-        const member* other = state_.find(to);
-        if (other == nullptr) return {};
-        if (way == "link" || way == "peer port")
-            return "Open " + other->address +
-                   " for this host (firewall, peer.listen). If something answers there: does that "
-                   "repld have this cluster's configuration and key?";
-        if (wrong_password(outcome))
-            return "The password was changed, or never reached this node: \"replctl cluster "
-                   "password\" sets it everywhere.";
-        const auto parsed = postgres::conninfo::parse(other->conninfo);
-        if (!not_let_in(outcome) || !parsed)
-            return "The conninfo of " + other->name +
-                   " must lead to its server, with a password in the passfile here: " +
-                   other->conninfo;
-        const auto at = config::parse_endpoint(from.address);
-        const std::string host =
-            schema::refused_host(outcome.failure, at ? at->host : std::string());
-        std::string lines;
-        for (const auto& line : schema::hba_lines(parsed->get("user").value_or("repld"),
-                                                  parsed->get("dbname").value_or("repld"), {host}))
-            lines += (lines.empty() ? "" : "; ") + line;
-        return "pg_hba.conf of " + other->name + " needs: " + lines;
-    }
-
-    void guard(const member& m, const doctor_told& told) {
-        if (told.guard == "off")
-            add(m.id, "guard", verdict::warning, "is switched off",
-                "If the daemon hangs, nothing stops its PostgreSQL. Set guard: {enabled: on}.");
-        else if (!told.guard.empty())
-            add(m.id, "guard", verdict::problem, told.guard,
-                "Without it this node never becomes the primary.");
-        else
-            add(m.id, "guard", verdict::ok, "is attached");
-    }
-
-    // R8 allows each clock clock_drift_max; two of them differ by no more than that of both.
-    void clock(const member& m, const doctor_told& told) {
-        if (told.clock_jumps > 0)
-            add(m.id, "clock jumps", verdict::warning,
-                std::to_string(told.clock_jumps) + " seen since the daemon's start",
+void check_clock_jumps(const examined_node& n, finding_sink& out) {
+    if (n.report.clock_jumps == 0)
+        return out.ok("clock jumps", "none seen since the daemon's start");
+    out.warning("clock jumps", fmt::format("{} seen since the daemon's start", n.report.clock_jumps),
                 "Let NTP slew, not step, and do not pause this machine.");
-        else
-            add(m.id, "clock jumps", verdict::ok, "none seen since the daemon's start");
-        const auto rate = v_.clocks.find(m.id);
-        if (rate == v_.clocks.end()) return;
-        const double d = static_cast<double>(state_.settings.clock_drift_max_ppm) / 1e6;
-        const double most = (1 + d) / (1 - d);
-        const auto& [slowest, fastest] = rate->second;
-        const std::string text = "runs " + percent((slowest + fastest) / 2 - 1) +
-                                 " beside the asking host's (within " +
-                                 percent((fastest - slowest) / 2).substr(1) + ")";
-        if (slowest > most || fastest < 1 / most)
-            add(m.id, "clock rate", verdict::problem, text,
+}
+
+// R8 allows each clock to drift by clock_drift_max, so two clocks may differ by twice that.
+void check_clock_rate(const examined_node& n, finding_sink& out) {
+    if (!n.view.clocks.contains(n.node.id)) return;
+    const auto [slowest, fastest] = n.view.clocks.at(n.node.id);
+    const double drift = static_cast<double>(n.state().settings.clock_drift_max_ppm) / 1e6;
+    const double most = (1 + drift) / (1 - drift);
+    const std::string text =
+        fmt::format("runs {:+.2f} % beside the asking host's (within {:.2f} %)",
+                    ((slowest + fastest) / 2 - 1) * 100, (fastest - slowest) / 2 * 100);
+    if (slowest <= most && fastest >= 1 / most) return out.ok("clock rate", text);
+    out.problem("clock rate", text,
                 "That is more than clock_drift_max: correct the clock, or leases may overlap.");
+}
+
+void check_disks(const examined_node& n, finding_sink& out) {
+    if (!n.report.host)
+        out.add(doctor_verdict::unknown, "host", "its disks and units could not be checked",
+                "Its disk may hang; see the log of the daemon there.");
+    if (!n.report.state_writable)
+        out.problem("state directory", "cannot be written",
+                    "This node does not vote until it can.");
+    if (!n.report.host) return;
+    const auto check_free = [&out](const char* check, std::optional<std::uint64_t> bytes,
+                                   std::uint64_t least, doctor_verdict below) {
+        if (!bytes) return;
+        if (*bytes >= least) return out.ok(check, describe_free_space(*bytes));
+        out.add(below, check, describe_free_space(*bytes), "Make room.");
+    };
+    const api::free_space& free = n.report.host->free;
+    check_free("disk of the state directory", free.state, state_bytes_least,
+               doctor_verdict::problem);
+    check_free("disk of the data directory", free.data, server_disk_bytes_least,
+               doctor_verdict::warning);
+    check_free("disk of pg_wal", free.wal, server_disk_bytes_least, doctor_verdict::warning);
+}
+
+void check_units(const examined_node& n, finding_sink& out) {
+    if (!n.report.host) return;
+    const api::unit_facts& units = n.report.host->units;
+    if (!units.systemd) return out.ok("units", "systemd does not run on this host");
+    if (!units.repld)
+        out.warning("units", "there is no unit that starts repld at boot",
+                    "Install those of the folder systemd.");
+    if (units.server.empty())
+        out.ok("units", "no unit of systemd starts this PostgreSQL");
+    else if (units.start_check)
+        out.ok("units", fmt::format("{} asks repld before it starts", units.server));
+    else
+        out.problem("units", fmt::format("{} starts PostgreSQL without asking repld", units.server),
+                    "After a power cut it would come up as a primary: install the drop-in "
+                    "(systemd/README.md).");
+}
+
+void check_other_managers(const examined_node& n, finding_sink& out) {
+    if (!n.report.host || n.report.host->managers.empty()) return;
+    out.problem("other managers",
+                fmt::format("{} runs on this host and may promote or start servers too",
+                            fmt::join(n.report.host->managers, ", ")),
+                "Stop it and keep it from starting: \"systemctl disable --now\" and the name of "
+                "its unit.");
+}
+
+void check_repmgr_leftovers(const examined_node& n, finding_sink& out) {
+    const std::optional<api::config_facts>& config = n.report.configuration;
+    std::vector<std::string> slots;
+    for (const api::slot_facts& slot : n.report.server.slots)
+        if (slot.name.starts_with("repmgr_slot_") && !slot.active) slots.push_back(slot.name);
+    std::vector<std::string> left;
+    if (config && !config->repmgr_roles.empty())
+        left.push_back(
+            fmt::format("a superuser that may log in ({})", fmt::join(config->repmgr_roles, ", ")));
+    if (!slots.empty())
+        left.push_back(fmt::format("slots that keep WAL ({})", fmt::join(slots, ", ")));
+    if (config && config->repmgr_preloaded)
+        left.emplace_back("its library in shared_preload_libraries");
+    if (!left.empty())
+        out.warning("other managers", fmt::format("left of repmgr: {}", fmt::join(left, "; ")),
+                    R"(The last steps of "replctl import repmgr" remove it.)");
+}
+
+void check_tablespace_disks(const examined_node& n, finding_sink& out) {
+    constexpr const char* check = "disks of tablespaces";
+    if (!n.report.tablespaces) return;
+    if (const auto& failure = n.report.tablespaces->failure)
+        out.add(doctor_verdict::unknown, check, *failure,
+                "One of the disks of this host may hang.");
+    for (const auto& [location, bytes] : n.report.tablespaces->free) {
+        const std::string text = fmt::format("{}: {}", location, describe_free_space(bytes));
+        if (bytes >= server_disk_bytes_least)
+            out.ok(check, text);
         else
-            add(m.id, "clock rate", verdict::ok, text);
+            out.warning(check, text, "Make room.");
     }
+}
 
-    void disk(const member& m, const doctor_told& told) {
-        if (!told.state_writable)
-            add(m.id, "state directory", verdict::problem, "cannot be written",
-                "This node does not vote until it can.");
-        if (!told.host.is_object()) return;
-        const json free = told.host.value("free", json::object());
-        const auto look = [&](const char* what, const char* check, double least, verdict is) {
-            const auto bytes = number_in(free, what);
-            if (!bytes) return;
-            add(m.id, check, *bytes < least ? is : verdict::ok, describe_room(*bytes),
-                *bytes < least ? "Make room." : "");
-        };
-        look("state", "disk of the state directory", state_bytes_least, verdict::problem);
-        look("data", "disk of the data directory", data_bytes_least, verdict::warning);
-        look("wal", "disk of pg_wal", data_bytes_least, verdict::warning);
+void check_service_commands(const examined_node& n, finding_sink& out) {
+    constexpr const char* check = "service commands";
+    if (!n.report.service_commands) return;
+    if (n.report.service_commands->empty()) out.ok(check, "none: pg_ctl and signals are used");
+    for (const api::service_command_facts& one : *n.report.service_commands) {
+        const std::string text = fmt::format("{}: {}", one.action, one.finding);
+        if (one.ok)
+            out.ok(check, text);
+        else
+            out.problem(check, text,
+                        fmt::format("postgres.service.{}: {}", one.action, one.command));
     }
+}
 
-    void tablespaces(const member& m, const doctor_told& told) {
-        constexpr const char* check = "disks of tablespaces";
-        const std::string failure = text_in(told.tablespaces, "failure");
-        if (!failure.empty())
-            add(m.id, check, verdict::unknown, failure, "One of the disks of this host may hang.");
-        const json& free = member_of(told.tablespaces, "free");
-        if (!free.is_object()) return;
-        for (const auto& row : free.items()) {
-            const auto bytes = number_in(free, row.key().c_str());
-            if (!bytes) continue;
-            const bool enough = *bytes >= data_bytes_least;
-            add(m.id, check, enough ? verdict::ok : verdict::warning,
-                row.key() + ": " + describe_room(*bytes), enough ? "" : "Make room.");
+void check_programs(const examined_node& n, finding_sink& out) {
+    if (!n.report.host || !n.report.host->missing_programs) return;
+    const std::vector<std::string>& missing = *n.report.host->missing_programs;
+    if (missing.empty()) return out.ok("programs", "all programs of PostgreSQL are there");
+    out.problem("programs", fmt::format("missing: {}", fmt::join(missing, ", ")),
+                "Install them, or set postgres.bin_directory.");
+}
+
+// A console that does not answer is reported by the health monitor.
+void check_pooler_settings(const examined_node& n, finding_sink& out) {
+    for (const api::pooler_facts& pooler : n.report.server.poolers) {
+        if (!pooler.missing_limits.empty())
+            out.warning("pooler",
+                        fmt::format("{} does not set {}: if the primary's host goes silent, its "
+                                    "clients hang for minutes after the failover",
+                                    pooler.name, pooler.missing_limits),
+                        "In pgbouncer.ini set tcp_user_timeout = 5000, tcp_keepalive = 1, "
+                        "tcp_keepidle = 2, tcp_keepintvl = 1 and tcp_keepcnt = 3.");
+        if (pooler.may_have_siblings)
+            out.warning("pooler",
+                        fmt::format("{} has so_reuseport, and repld neither pauses nor reroutes "
+                                    "other processes on its port",
+                                    pooler.name),
+                        "Give each process its own Unix socket, and list those under poolers in "
+                        "repld.yaml.");
+        if (!pooler.failure && pooler.missing_limits.empty() && !pooler.may_have_siblings)
+            out.ok("pooler", fmt::format("{} answers and has TCP timeouts", pooler.name));
+    }
+}
+
+// --- certificates -------------------------------------------------------------------------------
+
+std::string describe_time_left(std::int64_t seconds) {
+    constexpr std::int64_t hour = 3600;
+    constexpr std::int64_t day = 24 * hour;
+    if (seconds >= 2 * day) return fmt::format("{} days", seconds / day);
+    if (seconds >= 2 * hour) return fmt::format("{} hours", seconds / hour);
+    return fmt::format("{} minutes", seconds / 60);
+}
+
+void check_expiry(const api::credential_facts& own, finding_sink& out) {
+    const std::string renew =
+        fmt::format("Renew {}, or the authority's. repld takes the new one by itself", own.file);
+    if (own.has_expired())
+        return out.problem("certificate", fmt::format("has ended on {}", own.expires),
+                           renew + ". Until then only members that know this one accept it.");
+    const std::string text =
+        fmt::format("ends in {}, on {}", describe_time_left(own.seconds_left), own.expires);
+    if (static_cast<double>(own.seconds_left) >
+        renewal_notice(static_cast<double>(own.lifetime_seconds)))
+        return out.ok("certificate", text);
+    out.warning("certificate", text,
+                renew + "; after its end only members that know this one accept it.");
+}
+
+// Says nothing in a cluster that uses only the cluster key.
+void check_certificates(const doctor_view& view, std::vector<api::doctor_finding>& found) {
+    const auto certified =
+        std::count_if(view.reports.begin(), view.reports.end(),
+                      [](const auto& each) { return each.second.credentials.has_certificate(); });
+    if (certified == 0) return;
+    bool key_needed = false;
+    std::vector<std::string> key_holders;
+    for (const member& m : view.state->members) {
+        if (!view.reports.contains(m.id)) {
+            key_needed = true;  // for all we know
+            continue;
         }
-    }
-
-    void units(const member& m, const doctor_told& told) {
-        if (!told.host.is_object()) return;
-        const json units = told.host.value("units", json::object());
-        if (!flag_in(units, "systemd"))
-            return add(m.id, "units", verdict::ok, "systemd does not run on this host");
-        if (!flag_in(units, "repld"))
-            add(m.id, "units", verdict::warning, "there is no unit that starts repld at boot",
-                "Install those of the folder systemd.");
-        const std::string server = text_in(units, "server");
-        if (server.empty())
-            return add(m.id, "units", verdict::ok, "no unit of systemd starts this PostgreSQL");
-        if (flag_in(units, "start_check"))
-            add(m.id, "units", verdict::ok, server + " asks repld before it starts");
+        const api::credential_facts& own = view.reports.at(m.id).credentials;
+        if (own.has_key) key_holders.push_back(m.name);
+        std::vector<std::string> linked_by_key;
+        for (const node_id id : own.linked_by_key)
+            if (const member* peer = view.state->find(id)) linked_by_key.push_back(peer->name);
+        if (!own.has_certificate() || own.has_expired() || !linked_by_key.empty())
+            key_needed = true;
+        finding_sink out(found, &m);
+        if (own.has_certificate())
+            check_expiry(own, out);
         else
-            add(m.id, "units", verdict::problem, server + " starts PostgreSQL without asking repld",
-                "After a power cut it would come up as a primary: install the drop-in "
-                "(systemd/README.md).");
+            out.warning("certificate", "there is none, and its links need the cluster key",
+                        "Set peer.ca_file, peer.cert_file and peer.private_key_file there.");
+        if (!linked_by_key.empty() && certified == std::ssize(view.reports))
+            out.warning("certificate",
+                        fmt::format("links to {} were made with the cluster key",
+                                    fmt::join(linked_by_key, ", ")),
+                        "The log of either side says which certificate was refused; after that "
+                        "was mended, restart one of the two daemons.");
     }
+    if (key_needed || key_holders.empty()) return;
+    finding_sink(found, nullptr)
+        .ok("cluster key",
+            fmt::format("not needed any more, and still accepted by {}: remove the file there",
+                        fmt::join(key_holders, ", ")));
+}
 
-    void services(const member& m, const doctor_told& told) {
-        if (!told.service.is_array()) return;
-        if (told.service.empty())
-            return add(m.id, "service commands", verdict::ok, "none: pg_ctl and signals are used");
-        for (const json& one : told.service)
-            add(m.id, "service commands", flag_in(one, "ok") ? verdict::ok : verdict::problem,
-                text_in(one, "action") + ": " + text_in(one, "finding"),
-                flag_in(one, "ok") ? ""
-                                   : "postgres.service." + text_in(one, "action") + ": " +
-                                         text_in(one, "command"));
-    }
+// --- the lists of checks, in the order of their findings ----------------------------------------
 
-    void programs(const member& m, const doctor_told& told) {
-        if (!told.host.is_object() || !told.host.contains("missing_programs")) return;
-        std::string missing;
-        for (const json& program : told.host["missing_programs"])
-            if (program.is_string())
-                missing += (missing.empty() ? "" : ", ") + program.get<std::string>();
-        add(m.id, "programs", missing.empty() ? verdict::ok : verdict::problem,
-            missing.empty() ? "all programs of PostgreSQL are there" : "missing: " + missing,
-            missing.empty() ? "" : "Install them, or set postgres.bin_directory.");
-    }
+constexpr std::array cluster_checks{check_leader, check_failover_limit, check_voters,
+                                    check_repld_versions, check_server_versions};
 
-    const doctor_view& v_;
-    const cluster_state& state_;
-    std::vector<doctor_finding> found_;
+struct host_check {
+    void (*run)(const examined_node&, finding_sink&);
+    bool data_nodes_only = false;
+};
+constexpr host_check host_checks[] = {
+    {check_host_problems},
+    {check_connections},
+    {check_guard, true},
+    {check_clock_jumps},
+    {check_clock_rate},
+    {check_disks},
+    {check_units},
+    {check_other_managers},
+    {check_repmgr_leftovers},
+    {check_tablespace_disks, true},
+    {check_service_commands, true},
+    {check_programs, true},
+    {check_pooler_settings, true},
+    {examine_server, true},
 };
 
+void examine_node(const doctor_view& view, const member& m, finding_sink out) {
+    if (!view.reports.contains(m.id)) {
+        const auto why = view.failures.find(m.id);
+        return out.problem(
+            "daemon",
+            why == view.failures.end() ? "does not answer" : "does not answer: " + why->second,
+            fmt::format(R"(Nothing else could be checked there. "systemctl status {}" on that host.)",
+                        m.role == node_role::witness ? "repld-witness" : "repld"));
+    }
+    out.ok("daemon", "answers");
+    const examined_node n{view, m, view.reports.at(m.id)};
+    for (const host_check& check : host_checks)
+        if (m.role == node_role::data || !check.data_nodes_only) check.run(n, out);
+}
+
+// Adds the warnings of `cluster show` that no check has reported under the same name.
+void add_remaining_warnings(const doctor_view& view, std::vector<api::doctor_finding>& found) {
+    for (const cluster_warning& w : view.warnings) {
+        const member* m = view.state->find(w.node);
+        const std::string check = w.check.empty() ? "cluster" : w.check;
+        const bool reported = std::any_of(found.begin(), found.end(), [&](const auto& f) {
+            return f.node.value_or(0) == (m != nullptr ? m->id : 0) && f.check == check &&
+                   f.is != doctor_verdict::ok;
+        });
+        if (!reported)
+            finding_sink(found, m).problem(check, w.text, w.hint.empty() ? see_explain : w.hint);
+    }
+}
+
 }  // namespace
+
+void finding_sink::add(doctor_verdict is, std::string check, std::string text, std::string hint) {
+    all_.push_back({{}, {}, std::move(check), is, std::move(text), std::move(hint)});
+    if (node_ == nullptr) return;
+    all_.back().node = node_->id;
+    all_.back().node_name = node_->name;
+}
+
+void finding_sink::ok(std::string check, std::string text) {
+    add(doctor_verdict::ok, std::move(check), std::move(text));
+}
+
+void finding_sink::warning(std::string check, std::string text, std::string hint) {
+    add(doctor_verdict::warning, std::move(check), std::move(text), std::move(hint));
+}
+
+void finding_sink::problem(std::string check, std::string text, std::string hint) {
+    add(doctor_verdict::problem, std::move(check), std::move(text), std::move(hint));
+}
 
 std::optional<clock_rate> rate_between(const clock_sample& first, const clock_sample& second) {
     const auto least = static_cast<double>((second.sent - first.received).count());
@@ -374,18 +471,14 @@ std::optional<clock_rate> rate_between(const clock_sample& first, const clock_sa
     return clock_rate{theirs / most, theirs / least};
 }
 
-std::vector<doctor_finding> examine(const doctor_view& view) {
-    return checkup(view).all();
-}
-
-const char* to_string(verdict is) noexcept {
-    switch (is) {
-        case verdict::ok: return "ok";
-        case verdict::warning: return "warning";
-        case verdict::problem: return "problem";
-        case verdict::unknown: return "unknown";
-    }
-    return "unknown";
+std::vector<api::doctor_finding> run_doctor_checks(const doctor_view& view) {
+    std::vector<api::doctor_finding> found;
+    finding_sink about_cluster(found, nullptr);
+    for (const auto check : cluster_checks) check(view, about_cluster);
+    for (const member& m : view.state->members) examine_node(view, m, finding_sink(found, &m));
+    check_certificates(view, found);
+    add_remaining_warnings(view, found);
+    return found;
 }
 
 }  // namespace repld

@@ -1,5 +1,5 @@
-// `doctor`: checks everything that a later failover or rejoin will need, from the reports of all
-// nodes. Pure.
+// The checks of `doctor`: everything that a later failover or rejoin will need, judged from the
+// reports of all nodes. Pure.
 #pragma once
 
 #include <map>
@@ -7,84 +7,84 @@
 #include <string>
 #include <vector>
 
-#include <nlohmann/json.hpp>
-
-#include "checks/reach.hpp"
+#include "api/doctor.hpp"
 #include "core/cluster_state.hpp"
-#include "runtime/host_files.hpp"
 
 namespace repld {
 
-struct doctor_finding {
-    enum class verdict {
-        ok,
-        warning,  // it works, but a person should know
-        problem,  // something that repld promises will not work when it is needed
-        unknown   // could not be checked
-    };
-    node_id node = 0;  // 0: the cluster as a whole
-    std::string check;
-    verdict is = verdict::ok;
-    std::string text;
-    std::string hint{};  // the remedy
+// A warning of `cluster show`.
+struct cluster_warning {
+    std::string node;  // empty: the cluster as a whole
+    std::string check{};
+    std::string text{};
+    std::string hint{};
+    bool advisory = false;
+
+    void fields(auto& field) {
+        field("node", node);
+        field("check", check);
+        field("text", text);
+        field("hint", hint);
+        field("advisory", advisory);
+    }
 };
 
-// How fast another host's clock runs beside that of the host that asked: certainly between the two.
-struct clock_rate {
-    double slowest = 1.0;
-    double fastest = 1.0;
-};
-
-// The rate of another host's clock, from two questions. Each has the times of question and answer
-// by the own clock, and the CLOCK_BOOTTIME of the other host. Nothing: the time between them is too
-// short.
+// Another host's CLOCK_BOOTTIME, with the local times of the request and the response.
 struct clock_sample {
     boot_time sent{};
     boot_time received{};
     duration theirs{};
 };
+
+// Bounds of the rate of another host's clock, relative to the local one.
+struct clock_rate {
+    double slowest = 1.0;
+    double fastest = 1.0;
+};
+
+// Nothing: the samples are too close together.
 [[nodiscard]] std::optional<clock_rate> rate_between(const clock_sample& first,
                                                      const clock_sample& second);
-
-// The report of one node about itself. A missing member is "not known".
-struct doctor_told {
-    std::string program_version;
-    std::string guard;  // its trouble; "off"; empty: none, or a witness
-    unsigned clock_jumps = 0;
-    bool state_writable = true;
-    std::optional<std::vector<host_trouble>> troubles;  // nothing: an earlier daemon
-    nlohmann::json server;                              // server_facts
-    nlohmann::json more;                                // doctor_facts
-    nlohmann::json host;                                // host_facts
-    nlohmann::json tablespaces;                         // server_disks
-    nlohmann::json service;
-    nlohmann::json proofs;  // of its certificate and its key
-    std::vector<reach> reached;
-};
 
 struct doctor_view {
     const cluster_state* state = nullptr;
     node_id leader = 0;
-    std::map<node_id, doctor_told> told;
-    std::map<node_id, std::string> silent;
+    std::map<node_id, api::node_report> reports;
+    std::map<node_id, std::string> failures;  // why a node has no report
     std::map<node_id, clock_rate> clocks;
-    duration failovers_rest{};  // as in node_view
-    nlohmann::json warnings;  // of `cluster show`: each is a finding, here or by a check of its own
+    duration failovers_suspended_for{};
+    std::vector<cluster_warning> warnings;
 };
 
-[[nodiscard]] std::vector<doctor_finding> examine(const doctor_view& view);
-[[nodiscard]] const char* to_string(doctor_finding::verdict verdict) noexcept;
+[[nodiscard]] std::vector<api::doctor_finding> run_doctor_checks(const doctor_view& view);
 
-// The findings of one server; called by examine(). In checks/doctor_server.cpp.
-[[nodiscard]] std::vector<doctor_finding> examine_server(const doctor_view& view, const member& m,
-                                                         const doctor_told& told);
+// Where a check records its findings about one node, or about the cluster.
+class finding_sink {
+public:
+    finding_sink(std::vector<api::doctor_finding>& all, const member* node)
+        : all_(all), node_(node) {}
 
-// Certificates and the key beside them; called by examine(). In checks/doctor_certificates.cpp.
-[[nodiscard]] std::vector<doctor_finding> examine_certificates(const doctor_view& view);
+    void add(api::doctor_verdict is, std::string check, std::string text, std::string hint = {});
+    void ok(std::string check, std::string text);
+    void warning(std::string check, std::string text, std::string hint);
+    void problem(std::string check, std::string text, std::string hint);
 
-// Other programs that manage this server, running or left over; called by examine(). In
-// checks/doctor_managers.cpp.
-[[nodiscard]] std::vector<doctor_finding> examine_managers(const member& m,
-                                                           const doctor_told& told);
+private:
+    std::vector<api::doctor_finding>& all_;
+    const member* node_;
+};
+
+// What a check of one node sees.
+struct examined_node {
+    const doctor_view& view;
+    const member& node;
+    const api::node_report& report;
+
+    [[nodiscard]] const cluster_state& state() const { return *view.state; }
+    [[nodiscard]] bool leads() const { return view.leader == node.id; }
+};
+
+// The checks of a node's PostgreSQL server, in doctor_server.cpp.
+void examine_server(const examined_node& n, finding_sink& out);
 
 }  // namespace repld

@@ -1,321 +1,256 @@
-// `doctor`: the conditions for a server as a primary, as a standby, and on the way from one to the
-// other.
+// The checks of a PostgreSQL server: can it be a primary, be a standby, and change between the two?
+// To add one, write a function and list it in `server_checks` or `config_checks` at the end.
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
-#include <cmath>
 #include <set>
 
 #include "checks/server_checks.hpp"
-#include "checks/server_facts.hpp"
-#include "checks/setting_checks.hpp"
 #include "doctor/doctor_checks.hpp"
-#include "services/limits.hpp"
-#include "status/told_values.hpp"
 
 namespace repld {
 
-using json = nlohmann::json;
-using verdict = doctor_finding::verdict;
+using api::doctor_verdict;
 
 namespace {
 
-std::string joined(const json& texts) {
-    std::string all;
-    if (texts.is_array())
-        for (const json& text : texts)
-            if (text.is_string()) all += (all.empty() ? "" : ", ") + text.get<std::string>();
-    return all;
+// An older daemon reports only the current values.
+api::setting_values settings_after_restart(const api::node_report& report) {
+    if (!report.server.next_start.empty() || !report.configuration) return report.server.next_start;
+    const api::config_facts& now = *report.configuration;
+    const auto on_off = [](bool on) { return on ? "on" : "off"; };
+    return {{"wal_level", now.wal_level},
+            {"hot_standby", on_off(now.hot_standby)},
+            {"full_page_writes", on_off(now.full_page_writes)},
+            {"fsync", on_off(now.fsync)}};
 }
 
-double limit_of(const json& facts, const char* key) {
-    return facts.is_object() && facts.contains("limits")
-               ? number_in(facts["limits"], key).value_or(0)
-               : 0;
+void check_rewindable(const examined_node& n, finding_sink& out) {
+    const auto directories = check_directories(n.report.server);
+    if (directories) out.problem("rewind", directories->text, directories->hint);
+    // check_harmful_settings() reports full_page_writes.
+    const auto why = check_rewind(n.report.server, {});
+    if (why && n.state().settings.rejoin == rejoin_policy::rewind)
+        out.problem("rewind", why->text,
+                    why->hint + R"( Or "replctl cluster settings rejoin clone".)");
+    else if (why)
+        out.warning("rewind", why->text, why->hint);
+    else if (!directories && !check_rewind(n.report.server, settings_after_restart(n.report)))
+        out.ok("rewind", "this server can be rewound");
 }
 
-class server_checkup {
-public:
-    server_checkup(const doctor_view& view, const member& m, const doctor_told& told)
-        : v_(view),
-          state_(*view.state),
-          me_(m),
-          told_(told),
-          facts_(told.server),
-          more_(told.more) {}
+void check_archiving(const examined_node& n, finding_sink& out) {
+    const archiver_remark found = check_archiver(n.report.server);
+    if (found.is == archiver_remark::state::fails)
+        out.problem("archive", found.text, found.hint);
+    else if (found.is == archiver_remark::state::slow)
+        out.warning("archive", found.text, found.hint);
+    else
+        out.ok("archive", found.text);
+}
 
-    std::vector<doctor_finding> all() {
-        if (!facts_.is_object() || !facts_.contains("limits")) {
-            const std::string why = text_in(facts_, "failure");
-            add("server", verdict::problem,
-                "PostgreSQL could not be asked" + (why.empty() ? std::string() : ": " + why),
-                text_in(facts_, "hint").empty() ? "See \"replctl node status\" on that host."
-                                                : text_in(facts_, "hint"));
-            return std::move(found_);
-        }
-        add("server", verdict::ok,
-            flag_in(facts_, "in_recovery") ? "answers as a standby" : "answers as a primary");
-        rewind();
-        archive();
-        slots();
-        logical_slots();
-        limits();
-        room_for_standbys();
-        if (!more_.is_object() || !more_.contains("wal_level")) {
-            add("settings", verdict::unknown, "the configuration could not be checked");
-            return std::move(found_);
-        }
-        role();
-        settings();
-        held_settings();
-        files();
-        asynchronous_commits();
-        tablespaces();
-        return std::move(found_);
-    }
+void check_replication_slots(const examined_node& n, finding_sink& out) {
+    const server_role role = n.leads() ? server_role::primary : server_role::standby;
+    const slot_findings found = check_slots(n.state(), n.node.id, role, n.report.server);
+    if (!found.lost.empty())
+        out.problem("slots", fmt::format("have lost their WAL: {}", fmt::join(found.lost, ", ")),
+                    "The standbys that used them must be cloned again.");
+    if (!found.missing.empty())
+        out.problem("slots", fmt::format("missing: {}", fmt::join(found.missing, ", ")),
+                    R"(repld makes them; "replctl daemon status" says why it could not.)");
+    std::vector<std::string> idle;
+    idle.reserve(found.idle.size());
+    for (const api::slot_facts& slot : found.idle)
+        idle.push_back(
+            fmt::format("{} ({} MB)", slot.name, slot.retained_bytes.value_or(0) / 1024 / 1024));
+    if (!idle.empty() && n.leads())
+        out.warning("slots", fmt::format("keep WAL and are not used: {}", fmt::join(idle, ", ")),
+                    "Bring their consumers back, or drop those that are not repld's.");
+    else if (!idle.empty())
+        out.warning("slots",
+                    fmt::format("of other tools keep WAL on this standby and are not used: {}",
+                                fmt::join(idle, ", ")),
+                    "They follow the primary's slot of the same name while that is in use. Where "
+                    "nobody needs one: SELECT pg_drop_replication_slot('NAME').");
+    if (found.lost.empty() && found.missing.empty() && idle.empty())
+        out.ok("slots", "every other data node has its slot");
+}
 
-private:
-    void add(std::string check, verdict is, std::string text, std::string hint = {}) {
-        found_.push_back({me_.id, std::move(check), is, std::move(text), std::move(hint)});
-    }
-    [[nodiscard]] bool leads() const { return v_.leader == me_.id; }
+bool is_synced_everywhere(const examined_node& n, const std::string& slot) {
+    return std::all_of(n.state().members.begin(), n.state().members.end(), [&](const member& m) {
+        if (m.role != node_role::data || m.id == n.node.id) return true;
+        const auto theirs = n.view.reports.find(m.id);
+        return theirs != n.view.reports.end() && theirs->second.server.has_synced_slot(slot);
+    });
+}
 
-    void rewind() {
-        const auto folders = judge_folders(facts_);
-        if (folders) add("rewind", verdict::problem, folders->text, folders->hint);
-        const auto why = why_no_rewind(facts_, settings_after_start());
-        if (!why && folders) return;
-        if (!why) return add("rewind", verdict::ok, "this server can be rewound");
-        if (!why_no_rewind(facts_, {})) return;  // a setting, of which settings() tells
-        const bool wanted = state_.settings.rejoin == rejoin_policy::rewind;
-        add("rewind", wanted ? verdict::problem : verdict::warning, why->text,
-            why->hint + (wanted ? " Or \"replctl cluster settings rejoin clone\"." : ""));
-    }
-
-    void archive() {
-        const archiver_remark found = judge_archiver(facts_);
-        using state = archiver_remark::state;
-        add("archive",
-            found.is == state::fails  ? verdict::problem
-            : found.is == state::slow ? verdict::warning
-                                      : verdict::ok,
-            found.text, found.hint);
-    }
-
-    void slots() {
-        const slot_findings found = judge_slots(state_, me_.id, leads(), facts_);
-        if (!found.lost.empty())
-            add("slots", verdict::problem, "have lost their WAL: " + found.lost,
-                "The standbys that used them must be cloned again.");
-        if (!found.missing.empty())
-            add("slots", verdict::problem, "missing: " + found.missing,
-                "repld makes them; \"replctl daemon status\" says why it could not.");
-        std::string idle;
-        for (const idle_slot& slot : found.idle)
-            idle += (idle.empty() ? "" : ", ") + slot.name + " (" +
-                    whole(slot.kept_bytes / 1024 / 1024) + " MB)";
-        if (!idle.empty() && leads())
-            add("slots", verdict::warning, "keep WAL and are not used: " + idle,
-                "Bring their consumers back, or drop those that are not repld's.");
-        else if (!idle.empty())
-            add("slots", verdict::warning,
-                "of other tools keep WAL on this standby and are not used: " + idle,
-                "They follow the primary's slot of the same name while that is in use. Where "
-                "nobody needs one: SELECT pg_drop_replication_slot('NAME').");
-        if (found.lost.empty() && found.missing.empty() && idle.empty())
-            add("slots", verdict::ok, "every other data node has its slot");
-    }
-
-    // Whether every other data node has a copy of it that a promotion leaves alive.
-    [[nodiscard]] bool is_copied(const std::string& slot) const {
-        return std::all_of(state_.members.begin(), state_.members.end(), [&](const member& m) {
-            if (m.role != node_role::data || m.id == me_.id) return true;
-            const auto told = v_.told.find(m.id);
-            return told != v_.told.end() && has_synced_slot(told->second.server, slot);
-        });
-    }
-
-    // Logical slots are of use after a failover only where a copy of them is on the next primary.
-    void logical_slots() {
-        std::string lost;
-        std::string left_over;
-        std::string kept;
-        for (const json& slot : facts_.value("slots", json::array())) {
-            // On a primary `synced` says that the slot came here as a copy, before the promotion.
-            const bool is_copy = flag_in(slot, "synced") && !leads();
-            if (text_in(slot, "type") != "logical" || is_copy) continue;
-            const std::string called = text_in(slot, "name");
-            // Made when this server was the primary: elsewhere PostgreSQL refuses `failover`.
-            const bool is_left_over =
-                !leads() && flag_in(slot, "failover") && !flag_in(slot, "active");
-            std::string& list = is_left_over ? left_over : is_copied(called) ? kept : lost;
-            list += (list.empty() ? "" : ", ") + called;
-        }
-        if (!lost.empty())
-            add("logical slots", verdict::warning, "do not survive a failover: " + lost,
-                "Their consumers must start anew afterwards. PostgreSQL 17 and later keeps slots "
-                "with failover = true where sync_replication_slots and hot_standby_feedback are "
-                "on.");
-        if (!left_over.empty())
-            add("logical slots", verdict::warning,
-                "are left from the time as primary: they keep WAL, and copies of the present "
-                "primary's slots out: " +
-                    left_over,
-                "repld drops them when their consumers read from the primary. Where there is no "
-                "consumer any more: SELECT pg_drop_replication_slot('NAME').");
-        if (!kept.empty() && lost.empty())
-            add("logical slots", verdict::ok, "every other data node has a copy: " + kept);
-    }
-
-    // A server with less than the primary does not start as its standby (fault D14).
-    void limits() {
-        const auto primary = v_.told.find(v_.leader);
-        if (leads() || primary == v_.told.end()) return;
-        const std::string less = lower_limits(facts_, primary->second.server);
-        add("limits", less.empty() ? verdict::ok : verdict::problem,
-            less.empty() ? "no setting is below the primary's" : "below the primary's: " + less,
-            less.empty() ? "" : "Raise them here: this server would not start as a standby.");
-    }
-
-    void room_for_standbys() {
-        const auto others = std::count_if(
-            state_.members.begin(), state_.members.end(),
-            [&](const member& m) { return m.role == node_role::data && m.id != me_.id; });
-        const double senders = limit_of(facts_, "max_wal_senders");
-        const double places = limit_of(facts_, "max_replication_slots");
-        const double needed = static_cast<double>(others);
-        // A clone and its WAL take two walsenders besides,
-        const bool enough = senders >= needed && places >= needed;
-        // and the WAL for a rewind one more slot.
-        const bool roomy = senders >= needed + 2 && places >= needed + 1;
-        add("standbys",
-            !enough  ? verdict::problem
-            : !roomy ? verdict::warning
-                     : verdict::ok,
-            "as a primary it has " + whole(senders) + " walsenders and " + whole(places) +
-                " slots for " + std::to_string(others) + " standbys",
-            enough && roomy ? "" : "Raise max_wal_senders and max_replication_slots.");
-    }
-
-    void role() {
-        const auto found = more_.find("role");
-        if (found == more_.end() || !found->is_object())
-            return add("role", verdict::problem, "the remote role is not there",
-                       "See postgres.conninfo; \"replctl cluster create --dry-run\" shows the "
-                       "statements that make it.");
-        const json& role = *found;
-        const std::string missing = joined(role.value("not_granted", json::array()));
-        std::string wrong;
-        const auto note = [&wrong](const std::string& text) {
-            wrong += (wrong.empty() ? "" : ", ") + text;
-        };
-        if (!flag_in(role, "login")) note("may not log in");
-        if (!flag_in(role, "replication") && !flag_in(role, "superuser"))
-            note("has no REPLICATION");
-        if (!flag_in(role, "monitors")) note("is no member of pg_monitor");
-        if (flag_in(role, "expired")) note("its password has expired");
-        const bool rewinds = state_.settings.rejoin != rejoin_policy::follow;
-        if (!missing.empty() && rewinds) note("may not execute " + missing + " (for pg_rewind)");
-        if (!wrong.empty())
-            add("role", verdict::problem, "the remote role " + wrong,
-                "ALTER ROLE or GRANT on the primary, the functions in the metadata database.");
-        else if (const std::string more = flag_in(role, "superuser")
-                                              ? std::string("SUPERUSER")
-                                              : joined(role.value("more", json::array()));
-                 !more.empty())
-            add("role", verdict::warning, "the remote role has more than it needs: " + more,
-                "It needs LOGIN, REPLICATION, pg_monitor and four functions only.");
+// A logical slot survives a failover only if the next primary has a copy.
+void check_logical_slots(const examined_node& n, finding_sink& out) {
+    constexpr const char* check = "logical slots";
+    std::vector<std::string> at_risk;
+    std::vector<std::string> left_over;
+    std::vector<std::string> synced;
+    for (const api::slot_facts& slot : n.report.server.slots) {
+        // On a primary, `synced` only says that the slot was a copy before the promotion.
+        if (!slot.is_logical() || (slot.is_synced() && !n.leads())) continue;
+        // PostgreSQL refuses `failover` on a standby, so it was created on a primary.
+        if (!n.leads() && slot.failover.value_or(false) && !slot.active)
+            left_over.push_back(slot.name);
         else
-            add("role", verdict::ok, "the remote role has all rights that it needs, and no others");
+            (is_synced_everywhere(n, slot.name) ? synced : at_risk).push_back(slot.name);
     }
+    if (!at_risk.empty())
+        out.warning(check, fmt::format("do not survive a failover: {}", fmt::join(at_risk, ", ")),
+                    "Their consumers must start anew afterwards. PostgreSQL 17 and later keeps "
+                    "slots with failover = true where sync_replication_slots and "
+                    "hot_standby_feedback are on.");
+    if (!left_over.empty())
+        out.warning(check,
+                    fmt::format("are left from the time as primary: they keep WAL, and copies of "
+                                "the present primary's slots out: {}",
+                                fmt::join(left_over, ", ")),
+                    "repld drops them when their consumers read from the primary. Where there is "
+                    "no consumer any more: SELECT pg_drop_replication_slot('NAME').");
+    if (!synced.empty() && at_risk.empty())
+        out.ok(check, fmt::format("every other data node has a copy: {}", fmt::join(synced, ", ")));
+}
 
-    // An earlier daemon reports only the values that are in force now.
-    [[nodiscard]] json settings_in_force() const {
-        const auto word = [&](const char* key) { return flag_in(more_, key) ? "on" : "off"; };
-        return {{"wal_level", text_in(more_, "wal_level")},
-                {"hot_standby", word("hot_standby")},
-                {"full_page_writes", word("full_page_writes")},
-                {"fsync", word("fsync")}};
-    }
+void check_standby_limits(const examined_node& n, finding_sink& out) {
+    if (n.leads() || !n.view.reports.contains(n.view.leader)) return;
+    const std::string lower = limits_below(n.report.server, n.view.reports.at(n.view.leader).server);
+    if (lower.empty()) return out.ok("limits", "no setting is below the primary's");
+    out.problem("limits", fmt::format("below the primary's: {}", lower),
+                "Raise them here: this server would not start as a standby.");
+}
 
-    [[nodiscard]] json settings_after_start() const {
-        if (facts_.contains("next_start")) return facts_["next_start"];
-        return more_.is_object() && more_.contains("wal_level") ? settings_in_force() : json();
-    }
+void check_standby_capacity(const examined_node& n, finding_sink& out) {
+    const auto standbys = std::count_if(
+        n.state().members.begin(), n.state().members.end(),
+        [&](const member& m) { return m.role == node_role::data && m.id != n.node.id; });
+    const std::int64_t senders = n.report.server.limit("max_wal_senders");
+    const std::int64_t slots = n.report.server.limit("max_replication_slots");
+    const std::string text = fmt::format(
+        "as a primary it has {} walsenders and {} slots for {} standbys", senders, slots, standbys);
+    // A clone takes two more walsenders, and the WAL for a rewind one more slot.
+    if (senders >= standbys + 2 && slots >= standbys + 1) return out.ok("standbys", text);
+    const bool enough = senders >= standbys && slots >= standbys;
+    out.add(enough ? doctor_verdict::warning : doctor_verdict::problem, "standbys", text,
+            "Raise max_wal_senders and max_replication_slots.");
+}
 
-    void settings() {
-        const json values = settings_after_start();
-        std::set<std::string> told;
-        for (const server_role role : {server_role::primary, server_role::standby})
-            for (const setting_finding& f : judge_settings(values, role))
-                if (told.insert(f.setting).second)
-                    add("settings", verdict::problem, f.text, f.hint);
-        const std::string later = joined(more_.value("pending_restart", json::array()));
-        if (!later.empty())
-            add("settings", verdict::warning, "wait for a restart: " + later,
-                "The next restart, planned or not, brings them.");
-        else if (told.empty())
-            add("settings", verdict::ok, "nothing waits for a restart");
-    }
+// --- checks that need the configuration ---------------------------------------------------------
 
-    // The settings that repld has changed for a while (docs/footprint.md).
-    void held_settings() {
-        if (!more_.contains("held_settings")) return;
-        const std::string names = joined(more_["held_settings"]);
-        add("held settings", verdict::ok,
-            names.empty() ? "repld has changed none for a while"
-                          : "changed by repld until it can give them back: " + names);
-    }
+void check_remote_role(const examined_node& n, const api::config_facts& config, finding_sink& out) {
+    if (!config.role)
+        return out.problem("role", "the remote role is not there",
+                           "See postgres.conninfo; \"replctl cluster create --dry-run\" shows the "
+                           "statements that make it.");
+    const api::role_facts& role = *config.role;
+    std::vector<std::string> faults;
+    if (!role.login) faults.emplace_back("may not log in");
+    if (!role.replication && !role.superuser) faults.emplace_back("has no REPLICATION");
+    if (!role.monitors) faults.emplace_back("is no member of pg_monitor");
+    if (role.expired) faults.emplace_back("its password has expired");
+    if (!role.missing_grants.empty() && n.state().settings.rejoin != rejoin_policy::follow)
+        faults.push_back(fmt::format("may not execute {} (for pg_rewind)",
+                                     fmt::join(role.missing_grants, ", ")));
+    const std::string excess =
+        role.superuser ? "SUPERUSER" : fmt::to_string(fmt::join(role.excess_privileges, ", "));
+    if (!faults.empty())
+        out.problem("role", fmt::format("the remote role {}", fmt::join(faults, ", ")),
+                    "ALTER ROLE or GRANT on the primary, the functions in the metadata database.");
+    else if (!excess.empty())
+        out.warning("role", fmt::format("the remote role has more than it needs: {}", excess),
+                    "It needs LOGIN, REPLICATION, pg_monitor and four functions only.");
+    else
+        out.ok("role", "the remote role has all rights that it needs, and no others");
+}
 
-    // In synchronous mode the health monitor reports subscriptions.
-    void asynchronous_commits() {
-        if (!leads()) return;
-        const std::string exempt = joined(member_of(more_, "local_commits"));
-        const std::string subscriptions = joined(member_of(more_, "subscriptions"));
-        if (state_.settings.synchronous > 0 && !exempt.empty())
-            add("durability", verdict::warning,
-                "synchronous_commit is off or local for " + exempt +
-                    ": a failover can lose their acknowledged commits",
-                "If that is not intended: ALTER ROLE or ALTER DATABASE ... RESET "
-                "synchronous_commit.");
-        if (state_.settings.synchronous == 0 && !subscriptions.empty())
-            add("durability", verdict::warning,
-                "a failover can lose rows that the publisher will not send again, in "
-                "subscription " +
-                    subscriptions,
-                "Run \"replctl cluster settings synchronous 1\" and ALTER SUBSCRIPTION ... SET "
-                "(synchronous_commit = on).");
-    }
+void check_harmful_settings(const examined_node& n, const api::config_facts& config,
+                            finding_sink& out) {
+    const api::setting_values values = settings_after_restart(n.report);
+    std::set<std::string> reported;
+    for (const server_role role : {server_role::primary, server_role::standby})
+        for (const setting_finding& f : check_settings(values, role))
+            if (reported.insert(f.setting).second) out.problem("settings", f.text, f.hint);
+    if (!config.pending_restart.empty())
+        out.warning("settings",
+                    fmt::format("wait for a restart: {}", fmt::join(config.pending_restart, ", ")),
+                    "The next restart, planned or not, brings them.");
+    else if (reported.empty())
+        out.ok("settings", "nothing waits for a restart");
+}
 
-    void files() {
-        // A daemon of an earlier version does not report these errors itself.
-        if (told_.troubles)
-            for (const host_trouble& problem : *told_.troubles)
-                if (problem.check == "files") return;
-        const auto errors = judge_files(more_);
-        for (const server_remark& e : errors) add("files", verdict::problem, e.text, e.hint);
-        if (errors.empty()) add("files", verdict::ok, "no errors in the configuration files");
-    }
+// See docs/footprint.md.
+void list_held_settings(const examined_node&, const api::config_facts& config, finding_sink& out) {
+    if (!config.held_settings) return;
+    out.ok("held settings", config.held_settings->empty()
+                                ? "repld has changed none for a while"
+                                : fmt::format("changed by repld until it can give them back: {}",
+                                              fmt::join(*config.held_settings, ", ")));
+}
 
-    void tablespaces() {
-        const std::string names = joined(more_.value("tablespaces", json::array()));
-        if (leads() && !names.empty())
-            add("clone", verdict::warning, "there are tablespaces: " + names,
+void check_file_errors(const examined_node& n, const api::config_facts& config, finding_sink& out) {
+    // All but older daemons list these errors among their problems.
+    if (n.report.problems)
+        for (const api::host_problem& problem : *n.report.problems)
+            if (problem.check == "files") return;
+    const auto errors = check_config_files(config.file_errors);
+    for (const server_remark& e : errors) out.problem("files", e.text, e.hint);
+    if (errors.empty()) out.ok("files", "no errors in the configuration files");
+}
+
+// In synchronous mode the health monitor reports subscriptions.
+void check_durability(const examined_node& n, const api::config_facts& config, finding_sink& out) {
+    if (!n.leads()) return;
+    const bool synchronous = n.state().settings.synchronous > 0;
+    if (synchronous && !config.local_commits.empty())
+        out.warning("durability",
+                    fmt::format("synchronous_commit is off or local for {}: a failover can lose "
+                                "their acknowledged commits",
+                                fmt::join(config.local_commits, ", ")),
+                    "If that is not intended: ALTER ROLE or ALTER DATABASE ... RESET "
+                    "synchronous_commit.");
+    if (!synchronous && !config.subscriptions.empty())
+        out.warning("durability",
+                    fmt::format("a failover can lose rows that the publisher will not send again, "
+                                "in subscription {}",
+                                fmt::join(config.subscriptions, ", ")),
+                    "Run \"replctl cluster settings synchronous 1\" and ALTER SUBSCRIPTION ... SET "
+                    "(synchronous_commit = on).");
+}
+
+void check_tablespaces(const examined_node& n, const api::config_facts& config, finding_sink& out) {
+    if (!n.leads() || config.tablespaces.empty()) return;
+    out.warning("clone",
+                fmt::format("there are tablespaces: {}", fmt::join(config.tablespaces, ", ")),
                 "A new standby needs the same folders, or --tablespace-mapping OLD=NEW.");
-    }
+}
 
-    const doctor_view& v_;
-    const cluster_state& state_;
-    const member& me_;
-    const doctor_told& told_;
-    const json& facts_;
-    const json& more_;
-    std::vector<doctor_finding> found_;
-};
+// --- the lists of checks, in the order of their findings ----------------------------------------
+
+constexpr std::array server_checks{check_rewindable,    check_archiving,      check_replication_slots,
+                                   check_logical_slots, check_standby_limits, check_standby_capacity};
+
+constexpr std::array config_checks{check_remote_role, check_harmful_settings, list_held_settings,
+                                   check_file_errors, check_durability,       check_tablespaces};
 
 }  // namespace
 
-std::vector<doctor_finding> examine_server(const doctor_view& view, const member& m,
-                                           const doctor_told& told) {
-    return server_checkup(view, m, told).all();
+void examine_server(const examined_node& n, finding_sink& out) {
+    const api::server_facts& server = n.report.server;
+    if (!server.answered())
+        return out.problem(
+            "server",
+            server.failure ? fmt::format("PostgreSQL could not be asked: {}", *server.failure)
+                           : "PostgreSQL could not be asked",
+            server.hint.empty() ? R"(See "replctl node status" on that host.)" : server.hint);
+    out.ok("server", server.in_recovery ? "answers as a standby" : "answers as a primary");
+    for (const auto check : server_checks) check(n, out);
+    if (!n.report.configuration)
+        return out.add(doctor_verdict::unknown, "settings",
+                       "the configuration could not be checked");
+    for (const auto check : config_checks) check(n, *n.report.configuration, out);
 }
 
 }  // namespace repld

@@ -1,199 +1,174 @@
 #include "doctor/node_checks.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <set>
 
 #include "checks/server_checks.hpp"
-#include "checks/server_facts.hpp"
 #include "core/upstream.hpp"
-#include "status/told_values.hpp"
 
 namespace repld {
 
-using json = nlohmann::json;
-using level = node_check::level;
+using api::check_level;
+using api::node_check;
 
 namespace {
 
-level by_limits(double value, double warning, double critical) {
-    return value >= critical ? level::critical : value >= warning ? level::warning : level::ok;
+struct threshold {
+    double warning;
+    double critical;
+
+    [[nodiscard]] check_level level_of(double value) const {
+        if (value >= critical) return check_level::critical;
+        return value >= warning ? check_level::warning : check_level::ok;
+    }
+    [[nodiscard]] std::string perfdata(const char* label, long long value, const char* unit) const {
+        return fmt::format("{}={}{};{};{}", label, value, unit, static_cast<long long>(warning),
+                           static_cast<long long>(critical));
+    }
+};
+
+std::string quoted_member(const node_check_view& v, node_id id) {
+    const member* m = v.state->find(id);
+    return m != nullptr ? fmt::format(R"("{}")", m->name) : fmt::format("node {}", id);
 }
 
-class node_checkup {
-public:
-    explicit node_checkup(const node_check_view& view) : v_(view), state_(*view.state) {}
+node_check daemon_check(const node_check_view& v) {
+    if (!v.state->paused) return {"daemon", check_level::ok, "repld runs"};
+    return {"daemon", check_level::warning, "repld runs and the cluster is paused"};
+}
 
-    std::vector<node_check> all() {
-        cluster();
-        health();
-        if (!v_.has_server) return std::move(found_);
-        role();
-        const bool known = v_.facts.is_object() && v_.facts.contains("limits");
-        upstream();
-        lag();
-        if (!known) {
-            for (const char* check :
-                 {"archive-ready", "downstream", "slots", "missing-slots", "data-directory-config"})
-                add(check, level::unknown, "PostgreSQL could not be asked");
-            return std::move(found_);
-        }
-        archiver();
-        downstream();
-        slots();
-        data_directory();
-        return std::move(found_);
+node_check quorum_check(const node_check_view& v) {
+    if (v.state->find(v.own.id) == nullptr)
+        return {"quorum", check_level::critical, "this node is not a member any more"};
+    if (v.leader == 0) return {"quorum", check_level::critical, "no node holds the lease"};
+    return {"quorum", check_level::ok,
+            fmt::format("the lease is held by {}", quoted_member(v, v.leader))};
+}
+
+// The problems of other nodes are mentioned, but only their own check raises the alarm.
+node_check health_check(const node_check_view& v) {
+    const member* self = v.state->find(v.own.id);
+    std::vector<std::string> own;
+    std::vector<std::string> others;
+    for (const cluster_warning& w : v.warnings)
+        if (!w.node.empty() && !w.advisory)
+            (self != nullptr && w.node == self->name ? own : others).push_back(w.text);
+    node_check check{"health", check_level::ok, "no problems on this node"};
+    if (!own.empty())
+        check = {"health", check_level::critical, fmt::to_string(fmt::join(own, "; "))};
+    if (!others.empty()) check.text += fmt::format("; elsewhere: {}", fmt::join(others, "; "));
+    return check;
+}
+
+node_check role_check(const node_check_view& v) {
+    if (v.own.state != "running")
+        return {"role", check_level::critical, fmt::format("PostgreSQL is {}", v.own.state)};
+    if (v.leads() && v.own.leads && v.own.writable)
+        return {"role", check_level::ok, "it is the primary"};
+    if (v.leads()) return {"role", check_level::critical, "it leads and is not writable"};
+    if (v.facts.in_recovery) return {"role", check_level::ok, "it is a standby"};
+    return {"role", check_level::critical, "it is not in recovery and does not lead"};
+}
+
+node_check upstream_check(const node_check_view& v) {
+    if (v.leads()) return {"upstream", check_level::ok, "a primary has none"};
+    if (!v.own.streaming) return {"upstream", check_level::critical, "does not stream"};
+    const std::string text = fmt::format("streams from {}", quoted_member(v, v.own.upstream));
+    if (v.leader != 0 && (v.own.upstream == v.leader || v.own.upstream == v.assigned_upstream))
+        return {"upstream", check_level::ok, text};
+    return {"upstream", check_level::critical, text + ", which does not lead"};
+}
+
+node_check lag_check(const node_check_view& v) {
+    constexpr const char* name = "replication-lag";
+    if (v.leads()) return {name, check_level::ok, "a primary has none", "lag=0s"};
+    // The time of its last replayed transaction does not show how much it has missed since.
+    if (!v.own.streaming) return {name, check_level::critical, "not known: it does not stream"};
+    const threshold limits{v.thresholds.lag_warning.value_or(300),
+                           v.thresholds.lag_critical.value_or(600)};
+    const auto lag = static_cast<long long>(v.own.lag_seconds);
+    return {name, limits.level_of(v.own.lag_seconds), fmt::format("{} seconds", lag),
+            limits.perfdata("lag", lag, "s")};
+}
+
+node_check archive_check(const node_check_view& v) {
+    const threshold limits{v.thresholds.archive_ready_warning.value_or(16),
+                           v.thresholds.archive_ready_critical.value_or(128)};
+    const std::int64_t ready = v.facts.archive_ready;
+    return {"archive-ready", limits.level_of(static_cast<double>(ready)),
+            v.facts.archive_mode == "off" ? "WAL is not archived"
+                                          : fmt::format("{} files wait", ready),
+            limits.perfdata("files", ready, "")};
+}
+
+// Every other data node streams from the primary, except for cascaded standbys.
+node_check downstream_check(const node_check_view& v) {
+    std::vector<std::string> names;
+    if (!v.leads()) {
+        for (const member& m : v.state->members)
+            if (wished_upstream(*v.state, m.id) == v.own.id) names.push_back(m.name);
+        return {"downstream", check_level::ok,
+                names.empty() ? "nobody is to stream from here"
+                              : fmt::format("for {}", fmt::join(names, ", "))};
     }
+    std::set<std::string> streaming;
+    for (const api::walsender_facts& sender : v.facts.senders)
+        if (sender.state == "streaming") streaming.insert(sender.name);
+    for (const member& m : v.state->members)
+        if (m.role == node_role::data && m.id != v.own.id && !streaming.contains(m.name) &&
+            wished_upstream(*v.state, m.id) == 0)
+            names.push_back(m.name);
+    if (names.empty()) return {"downstream", check_level::ok, "every standby streams"};
+    return {"downstream", check_level::critical,
+            fmt::format("do not stream: {}", fmt::join(names, ", "))};
+}
 
-private:
-    [[nodiscard]] std::string name(node_id id) const {
-        const member* m = state_.find(id);
-        return m != nullptr ? "\"" + m->name + "\"" : "node " + std::to_string(id);
-    }
-    [[nodiscard]] bool primary() const { return v_.leader == v_.self; }
+node_check slots_check(const slot_findings& found) {
+    if (!found.lost.empty())
+        return {"slots", check_level::critical,
+                fmt::format("have lost their WAL: {}", fmt::join(found.lost, ", "))};
+    std::vector<std::string> idle;
+    for (const auto* list : {&found.idle, &found.idle_logical})
+        for (const api::slot_facts& slot : *list) idle.push_back(slot.name);
+    if (idle.empty()) return {"slots", check_level::ok, "no slot is idle that should not be"};
+    return {"slots", check_level::critical, fmt::format("idle: {}", fmt::join(idle, ", "))};
+}
 
-    void add(std::string check, level is, std::string text, std::string perfdata = {}) {
-        found_.push_back({std::move(check), is, std::move(text), std::move(perfdata)});
-    }
+node_check missing_slots_check(const slot_findings& found) {
+    if (found.missing.empty())
+        return {"missing-slots", check_level::ok, "every other data node has its slot"};
+    return {"missing-slots", check_level::critical,
+            fmt::format("missing: {}", fmt::join(found.missing, ", "))};
+}
 
-    void cluster() {
-        if (state_.paused)
-            add("daemon", level::warning, "repld runs and the cluster is paused");
-        else
-            add("daemon", level::ok, "repld runs");
-        if (state_.find(v_.self) == nullptr)
-            add("quorum", level::critical, "this node is not a member any more");
-        else if (v_.leader == 0)
-            add("quorum", level::critical, "no node holds the lease");
-        else
-            add("quorum", level::ok, "the lease is held by " + name(v_.leader));
-    }
-
-    // The problems of other nodes are named, but only their own check raises the alarm.
-    void health() {
-        const member* me = state_.find(v_.self);
-        std::string own;
-        std::string others;
-        for (const json& warning : v_.warnings) {
-            const std::string node = text_in(warning, "node");
-            if (node.empty() || flag_in(warning, "advisory")) continue;
-            std::string& list = me != nullptr && node == me->name ? own : others;
-            list += (list.empty() ? "" : "; ") + text_in(warning, "text");
-        }
-        const std::string text = own.empty() ? "no problems on this node" : own;
-        add("health", own.empty() ? level::ok : level::critical,
-            others.empty() ? text : text + "; elsewhere: " + others);
-    }
-
-    void role() {
-        if (!v_.server_running)
-            add("role", level::critical, "PostgreSQL is " + v_.server_word);
-        else if (primary())
-            add("role", v_.writable ? level::ok : level::critical,
-                v_.writable ? "it is the primary" : "it leads and is not writable");
-        else
-            add("role", flag_in(v_.facts, "in_recovery") ? level::ok : level::critical,
-                flag_in(v_.facts, "in_recovery") ? "it is a standby"
-                                                 : "it is not in recovery and does not lead");
-    }
-
-    void upstream() {
-        if (primary()) return add("upstream", level::ok, "a primary has none");
-        const bool agreed = v_.upstream == v_.leader || v_.upstream == v_.agreed_upstream;
-        if (v_.streaming && agreed && v_.leader != 0)
-            return add("upstream", level::ok, "streams from " + name(v_.upstream));
-        add("upstream", level::critical,
-            v_.streaming ? "streams from " + name(v_.upstream) + ", which does not lead"
-                         : "does not stream");
-    }
-
-    void lag() {
-        if (primary()) return add("replication-lag", level::ok, "a primary has none", "lag=0s");
-        // The time of its last replayed transaction does not show how much it has missed since.
-        if (!v_.streaming)
-            return add("replication-lag", level::critical, "not known: it does not stream");
-        add("replication-lag", by_limits(v_.lag_seconds, v_.lag_warning, v_.lag_critical),
-            whole(v_.lag_seconds) + " seconds",
-            "lag=" + whole(v_.lag_seconds) + "s;" + whole(v_.lag_warning) + ";" +
-                whole(v_.lag_critical));
-    }
-
-    void archiver() {
-        const double ready = number_in(v_.facts, "archive_ready").value_or(0);
-        add("archive-ready", by_limits(ready, v_.ready_warning, v_.ready_critical),
-            text_in(v_.facts, "archive_mode") == "off" ? "WAL is not archived"
-                                                       : whole(ready) + " files wait",
-            "files=" + whole(ready) + ";" + whole(v_.ready_warning) + ";" +
-                whole(v_.ready_critical));
-    }
-
-    // Every other data node streams from the primary, but for those that stream from a standby.
-    void downstream() {
-        if (!primary()) {
-            std::string names;
-            for (const member& m : state_.members)
-                if (wished_upstream(state_, m.id) == v_.self)
-                    names += (names.empty() ? "" : ", ") + m.name;
-            return add("downstream", level::ok,
-                       names.empty() ? "nobody is to stream from here" : "for " + names);
-        }
-        std::set<std::string> attached;
-        for (const json& sender : v_.facts.value("senders", json::array()))
-            if (text_in(sender, "state") == "streaming") attached.insert(text_in(sender, "name"));
-        std::string missing;
-        for (const member& m : state_.members)
-            if (m.role == node_role::data && m.id != v_.self && !attached.contains(m.name) &&
-                wished_upstream(state_, m.id) == 0)
-                missing += (missing.empty() ? "" : ", ") + m.name;
-        add("downstream", missing.empty() ? level::ok : level::critical,
-            missing.empty() ? "every standby streams" : "do not stream: " + missing);
-    }
-
-    void slots() {
-        const slot_findings found = judge_slots(state_, v_.self, primary(), v_.facts);
-        std::string idle;
-        for (const auto* list : {&found.idle, &found.idle_logical})
-            for (const idle_slot& slot : *list) idle += (idle.empty() ? "" : ", ") + slot.name;
-        if (!found.lost.empty())
-            add("slots", level::critical, "have lost their WAL: " + found.lost);
-        else
-            add("slots", idle.empty() ? level::ok : level::critical,
-                idle.empty() ? "no slot is idle that should not be" : "idle: " + idle);
-        add("missing-slots", found.missing.empty() ? level::ok : level::critical,
-            found.missing.empty() ? "every other data node has its slot"
-                                  : "missing: " + found.missing);
-    }
-
-    void data_directory() {
-        const char* answer = "serves_configured_directory";
-        const std::string served =
-            "PostgreSQL serves \"" + text_in(v_.facts, "data_directory") + "\"";
-        if (!v_.facts.contains(answer))
-            add("data-directory-config", level::unknown, "the data directory could not be checked");
-        else if (flag_in(v_.facts, answer))
-            add("data-directory-config", level::ok, served);
-        else
-            add("data-directory-config", level::critical,
-                served + ", which is not postgres.data_directory of repld.yaml");
-    }
-
-    const node_check_view& v_;
-    const cluster_state& state_;
-    std::vector<node_check> found_;
-};
+node_check data_directory_check(const api::server_facts& facts) {
+    constexpr const char* name = "data-directory-config";
+    if (!facts.serves_configured_directory)
+        return {name, check_level::unknown, "the data directory could not be checked"};
+    const std::string text = fmt::format(R"(PostgreSQL serves "{}")", facts.data_directory);
+    if (*facts.serves_configured_directory) return {name, check_level::ok, text};
+    return {name, check_level::critical,
+            text + ", which is not postgres.data_directory of repld.yaml"};
+}
 
 }  // namespace
 
 std::vector<node_check> check_node(const node_check_view& view) {
-    return node_checkup(view).all();
-}
-
-const char* to_string(level is) noexcept {
-    switch (is) {
-        case level::ok: return "OK";
-        case level::warning: return "WARNING";
-        case level::critical: return "CRITICAL";
-        case level::unknown: return "UNKNOWN";
+    std::vector<node_check> all{daemon_check(view), quorum_check(view), health_check(view)};
+    if (!view.has_server) return all;
+    all.insert(all.end(), {role_check(view), upstream_check(view), lag_check(view)});
+    if (!view.facts.answered()) {
+        for (const char* name :
+             {"archive-ready", "downstream", "slots", "missing-slots", "data-directory-config"})
+            all.push_back({name, check_level::unknown, "PostgreSQL could not be asked"});
+        return all;
     }
-    return "UNKNOWN";
+    const server_role role = view.leads() ? server_role::primary : server_role::standby;
+    const slot_findings slots = check_slots(*view.state, view.own.id, role, view.facts);
+    all.insert(all.end(), {archive_check(view), downstream_check(view), slots_check(slots),
+                           missing_slots_check(slots), data_directory_check(view.facts)});
+    return all;
 }
 
 }  // namespace repld

@@ -1,5 +1,6 @@
-#include "doctor/host_facts.hpp"
+#include "checks/host_facts.hpp"
 
+#include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -9,13 +10,12 @@
 #include <sstream>
 
 #include "platform/files.hpp"
-#include "postgres/datadir/clone_place.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/debian_cluster.hpp"
 #include "process/runner.hpp"
 
 namespace repld {
 
-using json = nlohmann::json;
 namespace fs = std::filesystem;
 
 namespace {
@@ -23,8 +23,8 @@ namespace {
 constexpr std::size_t unit_bytes_max = 256 * 1024;
 constexpr std::array programs{"postgres",      "pg_ctl",         "pg_rewind",
                               "pg_basebackup", "pg_controldata", "pg_waldump"};
-// Where systemd looks, the administrator's own place first.
-constexpr std::array unit_folders{"etc/systemd/system", "run/systemd/system",
+// systemd's search path, the administrator's directory first.
+constexpr std::array unit_directories{"etc/systemd/system", "run/systemd/system",
                                   "usr/local/lib/systemd/system", "usr/lib/systemd/system",
                                   "lib/systemd/system"};
 
@@ -43,34 +43,34 @@ bool executable(const fs::path& path) {
 bool found_in_path(const std::string& program) {
     if (program.find('/') != std::string::npos) return executable(program);
     const char* path = std::getenv("PATH");
-    std::istringstream folders(path != nullptr ? path : "");
-    for (std::string folder; std::getline(folders, folder, ':');)
-        if (!folder.empty() && executable(fs::path(folder) / program)) return true;
+    std::istringstream directories(path != nullptr ? path : "");
+    for (std::string directory; std::getline(directories, directory, ':');)
+        if (!directory.empty() && executable(fs::path(directory) / program)) return true;
     return false;
 }
 
-void add_room(json& free, const char* name, const fs::path& path) {
+std::optional<std::uint64_t> free_bytes(const fs::path& path) {
     std::error_code ec;
     const auto space = fs::space(path, ec);
-    if (!ec) free[name] = space.available;
+    return ec ? std::nullopt : std::optional<std::uint64_t>(space.available);
 }
 
 // The unit's file and its drop-ins, one after the other; nothing when there is no such unit.
-// `with`: further folders of drop-ins, as "postgresql@.service.d" is for each of its instances.
+// `with`: further directories of drop-ins, as "postgresql@.service.d" is for each of its instances.
 std::optional<std::string> unit_text(const fs::path& root, const std::string& file,
                                      const std::vector<std::string>& with) {
     std::optional<std::string> text;
-    for (const char* folder : unit_folders) {
-        const auto read = platform::read_file(root / folder / file, unit_bytes_max);
+    for (const char* directory : unit_directories) {
+        const auto read = platform::read_file(root / directory / file, unit_bytes_max);
         if (!read) continue;
         text = *read;
         break;
     }
     if (!text) return text;
-    for (const char* folder : unit_folders)
+    for (const char* directory : unit_directories)
         for (const std::string& name : with) {
             std::error_code ec;
-            for (const auto& entry : fs::directory_iterator(root / folder / name, ec))
+            for (const auto& entry : fs::directory_iterator(root / directory / name, ec))
                 if (entry.path().extension() == ".conf")
                     if (const auto read = platform::read_file(entry.path(), unit_bytes_max))
                         *text += "\n" + *read;
@@ -135,27 +135,10 @@ std::optional<server_unit> named_unit(const host_question& q) {
     return std::nullopt;
 }
 
-json look_at_units(const host_question& q) {
-    std::error_code ec;
-    json units = {{"systemd", fs::exists(q.root / "run/systemd/system", ec)}};
-    auto server = named_unit(q);
-    if (!server) server = debian_unit(q);
-    if (!server) server = pgdg_unit(q);
-    units["server"] = server ? server->name : std::string();
-    units["start_check"] = server && server->text.find("start-check") != std::string::npos;
-    units["names_data"] =
-        server && server->text.find(q.data_directory.string()) != std::string::npos;
-    const bool witness = q.data_directory.empty();
-    units["repld"] =
-        unit_text(q.root, witness ? "repld-witness.service" : "repld.service", {}).has_value();
-    units["guard"] = unit_text(q.root, "repld-guard.service", {}).has_value();
-    return units;
-}
-
 // Programs that promote and start servers by themselves, by the names of their processes.
-json other_managers(const fs::path& root) {
+std::vector<std::string> other_managers(const fs::path& root) {
     constexpr std::array known{"repmgrd", "patroni", "pg_autoctl"};
-    json found = json::array();
+    std::vector<std::string> found;
     std::error_code ec;
     for (const auto& entry : fs::directory_iterator(root / "proc", ec)) {
         const std::string pid = entry.path().filename().string();
@@ -172,46 +155,69 @@ json other_managers(const fs::path& root) {
 
 }  // namespace
 
-json look_at_host(const host_question& q) {
-    json free = json::object();
-    add_room(free, "state", q.state_directory);
-    json facts = {{"units", look_at_units(q)}, {"managers", other_managers(q.root)}};
-    if (!q.data_directory.empty()) {
-        add_room(free, "data", q.data_directory);
-        add_room(free, "wal", q.data_directory / "pg_wal");
-        json missing = json::array();
-        for (const char* program : programs)
-            if (!executable(q.bin_directory / program)) missing.push_back(program);
-        facts["missing_programs"] = std::move(missing);
-        facts["mount_point"] = postgres::is_mount_point(q.data_directory);
+std::vector<std::pair<std::string, std::string>> configured_commands(
+    const config::service_commands& service) {
+    std::vector<std::pair<std::string, std::string>> all{{"start", service.start},
+                                                         {"stop", service.stop},
+                                                         {"restart", service.restart},
+                                                         {"reload", service.reload},
+                                                         {"promote", service.promote}};
+    std::erase_if(all, [](const auto& each) { return each.second.empty(); });
+    return all;
+}
+
+api::unit_facts inspect_units(const host_question& q) {
+    std::error_code ec;
+    api::unit_facts units{fs::exists(q.root / "run/systemd/system", ec)};
+    auto server = named_unit(q);
+    if (!server) server = debian_unit(q);
+    if (!server) server = pgdg_unit(q);
+    if (server) {
+        units.server = server->name;
+        units.start_check = server->text.find("start-check") != std::string::npos;
+        units.names_data = server->text.find(q.data_directory.string()) != std::string::npos;
     }
-    facts["free"] = std::move(free);
+    const bool witness = q.data_directory.empty();
+    units.repld =
+        unit_text(q.root, witness ? "repld-witness.service" : "repld.service", {}).has_value();
+    units.guard = unit_text(q.root, "repld-guard.service", {}).has_value();
+    return units;
+}
+
+api::host_facts inspect_host(const host_question& q) {
+    api::host_facts facts{{free_bytes(q.state_directory)}, inspect_units(q), other_managers(q.root)};
+    if (q.data_directory.empty()) return facts;
+    facts.free.data = free_bytes(q.data_directory);
+    facts.free.wal = free_bytes(q.data_directory / "pg_wal");
+    auto& missing = facts.missing_programs.emplace();
+    for (const char* program : programs)
+        if (!executable(q.bin_directory / program)) missing.emplace_back(program);
+    facts.mount_point = postgres::is_mount_point(q.data_directory);
     return facts;
 }
 
-task<json> try_service_commands(host_question q, duration limit) {
-    json all = json::array();
+task<std::vector<api::service_command_facts>> test_service_commands(host_question q,
+                                                                    duration limit) {
+    std::vector<api::service_command_facts> all;
     for (const auto& [action, command] : q.service) {
-        json one = {{"action", action}, {"command", command}, {"ok", true}, {"finding", ""}};
+        api::service_command_facts one{action, command, true};
         const auto words = words_of(command);
         if (command.find_first_of("|&;<>()$`\\\"'*?{}") != std::string::npos || words.empty()) {
-            one["finding"] = "is a shell command and was not tried";
+            one.finding = "is a shell command and was not tried";
         } else if (fs::path(words.front()).filename() == "sudo") {
             std::vector<std::string> ask{words.front(), "-n", "-l"};
             for (std::size_t i = 1; i < words.size(); ++i)
                 if (words[i] != "-n") ask.push_back(words[i]);
             process::command what(std::move(ask));
             const auto ran = co_await process::run_command(std::move(what), limit);
-            const bool allowed = ran && ran->succeeded();
-            one["ok"] = allowed;
-            one["finding"] = allowed ? "sudo allows it"
-                             : ran   ? "sudo does not allow it without a password"
-                                     : "sudo could not be run: " + ran.error().message;
+            one.ok = ran && ran->succeeded();
+            one.finding = one.ok ? "sudo allows it"
+                          : ran  ? "sudo does not allow it without a password"
+                                 : fmt::format("sudo could not be run: {}", ran.error().message);
         } else {
-            const bool there = found_in_path(words.front());
-            one["ok"] = there;
-            one["finding"] =
-                there ? "its program is there" : "there is no program \"" + words.front() + "\"";
+            one.ok = found_in_path(words.front());
+            one.finding = one.ok ? "its program is there"
+                                 : fmt::format(R"(there is no program "{}")", words.front());
         }
         all.push_back(std::move(one));
     }

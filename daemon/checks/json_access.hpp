@@ -1,0 +1,38 @@
+// Lenient access to JSON that has no type in lib/api. A member that is missing or has another type
+// reads as nothing, false, null or empty.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "api/codec.hpp"
+
+namespace repld {
+
+[[nodiscard]] inline std::optional<double> number_in(const json& facts, const char* key) {
+    if (!facts.is_object()) return std::nullopt;
+    const auto found = facts.find(key);
+    if (found == facts.end() || !found->is_number()) return std::nullopt;
+    return found->get<double>();
+}
+
+[[nodiscard]] inline bool flag_in(const json& facts, const char* key) {
+    if (!facts.is_object()) return false;
+    const auto found = facts.find(key);
+    return found != facts.end() && found->is_boolean() && found->get<bool>();
+}
+
+[[nodiscard]] inline const json& member_of(const json& body, const char* key) {
+    static const json none;
+    if (!body.is_object()) return none;
+    const auto found = body.find(key);
+    return found == body.end() ? none : *found;
+}
+
+[[nodiscard]] inline std::string text_in(const json& facts, const char* key) {
+    if (!facts.is_object()) return {};
+    const auto found = facts.find(key);
+    return found != facts.end() && found->is_string() ? found->get<std::string>() : std::string();
+}
+
+}  // namespace repld

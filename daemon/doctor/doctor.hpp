@@ -1,0 +1,24 @@
+// The commands `doctor` and `node check`, and the report that each node makes for `doctor`.
+#pragma once
+
+#include "services/services.hpp"
+
+namespace repld {
+
+class command_table;
+class host_proofs;
+class node_parts;
+class server_inquiry;
+class slot_keeper;
+
+struct doctor_context : node_services {
+    const host_proofs& proofs;
+    const slot_keeper& slots;
+    server_inquiry& inquiry;
+    async::disk_worker& server_disks;  // see checks/server_disks.hpp
+    node_parts& status;
+};
+
+void add_doctor_commands(command_table& table, const doctor_context& context);
+
+}  // namespace repld

@@ -1,0 +1,384 @@
+// `doctor`, `node check`, `cluster matrix` and `cluster crosscheck`, and the reports that the nodes
+// send each other for them. An older daemon omits newer facts, which means "not known".
+#pragma once
+
+#include "api/server_facts.hpp"
+#include "core/types.hpp"
+
+namespace repld::api {
+
+// --- connections --------------------------------------------------------------------------------
+
+// The result of one attempt to connect.
+struct probe_result {
+    bool ok = false;
+    std::string failure{};        // one line
+    bool wrong_password = false;  // or there was none
+    // The server is starting, stopping or out of connections, which says nothing about its
+    // configuration. Not sent.
+    bool transient = false;
+    bool rejected_by_hba = false;
+
+    void fields(auto& field) {
+        field.required("ok", ok);
+        field("failure", failure);
+        field.if_set("not_authenticated", wrong_password);
+        field.if_set("not_let_in", rejected_by_hba);
+    }
+};
+
+// The keys of probe_results. A connection that a node never needs is absent.
+namespace probe {
+inline constexpr const char* link = "link";                // between the two daemons
+inline constexpr const char* peer_port = "peer port";      // a new one, to the advertised address
+inline constexpr const char* sql = "sql";                  // the remote role, metadata database
+inline constexpr const char* replication = "replication";  // the same role, for streaming
+}  // namespace probe
+using probe_results = std::map<std::string, probe_result>;
+
+struct node_connections {
+    node_id to = 0;
+    probe_results probes{};
+
+    void fields(auto& field) {
+        field.required("to", to);
+        field.required("ways", probes);
+    }
+};
+
+struct connections_response {
+    std::vector<node_connections> connections;
+
+    void fields(auto& field) { field.required("connections", connections); }
+};
+
+struct connections_request {
+    static constexpr command_spec command{.name = "node connections", .callers = caller::cluster};
+    using response = connections_response;
+
+    std::optional<node_id> of{};  // another node, which the receiver asks in turn
+
+    void fields(auto& field) { field.if_set("of", of); }
+};
+
+struct matrix_node {
+    node_id id = 0;
+    std::string name{};
+    std::string role{};
+    bool answered = true;
+    std::optional<std::string> through{};  // the node that relayed its answer
+    std::string failure{};
+
+    void fields(auto& field) {
+        field("id", id);
+        field("name", name);
+        field("role", role);
+        field("told", answered);
+        field("through", through);
+        field("failure", failure);
+    }
+};
+
+enum class connection_state { ok, failed, unknown };
+constexpr auto wire_names(connection_state) {
+    return std::array{"ok", "failed", "unknown"};
+}
+
+struct matrix_cell {
+    node_id from = 0;
+    node_id to = 0;
+    std::string from_name{};
+    std::string to_name{};
+    connection_state state = connection_state::unknown;
+    probe_results probes{};
+
+    void fields(auto& field) {
+        field("from", from);
+        field("to", to);
+        field("from_name", from_name);
+        field("to_name", to_name);
+        field("state", state);
+        field("ways", probes);
+    }
+};
+
+struct matrix_response {
+    std::string cluster;
+    std::string source{};
+    std::vector<matrix_node> nodes{};
+    std::vector<matrix_cell> cells{};  // every pair, in the order of the members
+
+    void fields(auto& field) {
+        field("cluster", cluster);
+        field("source", source);
+        field("nodes", nodes);
+        field("connections", cells);
+    }
+};
+
+struct matrix_request : no_fields {
+    static constexpr command_spec command{.name = "cluster matrix", .needs = condition::admitted};
+    using response = matrix_response;
+};
+
+// The same, but a node that does not answer is asked through the others.
+struct crosscheck_request : no_fields {
+    static constexpr command_spec command{.name = "cluster crosscheck",
+                                          .needs = condition::admitted};
+    using response = matrix_response;
+};
+
+// --- a node's report for `doctor` ---------------------------------------------------------------
+
+struct unit_facts {
+    bool systemd = false;
+    std::string server{};      // the unit that starts this data directory; empty: none
+    bool start_check = false;  // it asks repld first
+    bool names_data = false;   // its files name the data directory
+    bool repld = false;        // the units of repld exist
+    bool guard = false;
+
+    void fields(auto& field) {
+        field("systemd", systemd);
+        field("server", server);
+        field("start_check", start_check);
+        field("names_data", names_data);
+        field("repld", repld);
+        field("guard", guard);
+    }
+};
+
+struct free_space {
+    std::optional<std::uint64_t> state{};
+    std::optional<std::uint64_t> data{};
+    std::optional<std::uint64_t> wal{};
+
+    void fields(auto& field) {
+        field.if_set("state", state);
+        field.if_set("data", data);
+        field.if_set("wal", wal);
+    }
+};
+
+struct host_facts {
+    free_space free{};
+    unit_facts units{};
+    std::vector<std::string> managers{};  // other failover managers that are running
+    // Only on a data node.
+    std::optional<std::vector<std::string>> missing_programs{};
+    std::optional<bool> mount_point{};
+
+    void fields(auto& field) {
+        field("free", free);
+        field("units", units);
+        field("managers", managers);
+        field.if_set("missing_programs", missing_programs);
+        field.if_set("mount_point", mount_point);
+    }
+};
+
+// Tablespaces that are on disks of their own.
+struct tablespace_facts {
+    std::optional<std::string> failure{};
+    std::map<std::string, std::uint64_t> free{};  // by location
+
+    void fields(auto& field) {
+        field.if_set("failure", failure);
+        if (!failure) field("free", free);
+    }
+};
+
+// Whether a command under postgres.service could be run.
+struct service_command_facts {
+    std::string action;
+    std::string command{};
+    bool ok = false;
+    std::string finding{};
+
+    void fields(auto& field) {
+        field("action", action);
+        field("command", command);
+        field("ok", ok);
+        field("finding", finding);
+    }
+};
+
+struct credential_facts {
+    bool has_key = false;
+    std::vector<node_id> linked_by_key{};  // peers whose link was made without certificates
+    // The certificate of the chain that expires first. The rest is valid only if there is one.
+    std::string expires{};
+    std::string file{};
+    std::int64_t seconds_left = 0;
+    std::int64_t lifetime_seconds = 0;
+
+    [[nodiscard]] bool has_certificate() const { return !expires.empty(); }
+    [[nodiscard]] bool has_expired() const { return has_certificate() && seconds_left <= 0; }
+    void fields(auto& field) {
+        field("has_key", has_key);
+        field("linked_by_key", linked_by_key);
+        field.if_set("ends", expires);
+        if (!has_certificate()) return;
+        field("file", file);
+        field("ends_in_seconds", seconds_left);
+        field("lifetime_seconds", lifetime_seconds);
+    }
+};
+
+struct host_problem {
+    std::string text;
+    std::string hint{};
+    std::string check{};  // empty: "configuration"
+
+    void fields(auto& field) {
+        field("text", text);
+        field("hint", hint);
+        field.if_set("check", check);
+    }
+};
+
+struct node_report {
+    std::string program_version;
+    std::string guard{};  // its problem, or "off"; empty: it works, or this is a witness
+    unsigned clock_jumps = 0;
+    bool state_writable = true;
+    std::optional<std::vector<host_problem>> problems{};
+    credential_facts credentials{};
+    std::vector<node_connections> connections{};
+    std::optional<host_facts> host{};  // nothing: its disk did not answer
+    std::optional<std::vector<service_command_facts>> service_commands{};
+    // Only on a data node.
+    std::optional<tablespace_facts> tablespaces{};
+    server_facts server{};
+    std::optional<config_facts> configuration{};
+
+    void fields(auto& field) {
+        field("program_version", program_version);
+        field("guard", guard);
+        field("clock_jumps", clock_jumps);
+        field("state_writable", state_writable);
+        field("troubles", problems);
+        field("proofs", credentials);
+        field("reached", connections);
+        field("host", host);
+        field("service", service_commands);
+        field.if_set("tablespaces", tablespaces);
+        field.if_set("server", server);
+        if (!server.empty()) field("more", configuration);
+    }
+};
+
+struct node_report_request : no_fields {
+    static constexpr command_spec command{.name = "node doctor", .callers = caller::cluster};
+    using response = node_report;
+};
+
+struct clock_response {
+    std::chrono::nanoseconds boottime{};
+
+    void fields(auto& field) { field.required("boottime_ns", boottime); }
+};
+
+struct clock_request : no_fields {
+    static constexpr command_spec command{.name = "node clock", .callers = caller::cluster};
+    using response = clock_response;
+};
+
+// --- `doctor` -----------------------------------------------------------------------------------
+
+enum class doctor_verdict {
+    ok,
+    warning,  // it works, but the operator should know
+    problem,  // something that repld promises will not work when it is needed
+    unknown   // it could not be checked
+};
+constexpr auto wire_names(doctor_verdict) {
+    return std::array{"ok", "warning", "problem", "unknown"};
+}
+
+struct doctor_finding {
+    std::optional<node_id> node{};  // nothing: the cluster as a whole
+    std::optional<std::string> node_name{};
+    std::string check{};
+    doctor_verdict is = doctor_verdict::unknown;
+    std::string text{};
+    std::string hint{};
+
+    void fields(auto& field) {
+        field("node_id", node);
+        field("node", node_name);
+        field("check", check);
+        field("verdict", is);
+        field("finding", text);
+        field("hint", hint);
+    }
+};
+
+struct doctor_response {
+    std::string cluster;
+    std::string source{};
+    std::vector<doctor_finding> findings{};
+
+    void fields(auto& field) {
+        field("cluster", cluster);
+        field("source", source);
+        field("findings", findings);
+    }
+};
+
+struct doctor_request : no_fields {
+    static constexpr command_spec command{.name = "doctor", .needs = condition::admitted};
+    using response = doctor_response;
+};
+
+// --- `node check` -------------------------------------------------------------------------------
+
+// The values are the exit codes of monitoring plugins.
+enum class check_level { ok, warning, critical, unknown };
+constexpr auto wire_names(check_level) {
+    return std::array{"OK", "WARNING", "CRITICAL", "UNKNOWN"};
+}
+
+struct node_check {
+    std::string check;  // also an option of `node check`: "replication-lag"
+    check_level is = check_level::unknown;
+    std::string text{};
+    std::string perfdata{};  // "lag=0s;300;600"
+
+    void fields(auto& field) {
+        field("check", check);
+        field("status", is);
+        field("text", text);
+        field("perfdata", perfdata);
+    }
+};
+
+struct node_check_response {
+    std::string node;
+    std::vector<node_check> checks{};
+
+    void fields(auto& field) {
+        field("node", node);
+        field("checks", checks);
+    }
+};
+
+struct node_check_request {
+    static constexpr command_spec command{.name = "node check"};
+    using response = node_check_response;
+
+    // Thresholds; the defaults are repmgr's.
+    std::optional<double> lag_warning{};
+    std::optional<double> lag_critical{};
+    std::optional<double> archive_ready_warning{};
+    std::optional<double> archive_ready_critical{};
+
+    void fields(auto& field) {
+        field.if_set("lag_warning", lag_warning);
+        field.if_set("lag_critical", lag_critical);
+        field.if_set("archive_ready_warning", archive_ready_warning);
+        field.if_set("archive_ready_critical", archive_ready_critical);
+    }
+};
+
+}  // namespace repld::api
