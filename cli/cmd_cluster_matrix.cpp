@@ -1,5 +1,8 @@
 // `replctl cluster matrix` and `replctl cluster crosscheck`: which nodes reach each other, in
 // repmgr's table.
+#include <spdlog/fmt/fmt.h>
+
+#include "api/doctor.hpp"
 #include "commands.hpp"
 #include "text.hpp"
 
@@ -9,85 +12,77 @@ namespace {
 // The daemons try their connections, and may ask each other in turn.
 constexpr duration matrix_limit = std::chrono::seconds(15);
 
-cell mark_of(const std::string& state) {
-    if (state == "ok") return {"*", tint::good};
-    if (state == "failed") return {"x", tint::bad};
+cell mark_between(const api::matrix_response& matrix, node_id from, node_id to) {
+    for (const api::matrix_cell& pair : matrix.cells) {
+        if (pair.from != from || pair.to != to) continue;
+        if (pair.state == api::connection_state::ok) return {"*", tint::good};
+        if (pair.state == api::connection_state::failed) return {"x", tint::bad};
+    }
     return {"?", tint::doubtful};
 }
 
-std::string state_between(const json& result, const std::string& from, const std::string& to) {
-    for (const auto& pair : array_of(result, "connections"))
-        if (text_of(pair, "from") == from && text_of(pair, "to") == to)
-            return text_of(pair, "state");
-    return "unknown";
-}
-
-table matrix_table(const json& result) {
-    const json& nodes = array_of(result, "nodes");
+table matrix_table(const api::matrix_response& matrix) {
     std::vector<std::string> header{"Name", "ID"};
-    for (const auto& node : nodes) header.push_back(text_of(node, "id"));
+    for (const api::matrix_node& node : matrix.nodes) header.push_back(fmt::to_string(node.id));
     table rows(std::move(header));
-    for (const auto& from : nodes) {
-        std::vector<cell> row{text_of(from, "name"), text_of(from, "id")};
-        for (const auto& to : nodes)
-            row.push_back(mark_of(state_between(result, text_of(from, "id"), text_of(to, "id"))));
+    for (const api::matrix_node& from : matrix.nodes) {
+        std::vector<cell> row{printable(from.name), fmt::to_string(from.id)};
+        for (const api::matrix_node& to : matrix.nodes)
+            row.push_back(mark_between(matrix, from.id, to.id));
         rows.add(std::move(row));
     }
     return rows;
 }
 
-// "sql: ...", one entry per way that does not work.
-std::vector<std::string> failures_of(const json& pair) {
+// "sql: ...", one entry for each probe that failed.
+std::vector<std::string> failed_probes(const api::matrix_cell& pair) {
     std::vector<std::string> lines;
-    const json& ways = member(pair, "ways");
-    if (!ways.is_object()) return lines;
-    for (const auto& [name, way] : ways.items())
-        if (bool_of(way, "ok") == false)
-            lines.push_back(printable(name) + ": " + text_of(way, "failure"));
+    for (const auto& [name, probe] : pair.probes)
+        if (!probe.ok) lines.push_back(printable(fmt::format("{}: {}", name, probe.failure)));
     return lines;
 }
 
-std::string remarks(const json& result, colours use) {
+std::string remarks(const api::matrix_response& matrix, colours use) {
     std::string text;
-    for (const auto& node : array_of(result, "nodes")) {
-        const std::string through = text_of(node, "through");
-        if (!through.empty())
-            text +=
-                text_of(node, "name") + " does not answer here; asked through " + through + "\n";
-        if (bool_of(node, "told") == false)
-            text += tinted("UNKNOWN:", tint::doubtful, use) + " what " + text_of(node, "name") +
-                    " sees: " + text_of(node, "failure") + "\n";
+    for (const api::matrix_node& node : matrix.nodes) {
+        if (node.through)
+            text += fmt::format("{} does not answer here; asked through {}\n", printable(node.name),
+                                printable(*node.through));
+        if (!node.answered)
+            text += fmt::format("{} what {} sees: {}\n", tinted("UNKNOWN:", tint::doubtful, use),
+                                printable(node.name), printable(node.failure));
     }
-    for (const auto& pair : array_of(result, "connections"))
-        for (const auto& line : failures_of(pair))
-            text += tinted("FAILED:", tint::bad, use) + " " + text_of(pair, "from_name") + " -> " +
-                    text_of(pair, "to_name") + ", " + line + "\n";
+    for (const api::matrix_cell& pair : matrix.cells)
+        for (const std::string& line : failed_probes(pair))
+            text += fmt::format("{} {} -> {}, {}\n", tinted("FAILED:", tint::bad, use),
+                                printable(pair.from_name), printable(pair.to_name), line);
     return text;
 }
 
-table pair_rows(const json& result) {
+table pair_rows(const api::matrix_response& matrix) {
     table rows({"from", "to", "from_name", "to_name", "state", "link", "sql", "failure"});
-    for (const auto& pair : array_of(result, "connections")) {
-        std::string failure;
-        for (const auto& line : failures_of(pair)) failure += (failure.empty() ? "" : "; ") + line;
-        const json& ways = member(pair, "ways");
-        rows.add({text_of(pair, "from"), text_of(pair, "to"), text_of(pair, "from_name"),
-                  text_of(pair, "to_name"), text_of(pair, "state"),
-                  csv_text_of(member(ways, "link"), "ok"), csv_text_of(member(ways, "sql"), "ok"),
-                  failure});
+    for (const api::matrix_cell& pair : matrix.cells) {
+        const auto works = [&pair](const char* probe) -> std::string {
+            if (!pair.probes.contains(probe)) return "";
+            return pair.probes.at(probe).ok ? "t" : "f";
+        };
+        rows.add({fmt::to_string(pair.from), fmt::to_string(pair.to), printable(pair.from_name),
+                  printable(pair.to_name), api::name_of(pair.state), works(api::probe::link),
+                  works(api::probe::sql), fmt::to_string(fmt::join(failed_probes(pair), "; "))});
     }
     return rows;
 }
 
-exit_code run_matrix(session& s, const std::string& command) {
-    auto [code, answer] = ask(s, {command}, {matrix_limit});
+template <class Request>
+exit_code run_matrix(session& s) {
+    auto [code, answer, result] = ask(s, Request(), effect::reads, {matrix_limit});
     if (!answer) return code;
     switch (s.out.format) {
-        case output_format::as_json: s.out.print(pretty(answer->result)); break;
-        case output_format::as_csv: s.out.print(pair_rows(answer->result)); break;
+        case output_format::as_json: s.out.print(pretty(result)); break;
+        case output_format::as_csv: s.out.print(pair_rows(*answer)); break;
         case output_format::as_table: {
-            s.out.print(matrix_table(answer->result));
-            const std::string below = remarks(answer->result, s.out.stdout_colours);
+            s.out.print(matrix_table(*answer));
+            const std::string below = remarks(*answer, s.out.stdout_colours);
             if (!below.empty()) s.out.print("\n" + below);
             break;
         }
@@ -101,13 +96,11 @@ void add_cluster_matrix(CLI::App* group, command& chosen) {
     auto* matrix = add_command(
         group, "matrix", "Show which node reaches which; nodes that do not answer here are \"?\".",
         "replctl cluster matrix");
-    matrix->callback(
-        [&chosen] { chosen = [](session& s) { return run_matrix(s, "cluster matrix"); }; });
+    matrix->callback([&chosen] { chosen = run_matrix<api::matrix_request>; });
     auto* crosscheck = add_command(
         group, "crosscheck", "The same; nodes that do not answer here are asked through others.",
         "replctl cluster crosscheck --format csv");
-    crosscheck->callback(
-        [&chosen] { chosen = [](session& s) { return run_matrix(s, "cluster crosscheck"); }; });
+    crosscheck->callback([&chosen] { chosen = run_matrix<api::crosscheck_request>; });
 }
 
 }  // namespace repld::cli

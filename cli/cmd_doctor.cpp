@@ -1,7 +1,11 @@
 // `replctl doctor`: everything that will be needed some day, on all nodes at once.
+#include <spdlog/fmt/fmt.h>
+
 #include <memory>
 
+#include "api/doctor.hpp"
 #include "commands.hpp"
+#include "text.hpp"
 
 namespace repld::cli {
 namespace {
@@ -13,56 +17,49 @@ struct doctor_options {
     bool all = false;
 };
 
-tint shade_of(const std::string& verdict) {
-    return verdict == "ok" ? tint::good : verdict == "warning" ? tint::doubtful : tint::bad;
+using api::doctor_verdict;
+
+tint verdict_tint(doctor_verdict is) {
+    if (is == doctor_verdict::ok) return tint::good;
+    return is == doctor_verdict::warning ? tint::doubtful : tint::bad;
 }
 
-std::string place_of(const json& finding) {
-    const std::string node = text_of(finding, "node");
-    return node.empty() ? "cluster" : node;
-}
-
-void show_text(const session& s, const json& result, bool all) {
+void show_findings(const session& s, const api::doctor_response& answer, bool all) {
     table rows({"Node", "Check", "Verdict", "Finding"});
-    std::size_t good = 0;
-    std::size_t shown = 0;
+    std::size_t passed = 0;
     std::string hints;
-    for (const auto& finding : array_of(result, "findings")) {
-        const std::string verdict = text_of(finding, "verdict");
-        good += verdict == "ok" ? 1 : 0;
-        if (verdict == "ok" && !all) continue;
-        ++shown;
-        rows.add({place_of(finding),
-                  text_of(finding, "check"),
-                  {verdict, shade_of(verdict)},
-                  text_of(finding, "finding")});
-        if (const std::string hint = text_of(finding, "hint"); !hint.empty())
-            hints += "HINT: " + place_of(finding) + ", " + text_of(finding, "check") + ": " + hint +
-                     "\n";
+    for (const api::doctor_finding& f : answer.findings) {
+        if (f.is == doctor_verdict::ok) ++passed;
+        if (f.is == doctor_verdict::ok && !all) continue;
+        const std::string node = printable(f.node_name.value_or("cluster"));
+        const std::string check = printable(f.check);
+        rows.add({node, check, {api::name_of(f.is), verdict_tint(f.is)}, printable(f.text)});
+        if (!f.hint.empty())
+            hints += fmt::format("HINT: {}, {}: {}\n", node, check, printable(f.hint));
     }
-    if (shown > 0) s.out.print(rows);
+    const bool has_rows = answer.findings.size() > (all ? 0 : passed);
+    if (has_rows) s.out.print(rows);
     if (!hints.empty()) s.out.print("\n" + hints);
     if (!all)
-        s.out.print((shown > 0 ? "\n" : "") + std::to_string(good) +
-                    " checks found nothing wrong; --all shows them.\n");
+        s.out.print(fmt::format("{}{} checks found nothing wrong; --all shows them.\n",
+                                has_rows ? "\n" : "", passed));
 }
 
-table finding_rows(const json& result) {
+table finding_rows(const api::doctor_response& answer) {
     table rows({"node_id", "node", "check", "verdict", "finding", "hint"});
-    for (const auto& finding : array_of(result, "findings"))
-        rows.add({text_of(finding, "node_id"), text_of(finding, "node"), text_of(finding, "check"),
-                  text_of(finding, "verdict"), text_of(finding, "finding"),
-                  text_of(finding, "hint")});
+    for (const api::doctor_finding& f : answer.findings)
+        rows.add({f.node ? fmt::to_string(*f.node) : "", printable(f.node_name.value_or("")),
+                  printable(f.check), api::name_of(f.is), printable(f.text), printable(f.hint)});
     return rows;
 }
 
 exit_code run_doctor(session& s, const doctor_options& options) {
-    auto [code, answer] = ask(s, {"doctor"}, {doctor_limit});
+    auto [code, answer, result] = ask(s, api::doctor_request(), effect::reads, {doctor_limit});
     if (!answer) return code;
     switch (s.out.format) {
-        case output_format::as_json: s.out.print(pretty(answer->result)); break;
-        case output_format::as_csv: s.out.print(finding_rows(answer->result)); break;
-        case output_format::as_table: show_text(s, answer->result, options.all); break;
+        case output_format::as_json: s.out.print(pretty(result)); break;
+        case output_format::as_csv: s.out.print(finding_rows(*answer)); break;
+        case output_format::as_table: show_findings(s, *answer, options.all); break;
     }
     return code;
 }

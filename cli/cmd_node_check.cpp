@@ -1,8 +1,11 @@
 // `replctl node status` and `replctl node check`.
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <map>
 #include <memory>
 
+#include "api/doctor.hpp"
 #include "commands.hpp"
 #include "outcome_view.hpp"
 #include "text.hpp"
@@ -20,13 +23,6 @@ constexpr const char* check_names[] = {
     "role",          "replication-lag",       "archive-ready", "upstream", "downstream", "slots",
     "missing-slots", "data-directory-config", "daemon",        "quorum",   "health"};
 
-int level_of(const std::string& status) {
-    if (status == "OK") return 0;
-    if (status == "WARNING") return 1;
-    if (status == "CRITICAL") return 2;
-    return 3;
-}
-
 // REPLD_REPLICATION_LAG
 std::string plugin_name(std::string check) {
     for (char& c : check)
@@ -34,68 +30,60 @@ std::string plugin_name(std::string check) {
     return "REPLD_" + check;
 }
 
-// Not known is less than known to be critical, and more than a warning.
-int weight_of(const json& check) {
+// UNKNOWN is worse than WARNING, and less bad than CRITICAL.
+bool is_worse(const api::node_check& a, const api::node_check& b) {
     constexpr int weights[] = {0, 1, 3, 2};
-    return weights[level_of(text_of(check, "status"))];
+    return weights[static_cast<int>(a.is)] > weights[static_cast<int>(b.is)];
 }
 
-std::string nagios_line(const json& check) {
-    const std::string perfdata = text_of(check, "perfdata");
-    return plugin_name(text_of(check, "check")) + " " + text_of(check, "status") + ": " +
-           text_of(check, "text") + (perfdata.empty() ? "" : " | " + perfdata) + "\n";
+// Monitoring shows the first line, so the worst comes first.
+void print_for_nagios(const session& s, std::vector<api::node_check> checks) {
+    std::stable_sort(checks.begin(), checks.end(), is_worse);
+    for (const api::node_check& c : checks)
+        s.out.print(fmt::format("{} {}: {}{}{}\n", plugin_name(printable(c.check)),
+                                api::name_of(c.is), printable(c.text),
+                                c.perfdata.empty() ? "" : " | ", printable(c.perfdata)));
 }
 
-void print_checks(const session& s, const json& checks, bool nagios) {
-    if (nagios) {
-        // Monitoring shows the first line.
-        std::vector<json> rows(checks.begin(), checks.end());
-        std::stable_sort(rows.begin(), rows.end(),
-                         [](const json& a, const json& b) { return weight_of(a) > weight_of(b); });
-        for (const auto& check : rows) s.out.print(nagios_line(check));
-        return;
-    }
+void print_checks(const session& s, const std::vector<api::node_check>& checks) {
     const bool csv = s.out.format == output_format::as_csv;
     table rows(csv ? std::vector<std::string>{"check", "status", "text", "perfdata"}
                    : std::vector<std::string>{"Check", "Status", "Finding"});
-    for (const auto& check : checks) {
-        const std::string status = text_of(check, "status");
-        const int level = level_of(status);
-        std::vector<cell> row{text_of(check, "check"),
-                              {status, level == 0   ? tint::good
-                                       : level == 1 ? tint::doubtful
-                                                    : tint::bad},
-                              text_of(check, "text")};
-        if (csv) row.emplace_back(text_of(check, "perfdata"));
+    for (const api::node_check& c : checks) {
+        const tint shade = c.is == api::check_level::ok        ? tint::good
+                           : c.is == api::check_level::warning ? tint::doubtful
+                                                               : tint::bad;
+        std::vector<cell> row{printable(c.check), {api::name_of(c.is), shade}, printable(c.text)};
+        if (csv) row.emplace_back(printable(c.perfdata));
         rows.add(std::move(row));
     }
     s.out.print(rows);
 }
 
 exit_code run_check(session& s, const check_options& options) {
-    auto [code, answer] = ask(s, {"node check"}, {reading_limit});
-    // A plugin's word for "could not find out"; the error has been said.
-    if (!answer) return options.nagios ? static_cast<exit_code>(3) : code;
-    json chosen = json::array();
-    bool some = false;
-    for (const auto& [name, wanted] : options.only) some = some || wanted;
-    json worst;
-    for (const auto& check : array_of(answer->result, "checks")) {
-        const auto wanted = options.only.find(text_of(check, "check"));
-        if (some && (wanted == options.only.end() || !wanted->second)) continue;
-        if (worst.is_null() || weight_of(check) > weight_of(worst)) worst = check;
-        chosen.push_back(check);
+    auto [code, answer, result] = ask(s, api::node_check_request(), effect::reads, {reading_limit});
+    if (!answer) return options.nagios ? static_cast<exit_code>(api::check_level::unknown) : code;
+    const bool filtered = std::any_of(options.only.begin(), options.only.end(),
+                                      [](const auto& option) { return option.second; });
+    std::vector<api::node_check> checks;
+    json as_received = json::array();
+    for (std::size_t i = 0; i < answer->checks.size(); ++i) {
+        const auto option = options.only.find(answer->checks[i].check);
+        if (filtered && (option == options.only.end() || !option->second)) continue;
+        checks.push_back(answer->checks[i]);
+        as_received.push_back(result["checks"][i]);
     }
-    if (s.out.format == output_format::as_json) {
-        json result = answer->result;
-        result["checks"] = chosen;
+    result["checks"] = std::move(as_received);
+    if (s.out.format == output_format::as_json)
         s.out.print(pretty(result));
-    } else {
-        print_checks(s, chosen, options.nagios);
-    }
-    const int level = worst.is_null() ? 0 : level_of(text_of(worst, "status"));
-    if (some || options.nagios) return static_cast<exit_code>(level);
-    return level == 0 ? exit_code::done : exit_code::problems;
+    else if (options.nagios)
+        print_for_nagios(s, checks);
+    else
+        print_checks(s, checks);
+    const auto worst = std::min_element(checks.begin(), checks.end(), is_worse);
+    const api::check_level level = worst == checks.end() ? api::check_level::ok : worst->is;
+    if (filtered || options.nagios) return static_cast<exit_code>(level);
+    return level == api::check_level::ok ? exit_code::done : exit_code::problems;
 }
 
 std::string size_of(const json& facts, const char* key) {

@@ -25,8 +25,8 @@ constexpr std::array programs{"postgres",      "pg_ctl",         "pg_rewind",
                               "pg_basebackup", "pg_controldata", "pg_waldump"};
 // systemd's search path, the administrator's directory first.
 constexpr std::array unit_directories{"etc/systemd/system", "run/systemd/system",
-                                  "usr/local/lib/systemd/system", "usr/lib/systemd/system",
-                                  "lib/systemd/system"};
+                                      "usr/local/lib/systemd/system", "usr/lib/systemd/system",
+                                      "lib/systemd/system"};
 
 std::vector<std::string> words_of(const std::string& line) {
     std::istringstream in(line);
@@ -185,7 +185,8 @@ api::unit_facts inspect_units(const host_question& q) {
 }
 
 api::host_facts inspect_host(const host_question& q) {
-    api::host_facts facts{{free_bytes(q.state_directory)}, inspect_units(q), other_managers(q.root)};
+    api::host_facts facts{
+        {free_bytes(q.state_directory)}, inspect_units(q), other_managers(q.root)};
     if (q.data_directory.empty()) return facts;
     facts.free.data = free_bytes(q.data_directory);
     facts.free.wal = free_bytes(q.data_directory / "pg_wal");

@@ -145,7 +145,7 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
             view.failures[state.members[i].id] = replies[i].error().message;
     }
     for (std::size_t i = 0; i < others.size(); ++i)
-        if (const auto &before = clocks_before[i], &after = clocks_after[i]; before && after)
+        if (const auto& before = clocks_before[i], &after = clocks_after[i]; before && after)
             if (const auto rate = rate_between(*before, *after)) view.clocks[others[i]] = *rate;
     view.leader = c.cluster.leader();
     view.failovers_suspended_for = c.cluster.view().failovers_rest;

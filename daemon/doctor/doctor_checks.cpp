@@ -179,7 +179,8 @@ void check_guard(const examined_node& n, finding_sink& out) {
 void check_clock_jumps(const examined_node& n, finding_sink& out) {
     if (n.report.clock_jumps == 0)
         return out.ok("clock jumps", "none seen since the daemon's start");
-    out.warning("clock jumps", fmt::format("{} seen since the daemon's start", n.report.clock_jumps),
+    out.warning("clock jumps",
+                fmt::format("{} seen since the daemon's start", n.report.clock_jumps),
                 "Let NTP slew, not step, and do not pause this machine.");
 }
 
@@ -419,8 +420,9 @@ void examine_node(const doctor_view& view, const member& m, finding_sink out) {
         return out.problem(
             "daemon",
             why == view.failures.end() ? "does not answer" : "does not answer: " + why->second,
-            fmt::format(R"(Nothing else could be checked there. "systemctl status {}" on that host.)",
-                        m.role == node_role::witness ? "repld-witness" : "repld"));
+            fmt::format(
+                R"(Nothing else could be checked there. "systemctl status {}" on that host.)",
+                m.role == node_role::witness ? "repld-witness" : "repld"));
     }
     out.ok("daemon", "answers");
     const examined_node n{view, m, view.reports.at(m.id)};

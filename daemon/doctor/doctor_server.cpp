@@ -117,7 +117,8 @@ void check_logical_slots(const examined_node& n, finding_sink& out) {
 
 void check_standby_limits(const examined_node& n, finding_sink& out) {
     if (n.leads() || !n.view.reports.contains(n.view.leader)) return;
-    const std::string lower = limits_below(n.report.server, n.view.reports.at(n.view.leader).server);
+    const std::string lower =
+        limits_below(n.report.server, n.view.reports.at(n.view.leader).server);
     if (lower.empty()) return out.ok("limits", "no setting is below the primary's");
     out.problem("limits", fmt::format("below the primary's: {}", lower),
                 "Raise them here: this server would not start as a standby.");
@@ -229,8 +230,9 @@ void check_tablespaces(const examined_node& n, const api::config_facts& config, 
 
 // --- the lists of checks, in the order of their findings ----------------------------------------
 
-constexpr std::array server_checks{check_rewindable,    check_archiving,      check_replication_slots,
-                                   check_logical_slots, check_standby_limits, check_standby_capacity};
+constexpr std::array server_checks{check_rewindable,        check_archiving,
+                                   check_replication_slots, check_logical_slots,
+                                   check_standby_limits,    check_standby_capacity};
 
 constexpr std::array config_checks{check_remote_role, check_harmful_settings, list_held_settings,
                                    check_file_errors, check_durability,       check_tablespaces};

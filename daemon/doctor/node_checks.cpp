@@ -96,10 +96,10 @@ node_check archive_check(const node_check_view& v) {
     const threshold limits{v.thresholds.archive_ready_warning.value_or(16),
                            v.thresholds.archive_ready_critical.value_or(128)};
     const std::int64_t ready = v.facts.archive_ready;
-    return {"archive-ready", limits.level_of(static_cast<double>(ready)),
-            v.facts.archive_mode == "off" ? "WAL is not archived"
-                                          : fmt::format("{} files wait", ready),
-            limits.perfdata("files", ready, "")};
+    return {
+        "archive-ready", limits.level_of(static_cast<double>(ready)),
+        v.facts.archive_mode == "off" ? "WAL is not archived" : fmt::format("{} files wait", ready),
+        limits.perfdata("files", ready, "")};
 }
 
 // Every other data node streams from the primary, except for cascaded standbys.

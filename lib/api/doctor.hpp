@@ -7,6 +7,12 @@
 
 namespace repld::api {
 
+// The name under which an enumerator travels.
+template <class Enum>
+[[nodiscard]] std::string name_of(Enum value) {
+    return wire_names(value).at(static_cast<std::size_t>(value));
+}
+
 // --- connections --------------------------------------------------------------------------------
 
 // The result of one attempt to connect.

@@ -1,11 +1,15 @@
-#include "doctor/connection_matrix.hpp"
+#include "doctor/connections.hpp"
 
+#include <set>
+
+#include "api/codec.hpp"
 #include "catch.hpp"
 
 using namespace repld;
-using json = nlohmann::json;
 
 namespace {
+
+using reach = api::node_connections;
 
 cluster_state two_and_witness() {
     cluster_state s;
@@ -17,8 +21,8 @@ cluster_state two_and_witness() {
 reach reaches(node_id to, bool link = true, bool sql = true) {
     reach r;
     r.to = to;
-    r.ways["link"] = {link, link ? "" : "connection refused"};
-    r.ways["sql"] = {sql, sql ? "" : "no pg_hba.conf entry"};
+    r.probes["link"] = {link, link ? "" : "connection refused"};
+    r.probes["sql"] = {sql, sql ? "" : "no pg_hba.conf entry"};
     return r;
 }
 
@@ -34,13 +38,13 @@ struct matrix_fixture {
         reach linked1{1, {{"link", {true, ""}}}};
         reach linked2{2, {{"link", {true, ""}}}};
         reach witness{9, {{"link", {true, ""}}}};
-        view.told[1] = {1, {self1, reaches(2), witness}};
-        view.told[2] = {1, {reaches(1), self2, witness}};
-        view.told[9] = {1, {linked1, linked2, reach{9, {}}}};
+        view.reports[1] = {1, {self1, reaches(2), witness}};
+        view.reports[2] = {1, {reaches(1), self2, witness}};
+        view.reports[9] = {1, {linked1, linked2, reach{9, {}}}};
     }
     [[nodiscard]] std::string between(node_id from, node_id to) const {
-        const connection_matrix m = build_matrix(view);
-        for (const json& pair : m.body["connections"])
+        const json body = api::encode(build_matrix(view));
+        for (const json& pair : body["connections"])
             if (pair["from"] == from && pair["to"] == to) return pair["state"];
         return "no such pair";
     }
@@ -51,17 +55,18 @@ struct matrix_fixture {
 TEST_CASE("a matrix has every pair of members, and nothing is wrong where all ways work") {
     matrix_fixture f;
     const auto m = build_matrix(f.view);
-    CHECK_FALSE(m.problems);
-    CHECK(m.body["connections"].size() == 9);
-    for (const json& pair : m.body["connections"]) CHECK(pair["state"] == "ok");
-    CHECK(m.body["source"] == "n1");
+    const json body = api::encode(m);
+    CHECK(all_connected(m));
+    CHECK(body["connections"].size() == 9);
+    for (const json& pair : body["connections"]) CHECK(pair["state"] == "ok");
+    CHECK(body["source"] == "n1");
 }
 
 TEST_CASE("one way that does not work makes the pair failed, in its direction only") {
     for (const bool link : {true, false}) {
         matrix_fixture f;
-        f.view.told[2].connections[0] = reaches(1, link, !link);
-        CHECK(build_matrix(f.view).problems);
+        f.view.reports[2].connections[0] = reaches(1, link, !link);
+        CHECK_FALSE(all_connected(build_matrix(f.view)));
         CHECK(f.between(2, 1) == "failed");
         CHECK(f.between(1, 2) == "ok");
     }
@@ -69,48 +74,67 @@ TEST_CASE("one way that does not work makes the pair failed, in its direction on
 
 TEST_CASE("of a node that tells nothing, nothing is known but how others reach it") {
     matrix_fixture f;
-    f.view.told.erase(2);
-    f.view.silent[2] = "no answer";
-    f.view.told[1].connections[1] = reaches(2, false, true);
+    f.view.reports.erase(2);
+    f.view.failures[2] = "no answer";
+    f.view.reports[1].connections[1] = reaches(2, false, true);
     const auto m = build_matrix(f.view);
-    CHECK(m.problems);
+    const json body = api::encode(m);
+    CHECK_FALSE(all_connected(m));
     CHECK(f.between(2, 1) == "unknown");
     CHECK(f.between(2, 2) == "unknown");
     CHECK(f.between(1, 2) == "failed");
     CHECK(f.between(9, 2) == "ok");
-    CHECK(m.body["nodes"][1]["failure"] == "no answer");
-    CHECK(m.body["nodes"][1]["told"] == false);
+    CHECK(body["nodes"][1]["failure"] == "no answer");
+    CHECK(body["nodes"][1]["told"] == false);
 }
 
 TEST_CASE("a pair of which a node has said nothing is unknown, and that is a problem") {
     matrix_fixture f;
-    f.view.told[2].connections.erase(f.view.told[2].connections.begin());
+    f.view.reports[2].connections.erase(f.view.reports[2].connections.begin());
     CHECK(f.between(2, 1) == "unknown");
-    CHECK(build_matrix(f.view).problems);
-    f.view.told[2].connections.insert(f.view.told[2].connections.begin(), reach{1, {}});
+    CHECK_FALSE(all_connected(build_matrix(f.view)));
+    f.view.reports[2].connections.insert(f.view.reports[2].connections.begin(), reach{1, {}});
     CHECK(f.between(2, 1) == "unknown");
 }
 
 TEST_CASE("who passed a node's words on is told") {
     matrix_fixture f;
-    f.view.told[9].through = 2;
-    const auto nodes = build_matrix(f.view).body["nodes"];
+    f.view.reports[9].through = 2;
+    const json nodes = api::encode(build_matrix(f.view))["nodes"];
     CHECK(nodes[2]["through"] == "n2");
     CHECK(nodes[1]["through"].is_null());
 }
 
 TEST_CASE("what a node tells of its connections comes back as it was; anything else is refused") {
     const reach r = reaches(2, true, false);
-    const auto back = decode_reach(encode(r));
+    const auto back = api::decode<reach>(api::encode(r));
     REQUIRE(back);
     CHECK(back->to == 2);
-    CHECK(back->ways.at("link").ok);
-    CHECK(back->ways.at("sql").failure == "no pg_hba.conf entry");
-    CHECK_FALSE(decode_reach(json()));
-    CHECK_FALSE(decode_reach(json::array()));
-    CHECK_FALSE(decode_reach({{"to", "2"}, {"ways", json::object()}}));
-    CHECK_FALSE(decode_reach({{"to", 2U}}));
-    const auto partly = decode_reach({{"to", 2U}, {"ways", {{"sql", 7}, {"link", {{"ok", 1}}}}}});
-    REQUIRE(partly);
-    CHECK(partly->ways.empty());
+    CHECK(back->probes.at("link").ok);
+    CHECK(back->probes.at("sql").failure == "no pg_hba.conf entry");
+    CHECK_FALSE(api::decode<reach>(json()));
+    CHECK_FALSE(api::decode<reach>(json::array()));
+    CHECK_FALSE(api::decode<reach>({{"to", "2"}, {"ways", json::object()}}));
+    CHECK_FALSE(api::decode<reach>({{"to", 2U}}));
+    CHECK_FALSE(api::decode<reach>({{"to", 2U}, {"ways", {{"sql", 7}}}}));
+    CHECK_FALSE(api::decode<reach>({{"to", 2U}, {"ways", {{"link", {{"ok", 1}}}}}}));
+}
+
+TEST_CASE("of many nodes that try each other no two begin with the same one at a time") {
+    constexpr std::size_t members = 30;
+    for (std::size_t to = 0; to < members; ++to) {
+        std::set<duration> begins;
+        for (std::size_t from = 0; from < members; ++from)
+            begins.insert(probe_delay(from, to, members));
+        CHECK(begins.size() == members);
+    }
+}
+
+TEST_CASE("a node tries its own server at once, and the last of many soon") {
+    for (const std::size_t members : {1U, 3U, 30U, 200U})
+        for (std::size_t from = 0; from < members; ++from) {
+            CHECK(probe_delay(from, from, members) == duration::zero());
+            const std::size_t last = (from + members - 1) % members;
+            CHECK(probe_delay(from, last, members) <= probe_spread_max);
+        }
 }

@@ -1,9 +1,9 @@
+#include "api/codec.hpp"
 #include "catch.hpp"
 #include "doctor/doctor_checks.hpp"
 
 using namespace repld;
-using json = nlohmann::json;
-using verdict = doctor_finding::verdict;
+using verdict = api::doctor_verdict;
 
 namespace {
 
@@ -11,12 +11,11 @@ constexpr double day = 24 * 3600;
 
 struct site_view {
     cluster_state state;
-    doctor_view view;
+    std::map<node_id, json> proofs;
 
     site_view() {
         state.members = {{1, 11, "m", "n1"}, {2, 22, "m", "n2"}, {9, 99, "m", "w"}};
-        view.state = &state;
-        for (const member& m : state.members) view.told[m.id].proofs = certified(300 * day);
+        for (const member& m : state.members) proofs[m.id] = certified(300 * day);
     }
     site_view(const site_view&) = delete;
     site_view& operator=(const site_view&) = delete;
@@ -27,10 +26,20 @@ struct site_view {
                 {"ends_in_seconds", left}, {"lifetime_seconds", life}};
     }
 
-    [[nodiscard]] std::vector<doctor_finding> of(node_id node) const {
-        std::vector<doctor_finding> found;
-        for (const doctor_finding& f : examine_certificates(view))
-            if (f.node == node) found.push_back(f);
+    [[nodiscard]] std::vector<api::doctor_finding> findings() const {
+        doctor_view view;
+        view.state = &state;
+        for (const auto& [id, body] : proofs)
+            view.reports[id] = *api::decode<api::node_report>({{"proofs", body}});
+        auto found = run_doctor_checks(view);
+        std::erase_if(found, [](const auto& f) {
+            return f.check != "certificate" && f.check != "cluster key";
+        });
+        return found;
+    }
+    [[nodiscard]] std::vector<api::doctor_finding> of(node_id node) const {
+        auto found = findings();
+        std::erase_if(found, [node](const auto& f) { return f.node.value_or(0) != node; });
         return found;
     }
 };
@@ -39,17 +48,16 @@ struct site_view {
 
 TEST_CASE("a cluster with its key alone hears nothing of certificates") {
     site_view site;
-    for (auto& [id, told] : site.view.told)
-        told.proofs = {{"has_key", true}, {"linked_by_key", {1, 2, 9}}};
-    CHECK(examine_certificates(site.view).empty());
-    for (auto& [id, told] : site.view.told) told.proofs = json();  // earlier daemons
-    CHECK(examine_certificates(site.view).empty());
+    for (auto& [id, proof] : site.proofs) proof = {{"has_key", true}, {"linked_by_key", {1, 2, 9}}};
+    CHECK(site.findings().empty());
+    for (auto& [id, proof] : site.proofs) proof = json();  // earlier daemons
+    CHECK(site.findings().empty());
 }
 
 TEST_CASE("the end of a certificate is told two weeks before, of a short life the last fifth") {
     site_view site;
     const auto judged = [&](double left, double life) {
-        site.view.told[2].proofs = site_view::certified(left, life);
+        site.proofs[2] = site_view::certified(left, life);
         const auto found = site.of(2);
         REQUIRE(found.size() == 1);
         return found[0];
@@ -70,24 +78,24 @@ TEST_CASE("the end of a certificate is told two weeks before, of a short life th
 
 TEST_CASE("while a cluster moves from the key to certificates doctor says what is left to do") {
     site_view site;
-    for (auto& [id, told] : site.view.told) told.proofs["has_key"] = true;
-    site.view.told[9].proofs = {{"has_key", true}, {"linked_by_key", {1, 2}}};
-    site.view.told[1].proofs["linked_by_key"] = {9};
+    for (auto& [id, proof] : site.proofs) proof["has_key"] = true;
+    site.proofs[9] = {{"has_key", true}, {"linked_by_key", {1, 2}}};
+    site.proofs[1]["linked_by_key"] = {9};
     REQUIRE(site.of(9).size() == 1);
     CHECK(site.of(9)[0].is == verdict::warning);
     CHECK(site.of(1).size() == 1);  // its link is not its own fault
     CHECK(site.of(0).empty());
 
-    site.view.told[9].proofs = site_view::certified(300 * day);
+    site.proofs[9] = site_view::certified(300 * day);
     REQUIRE(site.of(1).size() == 2);
     CHECK(site.of(1)[1].is == verdict::warning);
     CHECK(site.of(1)[1].text == "links to w were made with the cluster key");
     CHECK(site.of(0).empty());
 
-    site.view.told[1].proofs["linked_by_key"] = json::array();
+    site.proofs[1]["linked_by_key"] = json::array();
     REQUIRE(site.of(0).size() == 1);
     CHECK(site.of(0)[0].is == verdict::ok);
     CHECK(site.of(0)[0].text.find("accepted by n1, n2") != std::string::npos);
-    site.view.told.erase(9);  // a node that is silent may need it
+    site.proofs.erase(9);  // a node that is silent may need it
     CHECK(site.of(0).empty());
 }

@@ -7,15 +7,15 @@
 
 using namespace repld;
 using namespace repld::test;
-using verdict = doctor_finding::verdict;
+using verdict = api::doctor_verdict;
 using namespace std::chrono_literals;
 
 TEST_CASE("a healthy cluster: every check is made and finds nothing") {
     doctor_fixture f;
-    const auto found = examine(f.view);
+    const auto found = f.examine();
     CHECK(found.size() > 40);
-    for (const doctor_finding& one : found) {
-        INFO(one.node << " " << one.check << ": " << one.text);
+    for (const api::doctor_finding& one : found) {
+        INFO(one.node.value_or(0) << " " << one.check << ": " << one.text);
         CHECK(one.is == verdict::ok);
         CHECK_FALSE(one.text.empty());
         CHECK(one.hint.empty());
@@ -35,31 +35,32 @@ struct row {
 const std::vector<row> rows = {
     {0, "primary", verdict::problem, [](doctor_fixture& f) { f.view.leader = 0; }},
     {0, "repld versions", verdict::warning,
-     [](doctor_fixture& f) { f.view.told[9].program_version = "1.1"; }},
+     [](doctor_fixture& f) { f.reports[9]["program_version"] = "1.1"; }},
     {0, "PostgreSQL versions", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[2].server["server_version"] = 160001; }},
+     [](doctor_fixture& f) { f.reports[2]["server"]["server_version"] = 160001; }},
     {0, "PostgreSQL versions", verdict::warning,
-     [](doctor_fixture& f) { f.view.told[2].server["server_version"] = 150007; }},
+     [](doctor_fixture& f) { f.reports[2]["server"]["server_version"] = 150007; }},
     {2, "links", verdict::problem,
      [](doctor_fixture& f) {
-         f.view.told[2].reached[0].ways["link"] = {false, "refused"};
+         f.reports[2]["reached"][0]["ways"]["link"] = probe(false, "refused");
      }},
     {9, "peer ports", verdict::problem,
      [](doctor_fixture& f) {
-         f.view.told[9].reached[1].ways["peer port"] = {false, "refused"};
+         f.reports[9]["reached"][1]["ways"]["peer port"] = probe(false, "refused");
      }},
     {2, "connections", verdict::problem,
      [](doctor_fixture& f) {
-         f.view.told[2].reached[0].ways["sql"] = {false, "no pg_hba.conf entry"};
+         f.reports[2]["reached"][0]["ways"]["sql"] = probe(false, "no pg_hba.conf entry");
      }},
     {1, "replication connections", verdict::problem,
      [](doctor_fixture& f) {
-         f.view.told[1].reached[1].ways["replication"] = {false, "no password"};
+         f.reports[1]["reached"][1]["ways"]["replication"] = probe(false, "no password");
      }},
     {1, "guard", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[1].guard = "is not there"; }},
-    {1, "guard", verdict::warning, [](doctor_fixture& f) { f.view.told[1].guard = "off"; }},
-    {2, "clock jumps", verdict::warning, [](doctor_fixture& f) { f.view.told[2].clock_jumps = 3; }},
+     [](doctor_fixture& f) { f.reports[1]["guard"] = "is not there"; }},
+    {1, "guard", verdict::warning, [](doctor_fixture& f) { f.reports[1]["guard"] = "off"; }},
+    {2, "clock jumps", verdict::warning,
+     [](doctor_fixture& f) { f.reports[2]["clock_jumps"] = 3; }},
     {2, "clock rate", verdict::problem,
      [](doctor_fixture& f) {
          f.view.clocks[2] = {1.04, 1.05};
@@ -69,91 +70,92 @@ const std::vector<row> rows = {
          f.view.clocks[2] = {0.95, 0.97};
      }},
     {9, "state directory", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[9].state_writable = false; }},
+     [](doctor_fixture& f) { f.reports[9]["state_writable"] = false; }},
     {1, "disk of the state directory", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[1].host["free"]["state"] = 1e6; }},
+     [](doctor_fixture& f) { f.reports[1]["host"]["free"]["state"] = 1e6; }},
     {1, "disk of the data directory", verdict::warning,
-     [](doctor_fixture& f) { f.view.told[1].host["free"]["data"] = 1e6; }},
+     [](doctor_fixture& f) { f.reports[1]["host"]["free"]["data"] = 1e6; }},
     {2, "disk of pg_wal", verdict::warning,
-     [](doctor_fixture& f) { f.view.told[2].host["free"]["wal"] = 1e6; }},
+     [](doctor_fixture& f) { f.reports[2]["host"]["free"]["wal"] = 1e6; }},
     {2, "disks of tablespaces", verdict::warning,
-     [](doctor_fixture& f) { f.view.told[2].tablespaces["free"]["/mnt/fast"] = 1e6; }},
+     [](doctor_fixture& f) { f.reports[2]["tablespaces"]["free"]["/mnt/fast"] = 1e6; }},
     {1, "disks of tablespaces", verdict::unknown,
      [](doctor_fixture& f) {
-         f.view.told[1].tablespaces = {{"failure", "no answer"}};
+         f.reports[1]["tablespaces"] = {{"failure", "no answer"}};
      }},
     {1, "units", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[1].host["units"]["start_check"] = false; }},
+     [](doctor_fixture& f) { f.reports[1]["host"]["units"]["start_check"] = false; }},
     {2, "service commands", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[2].service[0]["ok"] = false; }},
+     [](doctor_fixture& f) { f.reports[2]["service"][0]["ok"] = false; }},
     {2, "programs", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[2].host["missing_programs"] = {"pg_rewind"}; }},
+     [](doctor_fixture& f) { f.reports[2]["host"]["missing_programs"] = {"pg_rewind"}; }},
     {1, "clone", verdict::warning,
-     [](doctor_fixture& f) { f.view.told[1].more["tablespaces"] = {"fast"}; }},
+     [](doctor_fixture& f) { f.reports[1]["more"]["tablespaces"] = {"fast"}; }},
     {2, "server", verdict::problem,
      [](doctor_fixture& f) {
-         f.view.told[2].server = {{"failure", "no answer"}};
+         f.reports[2]["server"] = {{"failure", "no answer"}};
      }},
     {1, "rewind", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[1].server["wal_log_hints"] = false; }},
+     [](doctor_fixture& f) { f.reports[1]["server"]["wal_log_hints"] = false; }},
     {1, "rewind", verdict::warning,
      [](doctor_fixture& f) {
-         f.view.told[1].server["wal_log_hints"] = false;
+         f.reports[1]["server"]["wal_log_hints"] = false;
          f.state.settings.rejoin = rejoin_policy::clone;
      }},
     {1, "settings", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[1].more["full_page_writes"] = false; }},
+     [](doctor_fixture& f) { f.reports[1]["more"]["full_page_writes"] = false; }},
     {1, "archive", verdict::problem,
      [](doctor_fixture& f) {
-         f.view.told[1].server["archive_failing"] = true;
-         f.view.told[1].server["archive_ready"] = 3;
+         f.reports[1]["server"]["archive_failing"] = true;
+         f.reports[1]["server"]["archive_ready"] = 3;
      }},
     {1, "archive", verdict::warning,
-     [](doctor_fixture& f) { f.view.told[1].server["archive_ready"] = 300; }},
+     [](doctor_fixture& f) { f.reports[1]["server"]["archive_ready"] = 300; }},
     {1, "slots", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[1].server["slots"][0]["status"] = "lost"; }},
+     [](doctor_fixture& f) { f.reports[1]["server"]["slots"][0]["status"] = "lost"; }},
     {1, "slots", verdict::warning,
-     [](doctor_fixture& f) { f.view.told[1].server["slots"][0]["active"] = false; }},
+     [](doctor_fixture& f) { f.reports[1]["server"]["slots"][0]["active"] = false; }},
     {1, "logical slots", verdict::warning,
-     [](doctor_fixture& f) { f.view.told[1].server["slots"].push_back(consumer()); }},
+     [](doctor_fixture& f) { f.reports[1]["server"]["slots"].push_back(consumer()); }},
     {2, "slots", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[2].server["slots"] = json::array(); }},
+     [](doctor_fixture& f) { f.reports[2]["server"]["slots"] = json::array(); }},
     {2, "slots", verdict::warning,
      [](doctor_fixture& f) {
-         f.view.told[2].server["slots"].push_back(
+         f.reports[2]["server"]["slots"].push_back(
              {{"name", "barman"}, {"type", "physical"}, {"active", false}, {"kept", 789577728}});
      }},
     {2, "slots", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[2].server["rewind_slot"] = nullptr; }},
+     [](doctor_fixture& f) { f.reports[2]["server"]["rewind_slot"] = nullptr; }},
     {2, "limits", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[2].server["limits"]["max_connections"] = 99; }},
+     [](doctor_fixture& f) { f.reports[2]["server"]["limits"]["max_connections"] = 99; }},
     {2, "standbys", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[2].server["limits"]["max_replication_slots"] = 0; }},
+     [](doctor_fixture& f) { f.reports[2]["server"]["limits"]["max_replication_slots"] = 0; }},
     {2, "standbys", verdict::warning,
-     [](doctor_fixture& f) { f.view.told[2].server["limits"]["max_replication_slots"] = 1; }},
+     [](doctor_fixture& f) { f.reports[2]["server"]["limits"]["max_replication_slots"] = 1; }},
     {2, "settings", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[2].more["hot_standby"] = false; }},
+     [](doctor_fixture& f) { f.reports[2]["more"]["hot_standby"] = false; }},
     {2, "settings", verdict::warning,
-     [](doctor_fixture& f) { f.view.told[2].more["pending_restart"] = {"max_connections"}; }},
-    {9, "host", verdict::unknown, [](doctor_fixture& f) { f.view.told[9].host = json(); }},
-    {2, "settings", verdict::unknown, [](doctor_fixture& f) { f.view.told[2].more = json(); }},
+     [](doctor_fixture& f) { f.reports[2]["more"]["pending_restart"] = {"max_connections"}; }},
+    {9, "host", verdict::unknown, [](doctor_fixture& f) { f.reports[9]["host"] = json(); }},
+    {2, "settings", verdict::unknown, [](doctor_fixture& f) { f.reports[2]["more"] = json(); }},
     {2, "files", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[2].more["hba_errors"] = {"line 3: nonsense"}; }},
+     [](doctor_fixture& f) { f.reports[2]["more"]["hba_errors"] = {"line 3: nonsense"}; }},
     {2, "files", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[2].more["file_errors"] = {"port: nonsense"}; }},
-    {1, "role", verdict::problem, [](doctor_fixture& f) { f.view.told[1].more["role"] = nullptr; }},
+     [](doctor_fixture& f) { f.reports[2]["more"]["file_errors"] = {"port: nonsense"}; }},
+    {1, "role", verdict::problem,
+     [](doctor_fixture& f) { f.reports[1]["more"]["role"] = nullptr; }},
     {1, "role", verdict::warning,
-     [](doctor_fixture& f) { f.view.told[1].more["role"]["superuser"] = true; }},
+     [](doctor_fixture& f) { f.reports[1]["more"]["role"]["superuser"] = true; }},
     {1, "role", verdict::warning,
      [](doctor_fixture& f) {
-         f.view.told[1].more["role"]["more"] = {"membership in pg_write_all_data"};
+         f.reports[1]["more"]["role"]["more"] = {"membership in pg_write_all_data"};
      }},
     {1, "role", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[1].more["role"]["replication"] = false; }},
+     [](doctor_fixture& f) { f.reports[1]["more"]["role"]["replication"] = false; }},
     {1, "role", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[1].more["role"]["monitors"] = false; }},
+     [](doctor_fixture& f) { f.reports[1]["more"]["role"]["monitors"] = false; }},
     {1, "role", verdict::problem,
-     [](doctor_fixture& f) { f.view.told[1].more["role"]["not_granted"] = {"pg_ls_dir"}; }},
+     [](doctor_fixture& f) { f.reports[1]["more"]["role"]["not_granted"] = {"pg_ls_dir"}; }},
 };
 
 }  // namespace
@@ -164,11 +166,11 @@ TEST_CASE("every check turns, and no other does") {
         doctor_fixture f;
         r.wrong(f);
         bool seen = false;
-        for (const doctor_finding& one : examine(f.view)) {
-            INFO("expected " << r.node << " " << r.check << "; found " << one.node << " "
-                             << one.check << ": " << one.text);
-            const bool meant =
-                one.node == r.node && one.check == r.check && !seen && one.is != verdict::ok;
+        for (const api::doctor_finding& one : f.examine()) {
+            INFO("expected " << r.node << " " << r.check << "; found " << one.node.value_or(0)
+                             << " " << one.check << ": " << one.text);
+            const bool meant = one.node.value_or(0) == r.node && one.check == r.check && !seen &&
+                               one.is != verdict::ok;
             CHECK(one.is == (meant ? r.expected : verdict::ok));
             if (meant) CHECK((one.is == verdict::unknown || !one.hint.empty()));
             seen = seen || meant;
@@ -181,18 +183,18 @@ TEST_CASE("every check turns, and no other does") {
 TEST_CASE("logical slots: a copy on every standby is well, a slot in its way is not") {
     doctor_fixture f;
     const auto of_slots = [&f](node_id id) {
-        for (const doctor_finding& one : examine(f.view))
+        for (const api::doctor_finding& one : f.examine())
             if (one.node == id && one.check == "logical slots") return one.is;
         return verdict::unknown;
     };
-    json& standby = f.view.told[2].server["slots"];
+    json& standby = f.reports[2]["server"]["slots"];
     CHECK(of_slots(1) == verdict::unknown);
-    f.view.told[1].server["slots"].push_back(consumer());
+    f.reports[1]["server"]["slots"].push_back(consumer());
     CHECK(of_slots(1) == verdict::warning);
     standby.push_back(consumer(true));
     CHECK(of_slots(1) == verdict::ok);
     CHECK(of_slots(2) == verdict::unknown);
-    f.view.told[1].server["slots"].back()["synced"] = true;  // was a copy itself once
+    f.reports[1]["server"]["slots"].back()["synced"] = true;  // was a copy itself once
     CHECK(of_slots(1) == verdict::ok);
     // Slots that a former primary has kept from its lead.
     standby.back()["synced"] = false;
@@ -202,13 +204,13 @@ TEST_CASE("logical slots: a copy on every standby is well, a slot in its way is 
 
 TEST_CASE("a slot that repld is about to make is not missed") {
     doctor_fixture f;
-    json& server = f.view.told[2].server;
+    json& server = f.reports[2]["server"];
     server["slots"] = json::array();
     server["rewind_slot"] = nullptr;
     server["slots_coming"] = {"repld_1", "repld_rewind"};
     const auto missed = [&f] {
-        for (const doctor_finding& one : examine(f.view))
-            if (one.node == 2 && one.check == "slots" && one.is == verdict::problem)
+        for (const api::doctor_finding& one : f.examine())
+            if (one.node == 2U && one.check == "slots" && one.is == verdict::problem)
                 return one.text;
         return std::string();
     };
@@ -221,50 +223,49 @@ TEST_CASE("a slot that repld is about to make is not missed") {
 
 TEST_CASE("what cluster show warns of is a finding, and is told once") {
     doctor_fixture f;
-    f.view.warnings = json::array(
-        {{{"node", "n2"}, {"check", "streaming"}, {"text", "node \"n2\" does not stream"}},
-         {{"node", "n2"}, {"check", "guard"}, {"text", "node \"n2\" has no guard"}},
-         {{"node", nullptr}, {"check", "pause"}, {"text", "the cluster is paused"}}});
-    f.view.told[2].guard = "is not there";
+    f.view.warnings = {{"n2", "streaming", "node \"n2\" does not stream"},
+                       {"n2", "guard", "node \"n2\" has no guard"},
+                       {{}, "pause", "the cluster is paused"}};
+    f.reports[2]["guard"] = "is not there";
     std::vector<std::string> found;
-    for (const doctor_finding& one : examine(f.view))
-        if (one.is == verdict::problem) found.push_back(std::to_string(one.node) + one.check);
+    for (const api::doctor_finding& one : f.examine())
+        if (one.is == verdict::problem)
+            found.push_back(std::to_string(one.node.value_or(0)) + one.check);
     CHECK(found == std::vector<std::string>{"2guard", "2streaming", "0pause"});
 }
 
 TEST_CASE("the end of a certificate is told once") {
     doctor_fixture f;
-    const host_trouble ended{"cannot use certificate file \"/site/n.crt\"", "Renew it.",
-                             "certificate"};
+    const api::host_problem ended{"cannot use certificate file \"/site/n.crt\"", "Renew it.",
+                                  "certificate"};
     const auto problems = [&](double seconds_left) {
-        f.view.told[2].proofs = {{"file", "/site/n.crt"},
-                                 {"ends", "2027-01-01 00:00:00 UTC"},
-                                 {"ends_in_seconds", seconds_left},
-                                 {"lifetime_seconds", 1e7}};
+        f.reports[2]["proofs"] = {{"file", "/site/n.crt"},
+                                  {"ends", "2027-01-01 00:00:00 UTC"},
+                                  {"ends_in_seconds", seconds_left},
+                                  {"lifetime_seconds", 1e7}};
         std::vector<std::string> found;
-        for (const doctor_finding& one : examine(f.view))
+        for (const api::doctor_finding& one : f.examine())
             if (one.is == verdict::problem) found.push_back(one.check + ": " + one.text);
         return found;
     };
-    f.view.told[2].troubles = decode_troubles(encode(std::vector<host_trouble>{ended}));
-    f.view.warnings = json::array(
-        {{{"node", "n2"}, {"check", "certificate"}, {"text", "node \"n2\": " + ended.text}}});
+    f.reports[2]["troubles"].push_back(api::encode(ended));
+    f.view.warnings = {{"n2", "certificate", "node \"n2\": " + ended.text}};
     CHECK(problems(-60) ==
           std::vector<std::string>{"certificate: has ended on 2027-01-01 00:00:00 UTC"});
     // It counts from tomorrow on: the clock of that host is wrong.
     CHECK(problems(9e6) == std::vector<std::string>{"certificate: " + ended.text});
     // Another fault of the host is told beside it.
-    f.view.told[2].troubles->push_back({"a mistake in repld.yaml", ""});
+    f.reports[2]["troubles"].push_back({{"text", "a mistake in repld.yaml"}});
     CHECK(problems(-60).size() == 2);
 }
 
 TEST_CASE("a node that is silent is a problem, and nothing is made up about it") {
     doctor_fixture f;
-    f.view.told.erase(2);
-    f.view.silent[2] = "no answer";
+    f.reports.erase(2);
+    f.view.failures[2] = "no answer";
     std::size_t of_it = 0;
-    for (const doctor_finding& one : examine(f.view)) {
-        if (one.node != 2) continue;
+    for (const api::doctor_finding& one : f.examine()) {
+        if (one.node != 2U) continue;
         ++of_it;
         CHECK(one.is == verdict::problem);
         CHECK(one.text.find("no answer") != std::string::npos);
@@ -274,8 +275,9 @@ TEST_CASE("a node that is silent is a problem, and nothing is made up about it")
 
 TEST_CASE("a missing line of pg_hba.conf is told, for the host that needs it") {
     doctor_fixture f;
-    f.view.told[2].reached[0].ways["sql"] = {false, "FATAL: no pg_hba.conf entry for host"};
-    for (const doctor_finding& one : examine(f.view)) {
+    f.reports[2]["reached"][0]["ways"]["sql"] =
+        probe(false, "FATAL: no pg_hba.conf entry for host");
+    for (const api::doctor_finding& one : f.examine()) {
         if (one.check != "connections" || one.is == verdict::ok) continue;
         CHECK(one.hint.find("pg_hba.conf of n1") != std::string::npos);
         CHECK(one.hint.find("10.0.0.2/32") != std::string::npos);
@@ -284,9 +286,9 @@ TEST_CASE("a missing line of pg_hba.conf is told, for the host that needs it") {
 
 TEST_CASE("a line of pg_hba.conf is for the address that PostgreSQL saw") {
     doctor_fixture f;
-    f.view.told[2].reached[0].ways["sql"] = {
-        false, "FATAL: no pg_hba.conf entry for host \"10.0.0.13\", user \"repld\""};
-    for (const doctor_finding& one : examine(f.view)) {
+    f.reports[2]["reached"][0]["ways"]["sql"] =
+        probe(false, "FATAL: no pg_hba.conf entry for host \"10.0.0.13\", user \"repld\"");
+    for (const api::doctor_finding& one : f.examine()) {
         if (one.check != "connections" || one.is == verdict::ok) continue;
         CHECK(one.hint.find("10.0.0.13/32") != std::string::npos);
         CHECK(one.hint.find("10.0.0.2/32") == std::string::npos);
@@ -303,10 +305,10 @@ TEST_CASE("whatever a node sends, the doctor does not fall over it") {
                                       {"role", 3},
                                       {"wal_level", 1}}}) {
         doctor_fixture f;
-        f.view.told[2].server = f.view.told[2].more = nonsense;
-        f.view.told[2].host = f.view.told[2].service = nonsense;
-        f.view.told[2].tablespaces = nonsense;
-        CHECK_FALSE(examine(f.view).empty());
+        f.reports[2]["server"] = f.reports[2]["more"] = nonsense;
+        f.reports[2]["host"] = f.reports[2]["service"] = nonsense;
+        f.reports[2]["tablespaces"] = nonsense;
+        CHECK_FALSE(f.examine().empty());
     }
 }
 
@@ -327,12 +329,12 @@ TEST_CASE("the rate of a clock: what the way there and back leaves open stays op
 
 TEST_CASE("doctor names folders that stand in the way of a copy or a rewind") {
     doctor_fixture f;
-    json& facts = f.view.told[1].server;
+    json& facts = f.reports[1]["server"];
     facts["data_directory"] = "/data";
     facts["closed_folders"] = {"lost+found"};
     const auto told = [&] {
-        for (const doctor_finding& found : examine(f.view))
-            if (found.node == 1 && found.check == "rewind" && found.is == verdict::problem)
+        for (const api::doctor_finding& found : f.examine())
+            if (found.node == 1U && found.check == "rewind" && found.is == verdict::problem)
                 return found.text + " " + found.hint;
         return std::string();
     };
@@ -346,14 +348,31 @@ TEST_CASE("doctor names folders that stand in the way of a copy or a rewind") {
 TEST_CASE("settings that repld has changed for a while are listed, and are no problem") {
     doctor_fixture f;
     const auto told = [&] {
-        for (const doctor_finding& found : examine(f.view))
-            if (found.node == 2 && found.check == "held settings" && found.is == verdict::ok)
+        for (const api::doctor_finding& found : f.examine())
+            if (found.node == 2U && found.check == "held settings" && found.is == verdict::ok)
                 return found.text;
         return std::string();
     };
     CHECK(told().empty());  // an older daemon does not say
-    f.view.told[2].more["held_settings"] = json::array();
+    f.reports[2]["more"]["held_settings"] = json::array();
     CHECK(told().find("none") != std::string::npos);
-    f.view.told[2].more["held_settings"] = {"restore_command", "wal_keep_size"};
+    f.reports[2]["more"]["held_settings"] = {"restore_command", "wal_keep_size"};
     CHECK(told().find("restore_command, wal_keep_size") != std::string::npos);
+}
+
+TEST_CASE("doctor reports another manager, and what repmgr has left behind") {
+    doctor_fixture f;
+    json& report = f.reports[2];
+    report["host"]["managers"] = {"repmgrd"};
+    report["more"].update({{"repmgr_roles", {"repmgr"}}, {"repmgr_preloaded", true}});
+    report["server"]["slots"].push_back({{"name", "repmgr_slot_3"}, {"active", false}});
+    report["server"]["slots"].push_back({{"name", "repmgr_slot_4"}, {"active", true}});
+    auto found = f.examine();
+    std::erase_if(found, [](const auto& one) { return one.check != "other managers"; });
+    REQUIRE(found.size() == 2);
+    CHECK(found[0].is == verdict::problem);
+    CHECK(found[0].text.starts_with("repmgrd runs"));
+    CHECK(found[1].is == verdict::warning);
+    for (const char* part : {"(repmgr)", "(repmgr_slot_3)", "shared_preload_libraries"})
+        CHECK(found[1].text.find(part) != std::string::npos);
 }

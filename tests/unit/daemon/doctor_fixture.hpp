@@ -1,14 +1,13 @@
-// The answers of a healthy cluster's nodes to the doctor: a pair of data nodes and a witness.
+// The reports of a healthy cluster, a pair of data nodes and a witness, as they are on the wire.
 #pragma once
 
 #include <string>
 #include <utility>
 
+#include "api/codec.hpp"
 #include "doctor/doctor_checks.hpp"
 
 namespace repld::test {
-
-using json = nlohmann::json;
 
 inline cluster_state pair_and_witness() {
     cluster_state s;
@@ -72,24 +71,26 @@ inline json host() {
               {"guard", true}}}};
 }
 
-inline doctor_told told_by(node_id id, const cluster_state& s) {
-    doctor_told t;
-    t.program_version = "1.0";
-    t.host = host();
+inline json probe(bool ok, const char* failure = "") {
+    return {{"ok", ok}, {"failure", failure}};
+}
+
+inline json report_of(node_id id, const cluster_state& s) {
+    json report = {{"program_version", "1.0"}, {"host", host()}};
     for (const member& m : s.members) {
-        reach r;
-        r.to = m.id;
-        if (m.id != id) r.ways["link"] = r.ways["peer port"] = {true, ""};
-        if (id != 9 && m.id != 9) r.ways["sql"] = {true, ""};
-        if (id != 9 && m.id != 9 && m.id != id) r.ways["replication"] = {true, ""};
-        t.reached.push_back(std::move(r));
+        json ways = json::object();
+        if (m.id != id) ways["link"] = ways["peer port"] = probe(true);
+        if (id != 9 && m.id != 9) ways["sql"] = probe(true);
+        if (id != 9 && m.id != 9 && m.id != id) ways["replication"] = probe(true);
+        report["reached"].push_back({{"to", m.id}, {"ways", ways}});
     }
-    if (id == 9) return t;
-    t.server = server(id == 1 ? 2 : 1);
-    t.more = more();
-    t.tablespaces = {{"free", {{"/mnt/fast", 50e9}}}};
-    t.service = json::array({{{"action", "start"}, {"ok", true}, {"finding", "sudo allows it"}}});
-    return t;
+    if (id == 9) return report;
+    report["server"] = server(id == 1 ? 2 : 1);
+    report["more"] = more();
+    report["tablespaces"] = {{"free", {{"/mnt/fast", 50e9}}}};
+    report["service"] =
+        json::array({{{"action", "start"}, {"ok", true}, {"finding", "sudo allows it"}}});
+    return report;
 }
 
 // A logical slot of PostgreSQL 17 that is meant to outlive a failover.
@@ -101,11 +102,18 @@ inline json consumer(bool synced = false) {
 struct doctor_fixture {
     cluster_state state = pair_and_witness();
     doctor_view view;
+    std::map<node_id, json> reports;
     doctor_fixture() {
         view.state = &state;
         view.leader = 1;
-        for (const node_id id : {1U, 2U, 9U}) view.told[id] = told_by(id, state);
+        for (const node_id id : {1U, 2U, 9U}) reports[id] = report_of(id, state);
         view.clocks[2] = {0.9999, 1.0001};
+    }
+    [[nodiscard]] std::vector<api::doctor_finding> examine() {
+        view.reports.clear();
+        for (const auto& [id, body] : reports)
+            view.reports[id] = *api::decode<api::node_report>(body);
+        return run_doctor_checks(view);
     }
 };
 

@@ -1,13 +1,13 @@
-#include "doctor/host_facts.hpp"
+#include "checks/host_facts.hpp"
 
 #include <unistd.h>
 
 #include <fstream>
 
+#include "api/codec.hpp"
 #include "catch.hpp"
 
 using namespace repld;
-using json = nlohmann::json;
 namespace fs = std::filesystem;
 
 namespace {
@@ -35,7 +35,8 @@ public:
         fs::create_directories((root_ / path).parent_path());
         std::ofstream(root_ / path) << text;
     }
-    [[nodiscard]] json units() const { return look_at_host(q)["units"]; }
+    [[nodiscard]] json facts() const { return api::encode(inspect_host(q)); }
+    [[nodiscard]] json units() const { return facts()["units"]; }
     [[nodiscard]] fs::path root() const { return root_; }
     host_question q;
 
@@ -99,13 +100,13 @@ TEST_CASE("the unit that the start command names counts") {
 
 TEST_CASE("missing programs are named") {
     small_host h;
-    CHECK(look_at_host(h.q)["missing_programs"].size() == 6);
+    CHECK(h.facts()["missing_programs"].size() == 6);
     h.write("bin/pg_ctl", "#!/bin/sh\n");
-    CHECK(look_at_host(h.q)["missing_programs"].size() == 6);  // not executable
+    CHECK(h.facts()["missing_programs"].size() == 6);  // not executable
     fs::permissions(h.root() / "bin/pg_ctl", fs::perms::owner_all);
-    CHECK(look_at_host(h.q)["missing_programs"].size() == 5);
-    CHECK(look_at_host(h.q)["free"]["data"].is_number());
-    CHECK(look_at_host(h.q)["mount_point"] == false);
+    CHECK(h.facts()["missing_programs"].size() == 5);
+    CHECK(h.facts()["free"]["data"].is_number());
+    CHECK(h.facts()["mount_point"] == false);
 }
 
 TEST_CASE("service commands: sudo is asked and nothing is run") {
@@ -126,7 +127,8 @@ TEST_CASE("service commands: sudo is asked and nothing is run") {
     asio::co_spawn(
         loop,
         [](json& into, host_question q) -> task<void> {
-            into = co_await try_service_commands(std::move(q), std::chrono::seconds(10));
+            const auto all = co_await test_service_commands(std::move(q), std::chrono::seconds(10));
+            into = api::encode(all);
         }(found, h.q),
         asio::detached);
     loop.run();
@@ -142,9 +144,9 @@ TEST_CASE("service commands: sudo is asked and nothing is run") {
 
 TEST_CASE("programs that manage servers too are found by their processes") {
     small_host h;
-    CHECK(look_at_host(h.q)["managers"].empty());
+    CHECK(h.facts()["managers"].empty());
     h.write("proc/12/comm", "repmgrd\n");
     h.write("proc/13/comm", "repmgrd\n");
     h.write("proc/14/comm", "postgres\n");
-    CHECK(look_at_host(h.q)["managers"] == json::array({"repmgrd"}));
+    CHECK(h.facts()["managers"] == json::array({"repmgrd"}));
 }

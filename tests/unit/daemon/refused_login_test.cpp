@@ -36,39 +36,35 @@ task<void> refuse_one(asio::ip::tcp::acceptor door, std::string answer) {
     co_await asio::async_write(client, asio::buffer(answer), as_result);
 }
 
-task<tried> try_refusing_server(std::string answer) {
+task<api::probe_result> try_refusing_server(std::string answer) {
     const asio::ip::tcp::endpoint any_port(asio::ip::address_v4::loopback(), 0);
     asio::ip::tcp::acceptor door(co_await asio::this_coro::executor, any_port);
     std::string conninfo = "host=127.0.0.1 user=repld dbname=repld sslmode=disable port=" +
                            std::to_string(door.local_endpoint().port());
     const auto executor = door.get_executor();
     async::spawn(executor, refuse_one(std::move(door), std::move(answer)));
-    co_return co_await try_server(std::move(conninfo), sql_kind::query, 1, 10s);
+    co_return co_await probe_server(std::move(conninfo), sql_kind::query, 1, 10s);
 }
 
-tried login_refused_by(const std::string& sqlstate, const std::string& text) {
+api::probe_result login_refused_by(const std::string& sqlstate, const std::string& text) {
     return testing::run_task(try_refusing_server(error_response(sqlstate, text)));
 }
 
 // The remedy of the doctor when n2 tells this of its way to n1.
-std::string remedy_of(const tried& outcome) {
+std::string remedy_of(const api::probe_result& way) {
     doctor_fixture f;
-    reach& to_n1 = f.view.told[2].reached[0];
-    to_n1.ways["sql"] = outcome;
-    const auto told = decode_reach(encode(to_n1));
-    REQUIRE(told);
-    to_n1 = *told;
-    for (const doctor_finding& one : examine(f.view))
-        if (one.node == 2 && one.check == "connections") return one.hint;
+    f.reports[2]["reached"][0]["ways"]["sql"] = api::encode(way);
+    for (const api::doctor_finding& one : f.examine())
+        if (one.node == 2U && one.check == "connections") return one.hint;
     return {};
 }
 
 }  // namespace
 
 TEST_CASE("a wrong password has one remedy, whatever the language of the server") {
-    const tried english =
+    const api::probe_result english =
         login_refused_by("28P01", "password authentication failed for user \"repld\"");
-    const tried german =
+    const api::probe_result german =
         login_refused_by("28P01", "Passwort-Authentifizierung für Benutzer »repld« fehlgeschlagen");
     CHECK(german.failure.find("Passwort-Authentifizierung") != std::string::npos);
     const std::string remedy = remedy_of(english);
@@ -79,11 +75,11 @@ TEST_CASE("a wrong password has one remedy, whatever the language of the server"
 }
 
 TEST_CASE("a missing line of pg_hba.conf is told, whatever the language of the server") {
-    const tried english =
+    const api::probe_result english =
         login_refused_by("28000",
                          "no pg_hba.conf entry for host \"10.0.0.13\", user \"repld\", "
                          "database \"repld\", no encryption");
-    const tried german =
+    const api::probe_result german =
         login_refused_by("28000",
                          "kein pg_hba.conf-Eintrag für Host »10.0.0.13«, Benutzer »repld«, "
                          "Datenbank »repld«, keine Verschlüsselung");
@@ -97,9 +93,9 @@ TEST_CASE("a missing line of pg_hba.conf is told, whatever the language of the s
 TEST_CASE("a server without a free connection is not one that refuses this node") {
     CHECK(
         login_refused_by("53300", "number of requested standby connections exceeds max_wal_senders")
-            .not_now);
-    CHECK(login_refused_by("57P03", "the database system is starting up").not_now);
-    CHECK_FALSE(login_refused_by("28000", "no pg_hba.conf entry").not_now);
+            .transient);
+    CHECK(login_refused_by("57P03", "the database system is starting up").transient);
+    CHECK_FALSE(login_refused_by("28000", "no pg_hba.conf entry").transient);
 }
 
 TEST_CASE("a refusal for another reason gets neither remedy") {

@@ -57,33 +57,33 @@ task<result<std::vector<server_disk>>> ask_while_it_hangs(async::disk_worker& lo
 
 TEST_CASE("each disk of a server is looked at once, those of tablespaces too") {
     const small_data data;
-    const auto alone = look_at_server_disks(data.path);
+    const auto alone = measure_server_disks(data.path);
     REQUIRE(alone.size() == 1);
     CHECK(alone[0].has_wal);
     CHECK(alone[0].free > 0);
 
     fs::create_directories(data.path / "pg_tblspc/16384");
-    CHECK(look_at_server_disks(data.path).size() == 1);  // on the same disk
+    CHECK(measure_server_disks(data.path).size() == 1);  // on the same disk
     fs::create_directory_symlink("/nowhere", data.path / "pg_tblspc/16385");
-    CHECK(look_at_server_disks(data.path).size() == 1);
+    CHECK(measure_server_disks(data.path).size() == 1);
     // Another file system on every machine, and never with room.
     fs::create_directory_symlink("/proc", data.path / "pg_tblspc/16386");
-    const auto both = look_at_server_disks(data.path);
+    const auto both = measure_server_disks(data.path);
     REQUIRE(both.size() == 2);
     CHECK(both[1].tablespace == "/proc");
     CHECK_FALSE(both[1].has_wal);
-    CHECK(tell_tablespaces(both) == json{{"free", {{"/proc", 0}}}});
+    CHECK(api::encode(tablespaces_of(both)) == json{{"free", {{"/proc", 0}}}});
 }
 
 TEST_CASE("pg_wal on a disk of its own is told from the data directory") {
     const small_data data;
     fs::remove(data.path / "pg_wal");
     fs::create_directory_symlink("/proc", data.path / "pg_wal");
-    const auto disks = look_at_server_disks(data.path);
+    const auto disks = measure_server_disks(data.path);
     REQUIRE(disks.size() == 2);
     CHECK_FALSE(disks[0].has_wal);
     CHECK(disks[1].has_wal);
-    CHECK(tell_tablespaces(disks) == json{{"free", json::object()}});
+    CHECK(api::encode(tablespaces_of(disks)) == json{{"free", json::object()}});
 }
 
 TEST_CASE("explain says why a primary with a full disk is kept") {
@@ -117,5 +117,5 @@ TEST_CASE("a disk that hangs is told, and holds up nobody") {
     const std::string why = hangs.error().message;
     CHECK(explain_full_disks(hangs, true) ==
           std::vector<std::string>{"The room on its disks is not known: " + why + "."});
-    CHECK(tell_tablespaces(hangs) == json{{"failure", why}});
+    CHECK(api::encode(tablespaces_of(hangs)) == json{{"failure", why}});
 }
