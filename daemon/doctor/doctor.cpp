@@ -15,7 +15,6 @@
 #include "runtime/node_parts.hpp"
 #include "services/gather.hpp"
 #include "status/node_status.hpp"
-#include "status/status_exchange.hpp"
 
 namespace repld {
 
@@ -81,10 +80,10 @@ api::credential_facts credentials_of(const doctor_context& c) {
 
 task<api::reply<api::node_report>> make_node_report(const doctor_context& c) {
     co_await c.inquiry.check_health();
-    api::node_report report{c.host.process.program_version, own_status(c.status).guard,
+    api::node_report report{c.host.process.program_version, c.peers.own_status().guard,
                             c.events.history.clock_jumps(), c.cluster.view().state_written};
     report.problems.emplace();
-    for (const host_trouble& each : c.status.troubles())
+    for (const host_trouble& each : c.events.health.problems())
         report.problems->push_back({each.text, each.hint, each.check});
     report.credentials = credentials_of(c);
     std::vector<task<bool>> collectors;
@@ -149,7 +148,7 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
             if (const auto rate = rate_between(*before, *after)) view.clocks[others[i]] = *rate;
     view.leader = c.cluster.leader();
     view.failovers_suspended_for = c.cluster.view().failovers_rest;
-    co_await renew_statuses(c.status);
+    co_await c.peers.refresh_statuses();
     view.warnings = cluster_warnings(c);
 
     api::reply<api::doctor_response> reply(
@@ -167,12 +166,12 @@ task<api::reply<api::node_check_response>> run_node_check(const doctor_context& 
     node_check_view view;
     view.facts = co_await collect_server_facts(c.host, c.server);
     co_await c.inquiry.check_health();
-    co_await renew_statuses(c.status);
+    co_await c.peers.refresh_statuses();
     view.has_server = c.server != nullptr;
     if (view.has_server) view.facts.slots_coming = c.slots.coming();
     view.state = c.cluster.state();
     view.leader = c.cluster.leader();
-    view.own = own_status(c.status);
+    view.own = c.peers.own_status();
     view.assigned_upstream = c.cluster.view().upstream;
     view.warnings = cluster_warnings(c);
     view.thresholds = request;
