@@ -11,7 +11,6 @@
 
 using namespace repld;
 using namespace std::chrono_literals;
-using json = nlohmann::json;
 namespace fs = std::filesystem;
 
 namespace {
