@@ -104,9 +104,9 @@ std::optional<server_remark> check_directories(const api::server_facts& facts) {
             fmt::format("PostgreSQL's user may not read {}: this server cannot be rewound, and no "
                         "other can be cloned or rewound from it",
                         paths),
-            fmt::format(
-                R"(Type "chown --reference={} {}" as root, or use a subfolder as the data directory.)",
-                data, paths)};
+            fmt::format("Type \"chown --reference={} {}\" as root, or use a subfolder as the data "
+                        "directory.",
+                        data, paths)};
     if (const std::string paths = paths_in(data, facts.exposed_directories); !paths.empty())
         return server_remark{fmt::format("a clone has set aside {}, which pg_rewind would delete: "
                                          "this server is not rewound",
