@@ -6,7 +6,6 @@
 #include "commands/remedies.hpp"
 #include "commands/table.hpp"
 #include "core/units.hpp"
-#include "doctor/node_checks.hpp"
 #include "platform/boottime.hpp"
 #include "runtime/node_parts.hpp"
 #include "services/limits.hpp"
@@ -49,45 +48,6 @@ task<json> api_node_status(node_parts& here, command_call) {
     if (here.state()->paused) result["pause"] = describe_pause(*here.state()->paused, {});
     result["server"] = std::move(facts);
     co_return answer(std::move(result));
-}
-
-task<json> api_node_check(node_parts& here, command_call call) {
-    node_check_view view;
-    view.facts = co_await own_facts(here);
-    co_await here.inquiry.check_health();
-    co_await renew_statuses(here);
-    if (here.server) view.facts["slots_coming"] = here.slots.coming();
-    view.state = here.state();
-    view.self = here.config.node.id;
-    const node_view core = here.core.core().view();
-    view.leader = core.leader;
-    view.has_server = here.server.has_value();
-    const node_status own = own_status(here);
-    view.writable = own.leads && own.writable;
-    view.server_running = own.state == "running";
-    view.server_word = own.state;
-    view.streaming = own.streaming;
-    view.upstream = own.upstream;
-    view.agreed_upstream = core.upstream;
-    view.lag_seconds = own.lag_seconds;
-    view.lag_warning = call.args.value("lag_warning", view.lag_warning);
-    view.lag_critical = call.args.value("lag_critical", view.lag_critical);
-    view.ready_warning = call.args.value("archive_ready_warning", view.ready_warning);
-    view.ready_critical = call.args.value("archive_ready_critical", view.ready_critical);
-    const json shown = show_response(here);
-    view.warnings = member_of(member_of(shown, "result"), "warnings");
-    const auto checks = check_node(view);
-    json rows = json::array();
-    bool problems = false;
-    for (const node_check& c : checks) {
-        problems = problems || c.is != node_check::level::ok;
-        rows.push_back({{"check", c.check},
-                        {"status", to_string(c.is)},
-                        {"text", c.text},
-                        {"perfdata", c.perfdata}});
-    }
-    json result = {{"node", here.config.node.name}, {"checks", std::move(rows)}};
-    co_return answer(std::move(result), problems ? 25 : 0);
 }
 
 // If the primary lives, this is a switchover. If it is lost and failover is not automatic, the

@@ -11,15 +11,6 @@ COMMAND("standby promote", api_promote, person, led, here)
 COMMAND("standby replay", api_replay, person, in_cluster, here)
 COMMAND("unsent wal", api_unsent_wal, member, in_cluster, here)
 
-// doctor
-COMMAND("cluster crosscheck", api_crosscheck, person, admitted, here)
-COMMAND("cluster matrix", api_matrix, person, admitted, here)
-COMMAND("doctor", api_doctor, person, admitted, here)
-COMMAND("node check", api_node_check, person, in_cluster, here)
-COMMAND("node clock", api_node_clock, people, in_cluster, here)
-COMMAND("node connections", api_node_connections, people, in_cluster, here)
-COMMAND("node doctor", api_node_doctor, people, in_cluster, here)
-
 // events
 COMMAND("cluster cleanup", api_cleanup, people, led, leader, 70s)
 COMMAND("cluster event", api_events, person | reader, none, here)

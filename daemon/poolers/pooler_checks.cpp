@@ -108,30 +108,4 @@ void check_poolers(const local_node& here, const std::map<node_id, json>& facts,
             {"poolers", finding::verdict::good, "the console of every pooler answers"});
 }
 
-std::vector<doctor_finding> examine_poolers(const member& m, const json& facts) {
-    using level = doctor_finding::verdict;
-    std::vector<doctor_finding> found;
-    for (const json& one : member_of(facts, pooler_facts_key)) {
-        const std::size_t before = found.size();
-        const std::string name = text_in(one, "name");
-        if (const std::string missing = text_in(one, "missing_limits"); !missing.empty())
-            found.push_back({m.id, "pooler", level::warning,
-                             fmt::format("{} does not set {}: if the primary's host goes silent, "
-                                         "its clients hang for minutes after the failover",
-                                         name, missing),
-                             "In pgbouncer.ini set tcp_user_timeout = 5000, tcp_keepalive = 1, "
-                             "tcp_keepidle = 2, tcp_keepintvl = 1 and tcp_keepcnt = 3."});
-        if (flag_in(one, "may_have_siblings"))
-            found.push_back({m.id, "pooler", level::warning,
-                             fmt::format("{} has so_reuseport, and repld neither pauses nor "
-                                         "reroutes other processes on its port",
-                                         name),
-                             "Give each process its own Unix socket, and list those under poolers "
-                             "in repld.yaml."});
-        if (found.size() == before && !one.contains("failure"))
-            found.push_back({m.id, "pooler", level::ok, name + " answers and has TCP timeouts"});
-    }
-    return found;
-}
-
 }  // namespace repld

@@ -9,7 +9,6 @@
 
 #include "async/asio.hpp"
 #include "config/host_config.hpp"
-#include "doctor/doctor_checks.hpp"
 #include "operations/switchover/switchover_checks.hpp"
 
 namespace repld {
@@ -30,9 +29,5 @@ class local_node;
 // Adds the findings about the poolers of all data nodes. `facts`: their server facts.
 void check_poolers(const local_node& here, const std::map<node_id, nlohmann::json>& facts,
                    std::vector<finding>& findings);
-
-// Advice about their settings. A console that does not answer is a health problem instead.
-[[nodiscard]] std::vector<doctor_finding> examine_poolers(const member& m,
-                                                          const nlohmann::json& facts);
 
 }  // namespace repld

@@ -1,6 +1,7 @@
 #include "node_parts.hpp"
 
 #include "async/spawn.hpp"
+#include "doctor/doctor.hpp"
 #include "membership/settings.hpp"
 #include "operations/restore/restore_host.hpp"
 #include "status/http.hpp"
@@ -42,6 +43,7 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
     health.add_source([this] { return host_troubles(); });
     add_untyped_commands(commands, *this);
     add_settings_command(commands, *this);
+    add_doctor_commands(commands, {services, proofs, slots, inquiry, rooms, *this});
 }
 
 node_parts::~node_parts() = default;

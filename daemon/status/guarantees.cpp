@@ -6,7 +6,6 @@
 
 #include "checks/server_checks.hpp"
 #include "checks/server_facts.hpp"
-#include "doctor/doctor_facts.hpp"
 
 namespace repld {
 

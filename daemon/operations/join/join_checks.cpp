@@ -28,7 +28,7 @@ task<std::optional<error>> wrong_standby_settings(local_node& here, json copied,
         for (const auto& [name, value] : *own)
             if (!copied.contains(name)) copied[name] = value;
     for (const setting_finding& f : judge_settings(copied, server_role::standby))
-        if (f.out)
+        if (f.fatal)
             co_return error{errc::refused, "this host could not join as a standby",
                             "There " + f.text + ".", f.hint};
     co_return std::nullopt;

@@ -322,8 +322,8 @@ private:
             if (facts == v_.facts.end()) return;
             for (const setting_finding& f : judge_settings(settings_of(facts->second), as)) {
                 any = true;
-                add("new roles", f.out ? grade::blocked : grade::warning,
-                    "on " + name(m) + " " + f.text, f.out ? f.hint + " Or use --force." : f.hint);
+                add("new roles", f.fatal ? grade::blocked : grade::warning,
+                    "on " + name(m) + " " + f.text, f.fatal ? f.hint + " Or use --force." : f.hint);
             }
         };
         judge(from_, v_.from, server_role::standby);

@@ -4,10 +4,9 @@
 #include <array>
 #include <utility>
 
-#include "checks/server_facts.hpp"
+#include "checks/host_facts.hpp"
 #include "config/loader.hpp"
 #include "config/version_forms.hpp"
-#include "doctor/host_facts.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/programs.hpp"
@@ -61,17 +60,10 @@ result<std::string> value_for(const std::string& key, const std::string& present
     return not_derived(key, present, to);
 }
 
-std::vector<std::pair<std::string, std::string>> commands_of(const config::service_commands& all) {
-    std::vector<std::pair<std::string, std::string>> list;
-    for (const service_key& key : service_keys)
-        if (!(all.*key.value).empty()) list.emplace_back(key.name, all.*key.value);
-    return list;
-}
-
 // The values of this host in the form of an upgrade's records.
 std::vector<std::pair<std::string, std::string>> recorded_values(
     const config::postgres_section& p) {
-    auto list = commands_of(p.service);
+    auto list = configured_commands(p.service);
     list.emplace_back(data_key, p.data_directory.string());
     return list;
 }
@@ -92,7 +84,7 @@ host_question question_for(const config::host_config& c, const fs::path& data,
     host_question q;
     q.data_directory = data;
     q.state_directory = c.paths.state;
-    q.service = commands_of(service);
+    q.service = configured_commands(service);
     if (!unit.empty()) q.service = {{"start", "systemctl start " + unit}};
     return q;
 }
@@ -103,21 +95,21 @@ result<void> check_unit(const config::host_config& c, const new_home& home) {
     const int to = home.values.version;
     const config::postgres_section& p = *c.postgres;
     const auto units_of = [&](const fs::path& data, const std::string& unit) {
-        return look_at_host(question_for(c, data, p.service, unit))["units"];
+        return inspect_units(question_for(c, data, p.service, unit));
     };
-    const nlohmann::json old = units_of(home.before.data, "");
-    const std::string unit = text_in(old, "server");
-    if (unit.empty() || !flag_in(old, "systemd")) return {};
+    const api::unit_facts old = units_of(home.before.data, "");
+    const std::string unit = old.server;
+    if (unit.empty() || !old.systemd) return {};
     const version_form next = config::for_version(unit, home.from, to);
     if (next.is != version_form::meaning::known) return {};
-    const nlohmann::json fresh = units_of(home.now.data, next.text);
-    if (text_in(fresh, "server").empty())
+    const api::unit_facts fresh = units_of(home.now.data, next.text);
+    if (fresh.server.empty())
         return error{errc::refused, "there is no unit " + next.text, "",
                      "Install the server package of PostgreSQL " + std::to_string(to) + "."};
-    if (flag_in(old, "start_check") && !flag_in(fresh, "start_check"))
+    if (old.start_check && !fresh.start_check)
         return error{errc::refused, next.text + " does not ask repld before it starts PostgreSQL",
                      unit + " does.", "Install the drop-in for it, too: see systemd/README.md."};
-    if (flag_in(old, "names_data") && !flag_in(fresh, "names_data"))
+    if (old.names_data && !fresh.names_data)
         return error{errc::refused,
                      next.text + " does not start \"" + home.now.data.string() + "\"",
                      "The unit names another data directory.",
@@ -176,7 +168,7 @@ result<new_home> derive_home(const config::postgres_section& p, const fs::path& 
     home.from = from;
     home.before = home.now = {p.data_directory, configuration};
     home.values.version = to;
-    const auto commands = commands_of(p.service);
+    const auto commands = configured_commands(p.service);
     if (from == to || (commands.empty() && configuration.empty())) return home;
     const bool given = p.upgrade.to == to;
     const std::string place = given ? p.upgrade.data_directory.string() : std::string();
@@ -220,15 +212,14 @@ task<result<new_home>> find_home(local_node& here, int to) {
     config::postgres_section later = *here.config.postgres;
     config::put_upgraded(later, home->values);
     host_question q = question_for(here.config, later.data_directory, later.service, "");
-    const nlohmann::json tried = co_await try_service_commands(std::move(q), sudo_limit);
-    for (const nlohmann::json& one : tried)
-        if (!flag_in(one, "ok"))
-            co_return error{
-                errc::refused, "\"" + text_in(one, "command") + "\": " + text_in(one, "finding"),
-                "It takes the place of postgres.service." + text_in(one, "action") + " of today.",
-                "Add a rule for it to /etc/sudoers.d/repld, or name another command in "
-                "postgres.upgrade." +
-                    text_in(one, "action") + "."};
+    const auto tested = co_await test_service_commands(std::move(q), sudo_limit);
+    for (const api::service_command_facts& one : tested)
+        if (!one.ok)
+            co_return error{errc::refused, "\"" + one.command + "\": " + one.finding,
+                            "It takes the place of postgres.service." + one.action + " of today.",
+                            "Add a rule for it to /etc/sudoers.d/repld, or name another command in "
+                            "postgres.upgrade." +
+                                one.action + "."};
     co_return home;
 }
 

@@ -9,7 +9,6 @@ repld_unit(daemon
   database_sizes_test.cpp
   doctor_certificates_test.cpp
   doctor_checks_test.cpp
-  doctor_managers_test.cpp
   due_trials_test.cpp
   fence_command_test.cpp
   first_data_test.cpp
@@ -39,7 +38,6 @@ repld_unit(daemon
   secrets_test.cpp
   server_disks_test.cpp
   task_lane_test.cpp
-  try_order_test.cpp
   service_plan_test.cpp
   setting_checks_test.cpp
   status_board_test.cpp
