@@ -9,6 +9,7 @@
 #include "config/version_forms.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
+#include "postgres/format/debian_cluster.hpp"
 #include "postgres/format/programs.hpp"
 #include "postgres/upgrade/upgrade_conf.hpp"
 #include "runtime/local_node.hpp"
@@ -234,6 +235,13 @@ task<result<void>> enter_home(local_node& here, new_home home, std::function<res
     if (done) done = co_await server.on_disk(std::move(move), move_limit);
     if (!done) co_return done;
     here.use_upgraded(home.values);
+    // Its unit would fail at every boot, since its data directory is gone.
+    std::function<result<void>()> retire = [home] {
+        if (home.before.configuration == home.now.configuration) return result<void>();
+        return postgres::disable_debian_autostart(home.before.configuration);
+    };
+    const auto retired = co_await server.on_disk(std::move(retire), move_limit);
+    if (!retired) here.log.warning(to_string(retired.error()));
     for (const config::upgraded_value& each : home.values.list)
         if (each.before != each.now)
             here.log.info("\"" + each.now +
@@ -269,6 +277,8 @@ result<void> keep_home(const config::host_config& c, const new_home& home) {
 result<void> bring_home(const config::host_config& c, const new_home& home,
                         const std::function<result<void>()>& move) {
     static_cast<void>(keep_home(c, home));
+    // repld starts the server either way.
+    static_cast<void>(postgres::restore_debian_autostart(home.before.configuration));
     return move();
 }
 

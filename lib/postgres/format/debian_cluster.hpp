@@ -3,6 +3,7 @@
 #pragma once
 
 #include <filesystem>
+#include <optional>
 #include <string_view>
 
 #include "core/result.hpp"
@@ -17,5 +18,15 @@ namespace repld::postgres {
 // named, or files include each other).
 [[nodiscard]] result<std::filesystem::path> debian_data_directory(
     std::string_view instance, const std::filesystem::path& root = "/");
+
+// The log file that pg_ctlcluster gives the cluster with this configuration directory, and that
+// logrotate rotates. Nothing: that is no directory of a Debian cluster.
+[[nodiscard]] std::optional<std::filesystem::path> debian_log_file(
+    const std::filesystem::path& configuration);
+
+// Changes "auto" in the cluster's start.conf to "manual", as pg_upgradecluster does for the old
+// version; and takes back exactly that change. Both do nothing without such a line. Errors: io.
+[[nodiscard]] result<void> disable_debian_autostart(const std::filesystem::path& configuration);
+[[nodiscard]] result<void> restore_debian_autostart(const std::filesystem::path& configuration);
 
 }  // namespace repld::postgres

@@ -7,6 +7,8 @@
 #include <cerrno>
 #include <system_error>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/clone/clone_config.hpp"
@@ -39,21 +41,23 @@ error cannot_write(const fs::path& folder) {
             "Give that folder to the user that runs PostgreSQL."};
 }
 
-// A copy of another user's file would belong to this user.
-result<void> check_owners(const fs::path& folder) {
+// Files of other users, such as root's, can be copied too; the copy then belongs to this user.
+result<void> check_copyable(const fs::path& directory) {
     std::error_code failed;
-    fs::recursive_directory_iterator it(folder, failed);
+    fs::recursive_directory_iterator it(directory, failed);
     for (const fs::recursive_directory_iterator end; !failed && it != end; it.increment(failed)) {
         struct stat seen {};
         const bool known = ::lstat(it->path().c_str(), &seen) == 0;
-        const bool ours =
-            seen.st_uid == ::geteuid() && (S_ISREG(seen.st_mode) || S_ISDIR(seen.st_mode));
-        if (known && (ours || S_ISLNK(seen.st_mode))) continue;
-        return error{errc::refused, "\"" + it->path().string() + "\" belongs to another user",
-                     "A copy of the configuration would not.",
-                     "Make the new version's configuration yourself; it is taken as it is."};
+        const bool readable =
+            (S_ISREG(seen.st_mode) || S_ISDIR(seen.st_mode)) &&
+            ::access(it->path().c_str(), S_ISDIR(seen.st_mode) ? R_OK | X_OK : R_OK) == 0;
+        if (known && (readable || S_ISLNK(seen.st_mode))) continue;
+        return error{errc::refused,
+                     fmt::format("cannot copy \"{}\" for the new version", it->path().string()),
+                     "The user that runs PostgreSQL cannot read it.",
+                     "Make it readable, or create the new version's configuration yourself."};
     }
-    if (failed) return platform::path_error("read directory", folder, failed);
+    if (failed) return platform::path_error("read directory", directory, failed);
     return {};
 }
 
@@ -99,18 +103,19 @@ result<void> check_configuration(const server_home& before, const server_home& n
     if (fs::exists(now.configuration, failed)) return check_prepared(before, now);
     const fs::path parent = nearest_there(now.configuration);
     if (::access(parent.c_str(), W_OK) != 0) return cannot_write(parent);
-    return check_owners(before.configuration);
+    return check_copyable(before.configuration);
 }
 
 result<void> give_as(const fs::path& path, const struct stat& like) {
     struct stat now {};
     if (::lstat(path.c_str(), &now) != 0)
         return platform::os_error("could not examine \"" + path.string() + "\"", errno);
-    const bool same = now.st_uid == like.st_uid && now.st_gid == like.st_gid;
-    if (!same && ::lchown(path.c_str(), like.st_uid, like.st_gid) != 0)
-        return platform::os_error("could not set the owner of \"" + path.string() + "\"", errno);
-    // A change of the owner takes mode bits away.
-    if (::chmod(path.c_str(), like.st_mode & 07777) != 0)
+    mode_t mode = like.st_mode & 07777;
+    // The owner stays this user. Another group than the original's gets what all others get.
+    if (now.st_gid != like.st_gid && ::lchown(path.c_str(), now.st_uid, like.st_gid) != 0)
+        mode = (mode & ~mode_t{S_IRWXG}) | ((mode & S_IRWXO) << 3U);
+    // A change of the group takes mode bits away.
+    if (::chmod(path.c_str(), mode) != 0)
         return platform::os_error("could not set permissions of \"" + path.string() + "\"", errno);
     return {};
 }

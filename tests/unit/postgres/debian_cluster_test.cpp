@@ -5,6 +5,7 @@
 
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
+#include "platform/files.hpp"
 #include "postgres/format/controldata.hpp"
 
 using namespace repld;
@@ -89,4 +90,23 @@ TEST_CASE("the system identifier is read from the control file") {
     write_file(file, bytes + std::string(8180, '\0'));
     REQUIRE(stored_system_identifier(data.path()).has_value());
     CHECK(*stored_system_identifier(data.path()) == identifier);
+}
+
+TEST_CASE("only a start.conf that repld has disabled is enabled again") {
+    const testing::temporary_directory root;
+    const fs::path file = root.path() / "start.conf";
+    const auto text = [&file] { return platform::read_file(file, 1024).value_or("unreadable"); };
+    CHECK(disable_debian_autostart(root.path()).has_value());
+    CHECK_FALSE(fs::exists(file));
+
+    write_file(file, "# auto: at boot\n\nauto\n");
+    REQUIRE(disable_debian_autostart(root.path()).has_value());
+    CHECK(text().starts_with("# auto: at boot\n\nmanual #"));
+    REQUIRE(restore_debian_autostart(root.path()).has_value());
+    CHECK(text() == "# auto: at boot\n\nauto\n");
+
+    write_file(file, "manual\n");
+    REQUIRE(disable_debian_autostart(root.path()).has_value());
+    REQUIRE(restore_debian_autostart(root.path()).has_value());
+    CHECK(text() == "manual\n");
 }
