@@ -1,54 +1,47 @@
 // How a daemon ends: alone, or with its host.
-#include "core/quorum.hpp"
+#include <spdlog/fmt/fmt.h>
+
+#include "async/spawn.hpp"
 #include "daemon.hpp"
+#include "notify.hpp"
 #include "platform/boottime.hpp"
-#include "services/limits.hpp"
-#include "status/status_exchange.hpp"
+#include "services/gather.hpp"
 
 namespace repld {
 
 namespace {
 
-// By default a container is killed ten seconds after it was told to stop.
-constexpr duration hand_over_limit = std::chrono::seconds(8);
-constexpr duration last_checkpoint_limit = std::chrono::seconds(10);
+constexpr duration step_down_limit = std::chrono::seconds(25);
+// Counts from the last progress of the shutdown.
 constexpr duration last_stop_limit = std::chrono::seconds(20);
-constexpr duration last_step_limit = std::chrono::seconds(25);
+constexpr duration delivery_limit = std::chrono::milliseconds(500);
+constexpr duration timeout_extension_interval = std::chrono::seconds(10);
 
-task<void> hand_over(node_parts& here) {
-    const boot_time until = platform::boot_now() + hand_over_limit;
-    here.poolers.expect_switchover(false);  // there is no time to wait for open transactions
-    const switch_over to_the_best{};
-    const auto begun = co_await here.core.request(to_the_best, commit_limit);
-    if (!begun) co_return;
-    const auto over = [&here] { return !here.leads() || !here.state()->switchover; };
-    if (co_await here.changes.until(over, until)) {
-        // R23: without this node's only vote the successor is neither elected nor kept.
-        const auto moved = [&here] {
-            const cluster_state& s = *here.state();
-            return here.leads() || s.voters.size() > 1 ||
-                   (!s.switchover && !single_vote_is_moving(s));
-        };
-        co_await here.changes.until(moved, until);
-        co_return;
-    }
-    abort_switchover enough;
-    enough.by = "the end of the host";
-    const auto aborted = co_await here.core.request(enough, commit_limit);
-    if (!aborted) here.log.info("the switchover goes on: " + aborted.error().message);
+// A release leaves only after the guard is disarmed and the register is on disk. Without it the
+// other members wait for the lease to expire.
+task<void> deliver_last_messages(node_parts& node) {
+    // A node that still leads has released nothing, and its successor needs the rest of the lease.
+    if (!node.server || node.state() == nullptr || node.leads()) co_return;
+    const auto all_sent = [&node] { return !node.core.core().withholds_actions(); };
+    const duration lease = node.state()->settings.lease_duration;
+    co_await node.changes.until(all_sent, platform::boot_now() + lease);
+    // A link keeps its order, so an answer proves that everything before it has arrived.
+    std::vector<task<bool>> questions;
+    for (const member& m : node.state()->members)
+        if (m.id != node.id())
+            questions.push_back(node.services.peers.refresh_status(m.id, delivery_limit));
+    co_await all_of(std::move(questions));
 }
 
-task<void> step_down_with_host(node_parts& here) {
-    // This makes the shutdown checkpoint of the stop that follows short.
-    if (here.leads()) {
-        const auto written = co_await here.server->server().checkpoint(last_checkpoint_limit);
-        if (!written) here.log.info("no checkpoint before the stop: " + written.error().message);
+// Each step of a shutdown has its own limit, so TimeoutStopSec= need only catch a hung daemon.
+task<void> extend_stop_timeout(node_parts& node) {
+    const auto extension = 3 * timeout_extension_interval / std::chrono::microseconds(1);
+    asio::steady_timer timer(node.loop);
+    while (!node.stopped) {
+        notify_systemd(fmt::format("EXTEND_TIMEOUT_USEC={}", extension));
+        timer.expires_after(timeout_extension_interval);
+        co_await timer.async_wait(as_result);
     }
-    step_down order;
-    order.why = "its host goes down";
-    order.host_ends = true;
-    const auto left = co_await here.core.request(order, last_step_limit);
-    if (!left) here.log.warning("could not give up everything in time: " + left.error().message);
 }
 
 }  // namespace
@@ -62,34 +55,34 @@ task<void> node_daemon::leave(std::string why) {
     // Once this process has ended, only the guard watches the lease. The server stays writable only
     // if the guard has confirmed that.
     step_down order{std::move(why)};  // named: g++ 12 destroys an unnamed aggregate twice here
-    const auto left = co_await node_.core.request(std::move(order), std::chrono::seconds(25));
+    const auto left = co_await node_.core.request(std::move(order), step_down_limit);
     if (!left)
         node_.log.warning("ends before its PostgreSQL was up again: " + left.error().message);
     if (!primary) co_await node_.poolers.end();
     co_await node_.slots.release();
-    // The links need one turn of the loop to send the release.
-    asio::steady_timer last(node_.loop, std::chrono::milliseconds(50));
-    co_await last.async_wait(as_result);
+    co_await deliver_last_messages(node_);
     stop();
 }
 
-// Gives the lease up in order, so that the others need not wait until it runs out.
 task<void> node_daemon::leave_with_host() {
     if (node_.leaving) co_return;
     ending_.leaving = true;
     node_.log.info("the host goes down");
-    node_.host_shuts_down = true;
-    publish_status(node_);
-    if (node_.server && node_.leads()) co_await hand_over(node_);
-    co_await step_down_with_host(node_);
+    async::spawn(node_.loop.get_executor(), extend_stop_timeout(node_));
+    if (node_.maintenance) co_await node_.maintenance->stops.prepare(stop_cause::host_shutdown);
+    step_down order;
+    order.why = "its host goes down";
+    order.host_ends = true;
+    const auto left = co_await node_.core.request(order, step_down_limit);
+    if (!left) node_.log.warning("could not give up everything in time: " + left.error().message);
     co_await node_.poolers.end();
-    if (node_.server) {
+    if (node_.server) co_await node_.server->look();
+    if (node_.server && node_.server->last().core.state != server_state::stopped) {
         const auto stopped =
             co_await node_.server->server().stop(postgres::stop_mode::fast, last_stop_limit);
         if (!stopped) node_.log.warning("could not stop PostgreSQL: " + stopped.error().message);
     }
-    asio::steady_timer last(node_.loop, std::chrono::milliseconds(50));
-    co_await last.async_wait(as_result);
+    co_await deliver_last_messages(node_);
     stop();
 }
 

@@ -220,4 +220,12 @@ fs::path executable(pid_t pid) {
     return path;
 }
 
+bool executable_was_replaced(pid_t pid) {
+    std::error_code failed;
+    const fs::path link = fs::read_symlink(proc_path(pid, "exe"), failed);
+    if (failed) return false;
+    const fs::path program = executable(pid);
+    return program != link && fs::exists(program, failed);
+}
+
 }  // namespace repld::process

@@ -55,6 +55,9 @@ struct process_info {
 // not readable.
 [[nodiscard]] std::filesystem::path executable(pid_t pid);
 
+// The process runs a program that has since been replaced by another file, as by a package upgrade.
+[[nodiscard]] bool executable_was_replaced(pid_t pid);
+
 // Pure, of the text of /proc/<pid>/stat; for tests.
 [[nodiscard]] std::optional<process_info> parse_stat(const std::string& text);
 

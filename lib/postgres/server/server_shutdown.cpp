@@ -139,7 +139,12 @@ task<result<void>> local_server::stop(stop_mode mode, duration limit) {
     const auto held = state_;
     shutdown_deadline deadline(*held, limit, held->describe_senders());
     const std::string& service = held->settings.service.stop;
-    if (mode == stop_mode::fast && !service.empty()) {
+    start_gate& gate = held->starter.gate();
+    // Its unit is known only while it runs, and the next start has to wait for that unit.
+    if (const auto running = co_await held->find(shutdown_file_limit); running && *running)
+        co_await gate.update((*running)->file.pid);
+    if (mode == stop_mode::fast && !service.empty() && !gate.in_unit_stop()) {
+        const auto own_stop = gate.begin_own_stop();
         service_command what{"stop", service, "stop PostgreSQL"};
         auto done = co_await deadline.run(std::move(what));
         if (!done) {

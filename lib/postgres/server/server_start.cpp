@@ -7,11 +7,14 @@
 
 #include <unistd.h>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "platform/files.hpp"
 #include "postgres/archive/archive_watch.hpp"
 #include "postgres/client/not_up.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
+#include "postgres/format/debian_cluster.hpp"
 #include "postgres/format/member_mark.hpp"
 #include "postgres/format/settings_file.hpp"
 #include "postgres/format/wal_file.hpp"
@@ -66,15 +69,36 @@ result<void> prepare(const fs::path& data_directory, const upstream_target& upst
     return keep_primary_from_archive(data_directory);
 }
 
+bool can_append_to(const fs::path& file) {
+    return ::access(file.c_str(), W_OK) == 0 ||
+           (::access(file.c_str(), F_OK) != 0 && ::access(file.parent_path().c_str(), W_OK) == 0);
+}
+
+fs::path log_beside(fs::path data_directory) {
+    if (!data_directory.has_filename()) data_directory = data_directory.parent_path();
+    return data_directory += ".log";
+}
+
 fs::path log_file_of(const server_settings& settings) {
     if (!settings.log_file.empty()) return settings.log_file;
-    fs::path beside = settings.data_directory;
-    if (!beside.has_filename()) beside = beside.parent_path();
-    beside += ".log";
-    if (::access(beside.c_str(), W_OK) == 0 ||
-        (::access(beside.c_str(), F_OK) != 0 && ::access(beside.parent_path().c_str(), W_OK) == 0))
-        return beside;
-    return settings.data_directory / "repld-start.log";
+    if (const auto configuration = conf_outside(settings.data_directory)) {
+        const auto debian = debian_log_file(configuration->parent_path());
+        if (debian && can_append_to(*debian)) return *debian;
+    }
+    const fs::path beside = log_beside(settings.data_directory);
+    return can_append_to(beside) ? beside : settings.data_directory / "repld-start.log";
+}
+
+// The log is beside the data directory on other systems, and was on Debian in earlier versions.
+// Whoever looks there is sent on, and does not take old lines for the latest.
+void point_to_log(const server_settings& settings, const fs::path& log) {
+    const fs::path usual = log_beside(settings.data_directory);
+    if (!settings.log_file.empty() || log == usual || !can_append_to(usual)) return;
+    const std::string line = fmt::format("repld: this server logs to {}\n", log.string());
+    std::string last(line.size(), '\0');
+    const auto size = static_cast<std::streamoff>(line.size());
+    std::ifstream(usual, std::ios::binary).seekg(-size, std::ios::end).read(last.data(), size);
+    if (last != line) std::ofstream(usual, std::ios::app) << line;
 }
 
 // The last lines of the log: the collector's file, else repld's.
@@ -211,6 +235,7 @@ task<result<void>> server_starter::start(std::function<result<void>()> prepare_f
     archive_hangs_ = false;
     const boot_time patience = platform::boot_now() + limit;
     while (stopping_.ending() && !passed(patience)) co_await pause_for(start_look_again);
+    if (auto open = co_await gate_.pass(); !open) co_return open;
     auto alive = co_await server_.living(limit);
     const boot_time gone_by = platform::boot_now() + last_steps_limit;
     while (alive && are_last_ones(*alive) && !passed(gone_by)) {
@@ -241,8 +266,10 @@ task<result<void>> server_starter::start(std::function<result<void>()> prepare_f
     mark_.straying_is_written();
     using arguments_and_log = std::pair<std::string, std::string>;
     std::function<result<arguments_and_log>()> read = [settings = server_.settings] {
-        return result<arguments_and_log>(arguments_and_log(start_arguments(settings.data_directory),
-                                                           log_file_of(settings).string()));
+        const fs::path log = log_file_of(settings);
+        if (settings.service.start.empty()) point_to_log(settings, log);
+        return result<arguments_and_log>(
+            arguments_and_log(start_arguments(settings.data_directory), log.string()));
     };
     auto how = co_await server_.looking.run(std::move(read), limit);
     if (!how) co_return std::move(how).error();

@@ -10,6 +10,7 @@
 #include "postgres/server/server_handover.hpp"
 #include "postgres/server/server_link.hpp"
 #include "postgres/server/server_mark.hpp"
+#include "postgres/server/start_gate.hpp"
 
 namespace repld::postgres {
 
@@ -30,6 +31,7 @@ public:
     // segment. Half a file there, of a primary that died while it archived, is fatal only then.
     void promotion_ended() { promotion_ended_ = true; }
     task<void> learn_versions();
+    [[nodiscard]] start_gate& gate() { return gate_; }
     // Before a start (server_limits.cpp): see local_server::drop_limit_overrides().
     task<void> drop_limit_overrides(bool standby, duration limit);
 
@@ -67,6 +69,7 @@ private:
     mark_keeper& mark_;
     const watched_stop& stopping_;
     archive_rest& archive_;
+    start_gate gate_{server_};
     int programs_ = 0;            // their major version; 0: not known yet
     bool archive_hangs_ = false;  // at the last start
     bool restarts_ = false;

@@ -1,0 +1,31 @@
+// The parts of this directory, connected. A witness has none.
+#pragma once
+
+#include "commands/table.hpp"
+#include "maintenance/paused_primary.hpp"
+#include "maintenance/planned_stop.hpp"
+#include "maintenance/replaced_binary.hpp"
+
+namespace repld {
+
+struct host_maintenance {
+    host_maintenance(maintenance_context services, pooler_keeper& poolers, command_table& commands)
+        : context(std::move(services)),
+          paused_primary(context),
+          stops(context, poolers, paused_primary),
+          binary(context, stops, commands) {
+        commands.add<api::prepare_stop_request>(&planned_stop::prepare_unit_stop, &stops);
+    }
+
+    void start() {
+        context.host.spawn(paused_primary.run());
+        context.host.spawn(binary.run());
+    }
+
+    const maintenance_context context;
+    paused_primary_restart paused_primary;
+    planned_stop stops;
+    replaced_binary_watch binary;
+};
+
+}  // namespace repld

@@ -1,0 +1,122 @@
+#include "maintenance/replaced_binary.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include "commands/table.hpp"
+#include "maintenance/planned_stop.hpp"
+#include "platform/boottime.hpp"
+#include "postgres/server/package_state.hpp"
+#include "process/proc_table.hpp"
+#include "services/gather.hpp"
+#include "services/limits.hpp"
+
+namespace repld {
+
+namespace {
+
+constexpr duration binary_check_interval = std::chrono::seconds(2);
+constexpr duration refused_restart_delay = std::chrono::minutes(1);
+constexpr const char* binary_check = "binary";
+
+host_trouble replaced_binary_problem(const maintenance_context& node, const std::string& refusal) {
+    host_trouble problem{"PostgreSQL is still running a binary that has been replaced on disk",
+                         "Run \"replctl node service --action restart\" on that node.",
+                         binary_check};
+    if (node.cluster.leads())
+        problem.hint =
+            "Run \"replctl standby switchover\"; without a standby, restart it with \"replctl node "
+            "service --action restart --failover\".";
+    else if (!refusal.empty())
+        problem.text = fmt::format("{}, and could not be restarted: {}", problem.text, refusal);
+    return problem;
+}
+
+// A restart would undo an operator's pause of replay. Cloning or a failover comes first.
+bool may_restart_standby(const maintenance_context& node) {
+    const postgres::observation& seen = node.server.last();
+    const node_view view = node.cluster.view();
+    return node.cluster.is_member() && !node.host.leaving() && !node.cluster.leads() &&
+           view.leader != 0 && view.writable && !node.cluster.state()->paused &&
+           !node.cluster.state()->switchover && seen.core.state == server_state::standby &&
+           !seen.replay_paused && node.server.doing().empty() && !node.host.upgrading();
+}
+
+// The lowest id among the other reachable members that have announced a stop; 0: there is none.
+node_id first_other_stopping(const maintenance_context& node) {
+    node_id first = 0;
+    for (const member& m : node.cluster.state()->members)
+        if (node.has_announced_stop(m.id) && node.peers.is_linked(m.id) &&
+            (first == 0 || m.id < first))
+            first = m.id;
+    return first;
+}
+
+}  // namespace
+
+// Announces the restart. False: another node goes first. Of two that announce at the same time,
+// the lower id does.
+task<bool> replaced_binary_watch::take_turn() {
+    if (first_other_stopping(node_) != 0) co_return false;
+    stops_.announce(stop_cause::restart);
+    std::vector<task<bool>> questions;
+    for (const member& m : node_.cluster.state()->members)
+        if (m.id != node_.cluster.id() && m.role == node_role::data)
+            questions.push_back(node_.peers.refresh_status(m.id, look_limit));
+    co_await all_of(std::move(questions));
+    const node_id other = first_other_stopping(node_);
+    if (other == 0 || other > node_.cluster.id()) co_return true;
+    stops_.cancel_announcement();
+    co_return false;
+}
+
+// Returns why the restart was refused or has failed; empty: it is done, or deferred.
+task<std::string> replaced_binary_watch::restart_standby() {
+    // The same transaction may still replace extensions and libraries.
+    std::function<result<bool>()> check = [] {
+        return result<bool>(postgres::package_manager_is_running());
+    };
+    const auto upgrading = co_await node_.host.disk.run(std::move(check), look_limit);
+    if (upgrading.value_or(true) || !may_restart_standby(node_)) co_return std::string();
+    const bool has_turn = co_await take_turn();
+    if (!has_turn) co_return std::string();
+    co_await stops_.wait_until_dispensable();
+    json reply = json::object();
+    if (may_restart_standby(node_)) {
+        node_.events.log.info("restarting PostgreSQL because its binary has been replaced");
+        // With the checks of an operator's restart, such as for errors in the configuration.
+        request_context restart;
+        restart.by = "repld";
+        restart.arguments = {{"action", "restart"}, {"by", restart.by}};
+        reply = co_await commands_.find("node service")->run(std::move(restart));
+        if (!reply.contains("error")) co_return std::string();
+    }
+    stops_.cancel_announcement();
+    const json failure = reply.value("error", json::object());
+    const std::string detail = failure.value("detail", "");
+    co_return detail.empty() ? failure.value("message", "") : detail;
+}
+
+task<void> replaced_binary_watch::run() {
+    asio::steady_timer timer(node_.host.loop);
+    std::string refusal;
+    boot_time next_attempt{};
+    bool reported = false;
+    while (!node_.host.stopped()) {
+        const pid_t postmaster = node_.server.last().postmaster;
+        const bool replaced = postmaster != 0 && process::executable_was_replaced(postmaster);
+        if (!replaced) refusal.clear();
+        std::vector<host_trouble> problems;
+        if (replaced) problems.push_back(replaced_binary_problem(node_, refusal));
+        if (replaced && !reported) node_.events.log.warning(problems.front().text);
+        if (replaced || reported) node_.events.health.set(binary_check, std::move(problems));
+        reported = replaced;
+        if (replaced && may_restart_standby(node_) && platform::boot_now() >= next_attempt) {
+            refusal = co_await restart_standby();
+            if (!refusal.empty()) next_attempt = platform::boot_now() + refused_restart_delay;
+            if (node_.server.last().postmaster != postmaster) continue;
+        }
+        co_await node_.host.beat.next(timer, binary_check_interval);
+    }
+}
+
+}  // namespace repld

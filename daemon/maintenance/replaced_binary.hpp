@@ -1,0 +1,33 @@
+// A postmaster whose binary was replaced loads the new version's libraries, which may fail with
+// "undefined symbol". Reports such a server as a problem, and restarts it if it is a standby: one
+// standby at a time. Event loop only.
+#pragma once
+
+#include <string>
+
+#include "maintenance/context.hpp"
+
+namespace repld {
+
+class command_table;
+class planned_stop;
+
+class replaced_binary_watch {
+public:
+    replaced_binary_watch(const maintenance_context& node, planned_stop& stops,
+                          const command_table& commands)
+        : node_(node), stops_(stops), commands_(commands) {}
+
+    // Until the daemon stops.
+    task<void> run();
+
+private:
+    task<bool> take_turn();
+    task<std::string> restart_standby();
+
+    const maintenance_context& node_;
+    planned_stop& stops_;
+    const command_table& commands_;
+};
+
+}  // namespace repld
