@@ -144,6 +144,7 @@ void add_node_commands(CLI::App& root, command& chosen) {
              "Join a cluster: clone if there are no data yet, start, follow, register.",
              "replctl node join 10.0.0.11:7432 --token T");
     add_node_start_check(group, chosen);
+    add_node_prepare_stop(group, chosen);
     add_node_check(group, chosen);
     add_node_members(group, chosen);
     add_node_rejoin(group, chosen);

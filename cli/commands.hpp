@@ -29,6 +29,7 @@ void add_standby_replay(CLI::App* group, command& chosen);
 // `register` of the group "standby" or "primary".
 void add_register(CLI::App* group, command& chosen, const char* role);
 void add_cluster_event(CLI::App* group, command& chosen);
+void add_node_prepare_stop(CLI::App* group, command& chosen);
 void add_node_start_check(CLI::App* group, command& chosen);
 void add_cluster_explain(CLI::App* group, command& chosen);
 // `watch` and `cleanup`.

@@ -36,8 +36,8 @@ DESTDIR=%{buildroot} cmake --install %{repld_build} --prefix /usr --strip
 install -D -m 0755 %{repld_source}/config/packages/before-removal %{buildroot}/usr/share/repld/before-removal
 # PGDG's units, and the one of Red Hat's own packages.
 for unit in postgresql postgresql-13 postgresql-14 postgresql-15 postgresql-16 postgresql-17 postgresql-18 postgresql-19; do
-    install -D -m 0644 %{repld_source}/systemd/postgresql-NN.service.d/repld.conf \
-        %{buildroot}%{units}/$unit.service.d/repld.conf
+    install -D -m 0644 %{repld_source}/systemd/postgresql-NN.service.d/*.conf \
+        -t %{buildroot}%{units}/$unit.service.d
 done
 
 %pre

@@ -42,8 +42,11 @@ task<json> api_start_check(node_parts& here, command_call call) {
         co_return start_as_standby("its system identifier is " + identifier +
                                    " and that of cluster \"" + d.cluster + "\" is " +
                                    std::to_string(d.data_identifier()));
+    bool after_reboot = false;
+    if (here.maintenance) after_reboot = co_await here.maintenance->paused_primary.allows_start();
     here.core.feed(tick{platform::realtime_since_epoch()});
-    const start_verdict verdict = here.core.core().may_start(platform::boot_now());
+    start_verdict verdict = here.core.core().may_start(platform::boot_now());
+    if (after_reboot) verdict = {true, "a majority confirms that the cluster is still paused", {}};
     here.log.info(std::string("PostgreSQL is about to be started; it may ") +
                   (verdict.as_it_is ? "start as it is: " : "only start as a standby: ") +
                   verdict.reason);

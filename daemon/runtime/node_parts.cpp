@@ -3,6 +3,7 @@
 #include "async/spawn.hpp"
 #include "doctor/doctor.hpp"
 #include "membership/settings.hpp"
+#include "operations/paused_server.hpp"
 #include "operations/restore/restore_host.hpp"
 #include "status/http.hpp"
 #include "status/status_exchange.hpp"
@@ -44,6 +45,15 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
     add_untyped_commands(commands, *this);
     add_settings_command(commands, *this);
     add_doctor_commands(commands, {services, proofs, slots, inquiry, rooms, *this});
+    if (!server) return;
+    maintenance_context context{services.cluster, services.peers, *services.server, services.host,
+                                services.events};
+    context.publish_stopping = [this](bool stopping) {
+        host_shuts_down = stopping;
+        publish_status(*this);
+    };
+    context.confirm_pause = [this] { return may_start_own(*this); };
+    maintenance.emplace(std::move(context), poolers, commands);
 }
 
 node_parts::~node_parts() = default;
@@ -66,6 +76,7 @@ void node_parts::start_loops() {
     limit_overrides.emplace(services.host, *services.server, health);
     run(limit_overrides->run());
     run(poolers.run());
+    maintenance->start();
     run(inquiry.run());
     run(upgrade.finish());
     run(after_upgrade.run());

@@ -9,6 +9,7 @@
 #include "events/metadata.hpp"
 #include "host_files.hpp"
 #include "local_node.hpp"
+#include "maintenance/maintenance.hpp"
 #include "membership/peers.hpp"
 #include "operations/switchover/asked_switchovers.hpp"
 #include "operations/switchover/planned.hpp"
@@ -68,6 +69,7 @@ public:
     client_network_watch clients{*this};
     std::optional<limit_override_watch> limit_overrides;
     pooler_keeper poolers;
+    std::optional<host_maintenance> maintenance;  // none on a witness
     const std::unique_ptr<restore_host> restores;
     http_host http;
     status_rounds rounds;

@@ -3,6 +3,7 @@
 #include "async/spawn.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/client/conninfo.hpp"
+#include "postgres/server/start_gate.hpp"
 #include "server/server_notes.hpp"
 #include "services/limits.hpp"
 
@@ -70,6 +71,7 @@ void server_host::postmaster_died() {
     server_observation seen;
     seen.state = server_state::orphaned;
     seen.reason = "the postmaster has died";
+    seen.start_deferred = !server_.gate().obstacle().empty();
     last_.core = seen;
     last_.postmaster = 0;
     context_.feed(server_seen{seen});
@@ -85,6 +87,7 @@ task<postgres::observation> server_host::look() {
         const std::uint64_t before = tasks_.changes();
         server_.know_members(context_.member_names());
         seen = co_await server_.observe(look_limit);
+        co_await server_.gate().update(seen.postmaster);
         for (const auto& wait : seen.cancelled_waits) context_.tell(cancelled(wait));
         fresh = before == tasks_.changes();
     }
@@ -93,6 +96,10 @@ task<postgres::observation> server_host::look() {
     if (seen.core.upstream != 0 && !streams_as_itself(seen)) seen.core.upstream = UINT32_MAX;
     seen.core.wal_gone = wal_gone_at_ != 0 && wal_gone_at_ == seen.core.upstream &&
                          seen.core.state == server_state::standby && !seen.core.streaming;
+    const std::string obstacle = server_.gate().obstacle();
+    seen.core.start_deferred = !obstacle.empty();
+    if (seen.core.start_deferred && seen.core.state == server_state::stopped)
+        seen.core.reason = obstacle;
     seen.core.cannot_follow = context_.cannot_follow();
     const bool in_hand = context_.in_hand();
     if (seen.core.state == server_state::orphaned && in_hand) {

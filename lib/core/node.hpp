@@ -52,6 +52,10 @@ public:
     // This node's input to recommend().
     [[nodiscard]] node_report report() const;
     [[nodiscard]] bool is_leader() const { return standing_.leads(); }
+    // Some messages, such as a release, still wait for the disk or the guard.
+    [[nodiscard]] bool withholds_actions() const {
+        return out_.withholds_actions() || guard_.withholds_actions();
+    }
     // Leader only: the end of the lease, by this host's clock (R8).
     [[nodiscard]] std::optional<boot_time> lease_end() const { return rounds_.lease_end(); }
     // Leader only: whether that node answers its rounds.

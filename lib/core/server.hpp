@@ -47,7 +47,9 @@ struct server_observation {
     bool commits_wait = false;
     // How long the oldest commit that waits for standbys has been waiting, at most.
     duration longest_commit_wait{};
-    // R21: members that have announced the shutdown of their host.
+    // systemd or the package manager is working on it, so it is not started now.
+    bool start_deferred = false;
+    // R21: members, this one included, that have announced a planned stop of their server.
     node_set shutting_down{};
     // It is starting and waits for WAL that no upstream sends, as after a rewind.
     bool wants_upstream = false;

@@ -50,6 +50,7 @@ public:
     void renew_token() { token_ = out_.random(); }
     void disarm_for_good();
     void when_disarmed(std::uint64_t after, action a);
+    [[nodiscard]] bool withholds_actions() const { return !gated_.empty(); }
 
     // Precondition: this node does not lead.
     void settle(server_state server);

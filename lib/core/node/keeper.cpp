@@ -150,7 +150,7 @@ void keeper::time_passes() {
             if (others_.pause_forbids(*durable_.accepted)) return;
             if ((postgres_.stays_down() || server_.lacks) && others_.leader_to_follow() == 0)
                 return;
-            if (postgres_.is_left_to_person()) return;
+            if (postgres_.is_left_to_person() || server_.start_deferred) return;
             if (const auto lacks = lacks_for_good()) {
                 if (!leaving_.is_ending()) clone_only(*durable_.state(), *lacks);
                 return;
@@ -199,12 +199,12 @@ void keeper::finish_leaving() {
     if (!leaving_.is_asked() || standing_.leads() || postgres_.is_busy()) return;
     const bool down = server_.state == server_state::stopped;
     const bool unseen = server_.state == server_state::unknown;
-    const bool quiet = config_.role != node_role::data || !durable_.in_cluster() ||
-                       !durable_.accepted || durable_.has_left() ||
-                       server_.state == server_state::standby ||
-                       (down && (leaving_.host_ends() || start_failures_ > 0 || server_.lacks ||
-                                 identity_.is_copy() || durable_.self() == nullptr)) ||
-                       ((down || unseen) && others_.pause_forbids(*durable_.accepted));
+    const bool quiet =
+        config_.role != node_role::data || !durable_.in_cluster() || !durable_.accepted ||
+        durable_.has_left() || server_.state == server_state::standby ||
+        (down && (leaving_.host_ends() || start_failures_ > 0 || server_.lacks ||
+                  server_.start_deferred || identity_.is_copy() || durable_.self() == nullptr)) ||
+        ((down || unseen) && others_.pause_forbids(*durable_.accepted));
     if (quiet) leaving_.leave();
 }
 

@@ -54,6 +54,7 @@ public:
     void write_at_leisure() { changed_ = true; }
     [[nodiscard]] bool is_durable(std::uint64_t sequence) const { return sequence <= on_disk_; }
     [[nodiscard]] std::uint64_t last_write() const { return sequence_; }
+    [[nodiscard]] bool withholds_actions() const { return !waiting_.empty(); }
     [[nodiscard]] bool disk_ok() const { return disk_ok_; }
     // A write has neither succeeded nor failed for longer than any election waits.
     [[nodiscard]] bool disk_hangs() const;

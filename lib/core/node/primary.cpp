@@ -132,7 +132,8 @@ void primary::await_answer() {
     const duration waited = now_ - unknown_since_;
     if (waited < patience) return;
     // R42: killing a shutdown that advances would only add a crash recovery to the outage.
-    if (now_ - advanced_at_ < patience && !has_alternative_within(waited)) return;
+    const bool planned = server_.shutting_down.contains(config_.id);
+    if (now_ - advanced_at_ < patience && (planned || !has_alternative_within(waited))) return;
     reign_.stop("its PostgreSQL does not answer" +
                     (server_.reason.empty() ? std::string() : ": " + server_.reason),
                 now_);

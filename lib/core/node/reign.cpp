@@ -126,10 +126,13 @@ void reign::end(std::string why, node_id successor, std::optional<wal_position> 
     guard_.renew_token();
     const auto written = out_.write();
     guard_.disarm_for_good();
+    // R36: after a planned stop the standbys wait for this server if they lack WAL.
+    const bool returns =
+        host_ends_ || (successor == 0 && server_.shutting_down.contains(config_.id));
     for (const node_id id : voters)
         if (id != config_.id)
-            guard_.when_disarmed(
-                written, send{id, {}, release{closed, successor, wal_end, why, host_ends_}});
+            guard_.when_disarmed(written,
+                                 send{id, {}, release{closed, successor, wal_end, why, returns}});
     for (const auto& request : waiting_)
         out_.put(reply{request.request, error{errc::unreachable, "the leader stepped down", why}});
     waiting_.clear();

@@ -46,6 +46,7 @@ std::optional<std::string> switchover::why_not_successor(node_id to) const {
     if (m->role != node_role::data) return "it is a witness";
     if (m->priority <= 0) return "its priority is 0";
     if (m->leaving) return "it is being removed";
+    if (server_.shutting_down.contains(to)) return "its PostgreSQL is about to be stopped";
     if (!rounds_.answered_lately(to)) return "it does not answer";
     if (!rounds_.data_counts(to)) return "its data was replaced and has not been admitted again";
     if (agreed.sync && !agreed.sync->members.contains(to))

@@ -31,6 +31,8 @@ using wal_giver = std::function<task<result<std::string>>(wal_position from, dur
 // The slot that an upstream keeps for a node: "repld_<id>".
 [[nodiscard]] std::string slot_name(node_id id);
 
+class start_gate;
+
 class local_server {
 public:
     local_server(asio::any_io_executor executor, server_settings settings);
@@ -88,6 +90,8 @@ public:
     // the last progress of the shutdown; walsenders that hold it up are ended. Errors: timed_out
     // (the server was told to stop and may still do it), io.
     [[nodiscard]] task<result<void>> stop(stop_mode mode, duration limit);
+    // Keeps starts away from a server that systemd or the package manager is working on.
+    [[nodiscard]] start_gate& gate();
     // Makes the next start the second half of a restart: it uses the service command for that, if
     // there is one. The server is stopped by then, so its files decide its role.
     void start_by_restart();

@@ -12,6 +12,7 @@ repld_unit(postgres
   directory_watch_test.cpp
   foreign_folders_test.cpp
   member_mark_test.cpp
+  package_state_test.cpp
   postmaster_test.cpp
   progress_test.cpp
   proof_of_life_test.cpp
