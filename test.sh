@@ -1,6 +1,6 @@
 #!/bin/bash
 # Builds everything and runs the tests: about half an hour on two cores. From a fresh clone on Debian 12: ./test.sh
-# ./test.sh --all     also other versions of PostgreSQL, the packages, and every scenario of the fault lab in both modes: three hours
+# ./test.sh --all     also other versions of PostgreSQL, all booted hosts, sanitizers, and the whole fault lab in both modes: four hours
 # Other arguments go to ctest, e.g. ./test.sh -L unit
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -26,6 +26,7 @@ ctest --test-dir build/release --output-on-failure -j $((2 * $(nproc))) "$@" || 
 if [ $everything = ON ]; then
     export REPLD_BUILD=$PWD/build/release
     /usr/bin/python3 -B tests/faults/run.py --report build/faults || status=$?
+    tests/tools/sanitize.sh || status=$?
     # Hosts in FIPS mode, with OpenSSL's own module.
     if fips=$(tests/tools/fips_module.sh); then
         (cd tests/integration && LAB_MEMORY=1 LAB_FIPS=$fips /usr/bin/python3 -B -m pytest \
