@@ -70,7 +70,7 @@ struct server_facts {
     std::string login_error;  // why a running server has no `live`
     std::string role = "repld";
     std::string database = "repld";
-    std::string drop_in;  // the text of the missing start-check drop-in; empty: it is installed
+    std::map<std::string, std::string> missing_drop_ins;  // of its unit: file name, text
     bool has_sudo = false;
     std::string sudoers;
 };

@@ -176,16 +176,18 @@ void plan_control(plan& result, const options& given, const host_facts& host) {
                         .owner = "postgres"});
 }
 
-void plan_drop_in(plan& result, const server_facts& pg) {
-    if (pg.drop_in.empty()) return;
+void plan_drop_ins(plan& result, const server_facts& pg) {
+    if (pg.missing_drop_ins.empty()) return;
     const std::filesystem::path directory = fmt::format(
         "/etc/systemd/system/{}.service.d", pg.which.is_debian() ? "postgresql@" : pg.which.unit);
-    change file{.action = change::kind::create_file, .path = directory / "repld.conf"};
-    std::istringstream input(pg.drop_in);
-    for (std::string line; std::getline(input, line);) file.lines.push_back(line);
     result.changes.push_back(
         {.action = change::kind::create_directory, .path = directory, .mode = 0755});
-    result.changes.push_back(std::move(file));
+    for (const auto& [name, text] : pg.missing_drop_ins) {
+        change file{.action = change::kind::create_file, .path = directory / name};
+        std::istringstream input(text);
+        for (std::string line; std::getline(input, line);) file.lines.push_back(line);
+        result.changes.push_back(std::move(file));
+    }
 }
 
 void plan_restart(plan& result, const server_facts& pg, const options& given) {
@@ -238,9 +240,10 @@ void plan_postgres(plan& result, const options& given, const host_facts& host) {
             result.changes.push_back({.action = change::kind::reload_postgres});
     }
     plan_control(result, given, host);
-    plan_drop_in(result, pg);
+    plan_drop_ins(result, pg);
     // Without a package, nobody has told systemd about the installed drop-ins yet.
-    if (!host.config || !pg.drop_in.empty()) add_command(result, {"systemctl", "daemon-reload"});
+    if (!host.config || !pg.missing_drop_ins.empty())
+        add_command(result, {"systemctl", "daemon-reload"});
     if (pg.which.must_create) add_command(result, {"systemctl", "start", pg.which.unit});
     if (stale) plan_restart(result, pg, given);
 }

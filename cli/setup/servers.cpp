@@ -189,23 +189,27 @@ bool starts_at_boot(const server& which) {
     return true;
 }
 
-// Empty if some drop-in of the unit already runs start-check.
-result<std::string> missing_drop_in(const server& which) {
-    for (const char* root : {"/etc", "/usr/lib", "/lib"})
-        for (const std::string& unit : {which.unit, which.unit.substr(0, which.unit.find('@') + 1)})
+// The drop-ins call /usr/bin/replctl, so only an installation below /usr can supply them.
+result<void> find_missing_drop_ins(server_facts& pg) {
+    const std::string& own = pg.which.unit;
+    const fs::path shipped = fmt::format("/usr/share/doc/repld/systemd/{}.service.d",
+                                         pg.which.is_debian() ? "postgresql@" : "postgresql-NN");
+    for (const fs::path& file : sorted_entries(shipped))
+        pg.missing_drop_ins[file.filename()] = content_of(file);
+    bool has_start_check = !pg.missing_drop_ins.empty();
+    for (const char* root : {"/etc", "/usr/lib", "/lib"}) {
+        for (const std::string& unit : {own, own.substr(0, own.find('@') + 1)}) {
             for (const fs::path& file :
-                 sorted_entries(fmt::format("{}/systemd/system/{}.service.d", root, unit)))
-                if (file.extension() == ".conf" &&
-                    content_of(file).find("node start-check") != std::string::npos)
-                    return std::string();
-    // The drop-in calls /usr/bin/replctl, so it is only valid with an installation below /usr.
-    auto text =
-        platform::read_file(fmt::format("/usr/share/doc/repld/systemd/{}.service.d/repld.conf",
-                                        which.is_debian() ? "postgresql@" : "postgresql-NN"),
-                            read_limit);
-    if (text) return text;
+                 sorted_entries(fmt::format("{}/systemd/system/{}.service.d", root, unit))) {
+                pg.missing_drop_ins.erase(file.filename());
+                has_start_check = has_start_check || file.filename() == "repld.conf";
+            }
+        }
+    }
+    if (has_start_check) return {};
     return error{errc::refused, "could not find the drop-in for PostgreSQL's unit",
-                 text.error().message, "Install repld from its package, or with --prefix /usr."};
+                 fmt::format("There is no file in {}.", shipped.string()),
+                 "Install repld from its package, or with --prefix /usr."};
 }
 
 }  // namespace
@@ -231,9 +235,7 @@ result<server_facts> inspect_server(const server& which, const options& given,
         pg.role = conninfo->get("user").value_or(pg.role);
         pg.database = conninfo->get("dbname").value_or(pg.database);
     }
-    auto drop_in = missing_drop_in(which);
-    if (!drop_in) return drop_in.error();
-    pg.drop_in = std::move(*drop_in);
+    if (auto found = find_missing_drop_ins(pg); !found) return found.error();
     pg.unit_active = run_program({"systemctl", "is-active", which.unit}).has_value();
     pg.starts_at_boot = starts_at_boot(which);
     pg.has_sudo = has_program("sudo") && has_program("visudo") && is_present("/etc/sudoers.d");

@@ -1,0 +1,98 @@
+"""The README's quick start as written, the removal that docs/footprint.md describes, and the Ansible playbook."""
+import os
+import re
+import shlex
+import shutil
+import subprocess
+
+import pytest
+
+from booted import PATIENCE, wait_for
+from cluster import CONFIG, PG, UNIT, in_parallel, package, postmaster
+from conftest import REPOSITORY, Lab, with_all
+
+
+def code_block(page, after):
+    """The first fenced block after that text."""
+    with open(os.path.join(REPOSITORY, page), encoding="utf-8") as file:
+        return file.read().split(after)[1].split("```\n")[1]
+
+
+def test_quick_start(new_cluster):
+    hosts = {"w": new_cluster(["w"]).w, "n1": Lab.site.add("n1", 11, "plain"), "n2": Lab.site.add("n2", 12, "plain")}
+    for host in in_parallel([hosts["n1"], hosts["n2"]], lambda host: host.boot()):
+        shutil.copy(package("repld"), host.path("/srv"))
+    steps = [re.fullmatch(r"(\w+)# +(.*?) *(?:#.*)?", line).groups() for line in code_block("README.md", "## Quick start").splitlines()]
+    assert len(steps) <= 12 and steps[-1][1] == "replctl doctor"
+    to_paste = ""
+    for name, command in steps:
+        assert not re.search(r"[;&|]", command), "one command on each line"
+        if "TOKEN" in command:
+            command = command.replace("TOKEN", re.search(r"--token (\S+)", to_paste)[1])
+            assert f"  {command}\n" in to_paste
+        output = hosts[name].run(f"cd /srv; {command}").stdout
+        if command == "replctl cluster token":
+            to_paste = output
+    assert "warning" not in output.lower(), output
+    for name, host in hosts.items():
+        assert host.run("replctl setup --restart" + (" --witness" if name == "w" else "")).stdout == "nothing to change\n"
+
+
+@with_all
+@pytest.mark.parametrize("sudo", [True, False])
+def test_setup_can_be_undone(new_cluster, sudo):
+    n1 = new_cluster(["n1"]).n1
+    if not sudo:
+        n1.run("SUDO_FORCE_REMOVE=yes dpkg --purge sudo")
+    snapshot = r"find /etc -type f,l \( -path '*postgresql*' -o -path '*sudoers*' -o -path '*repld*' \) -printf '%p %u %m ' -exec md5sum {} \; | sort"
+    n1.run("apt-get install /srv/repld*.deb")
+    before = n1.run(snapshot).stdout
+    n1.run("replctl setup --restart; replctl cluster create; replctl node leave; systemctl disable --now repld repld-guard")
+    n1.run(code_block("docs/footprint.md", "## Undoing `replctl setup`").replace("/15/", f"/{PG}/").replace("@15-", f"@{PG}-"))
+    assert n1.run(snapshot).stdout == before
+    n1.reboot()
+    wait_for(lambda: n1.run("psql -Atc 'show listen_addresses'", "postgres", check=False).stdout == "localhost\n", "PostgreSQL starts")
+
+
+@with_all
+@pytest.mark.skipif(not shutil.which("ansible-playbook"), reason="ansible-core is not installed")
+def test_playbook(new_cluster, tmp_path):
+    cluster = new_cluster()
+    in_parallel(cluster.hosts, lambda host: host.run("apt-get install python3"))
+
+    def play():
+        """The hosts that reported a change."""
+        # In place of ssh, whose last two arguments are the host and the command.
+        cases = "".join(f'{host.name}) exec {shlex.join(host.command())} sh -c "${{@: -1}}";;\n' for host in cluster.hosts)
+        ssh = tmp_path / "ssh"
+        ssh.write_text(f'#!/bin/bash\ncase "${{@: -2:1}}" in\n{cases}*) exit 255;;\nesac\n')
+        ssh.chmod(0o755)
+        environment = dict(os.environ, HOME=str(tmp_path), LC_ALL="C.UTF-8", ANSIBLE_SSH_EXECUTABLE=str(ssh), ANSIBLE_SSH_ARGS="",
+                           ANSIBLE_PIPELINING="1", ANSIBLE_SSH_TRANSFER_METHOD="piped", ANSIBLE_PYTHON_INTERPRETER="/usr/bin/python3",
+                           ANSIBLE_HOME=str(tmp_path), ANSIBLE_NOCOLOR="1")
+        done = subprocess.run(["ansible-playbook", "-u", "root", "-i", "inventory.ini", "-e", f"repld_packages={os.environ['REPLD_DEBS']}",
+                               "repld.yml"], cwd=f"{REPOSITORY}/config/ansible", env=environment, stdin=subprocess.DEVNULL,
+                              capture_output=True, text=True, timeout=300 * PATIENCE, check=False)
+        assert done.returncode == 0, done.stdout[-4000:] + done.stderr
+        recap = dict(re.findall(r"^(\w+) +: ok=\d+ +changed=(\d+)", done.stdout, re.M))
+        assert len(recap) == 3
+        return {name for name, changes in recap.items() if changes != "0"}
+
+    assert play() == {"n1", "n2", "w"}
+    assert cluster.wait_healthy() is cluster.n1
+    assert not re.search(r"\b[0-9a-f]{8}-[0-9a-f]{32}\b", cluster.n2.run("journalctl").stdout), "a token was logged"
+    assert play() == set()
+
+    cluster.n1.pull_plug()
+    wait_for(lambda: cluster.primary() is cluster.n2, "the failover")
+    cluster.n1.boot()
+    cluster.wait_healthy()
+    servers = [postmaster(host) for host in cluster.data]
+    assert play() == set()
+    assert [postmaster(host) for host in cluster.data] == servers
+
+    # The first host is rebuilt: it must join, not create a second cluster.
+    cluster.n1.run(f"""replctl node leave; systemctl stop repld repld-guard {UNIT}; rm -r /var/lib/repld /etc/repld/*
+        cp {CONFIG}/pg_hba.conf /srv; pg_dropcluster {PG} main; pg_createcluster {PG} main; cp /srv/pg_hba.conf {CONFIG}""")
+    assert play() == {"n1"}
+    assert cluster.wait_healthy() is cluster.n2
