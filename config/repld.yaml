@@ -1,4 +1,4 @@
-# Settings of one host. Copy to /etc/repld/repld.yaml and edit; "replctl config check" judges it and
+# Settings of one host. "replctl setup" writes /etc/repld/repld.yaml; "replctl config check" validates it and
 # lists the effective values. A commented line shows the default, or an example where it says so.
 # Settings of the whole cluster (lease_duration, max_lag, synchronous, ...) are not set here but
 # with "replctl cluster settings KEY VALUE".
