@@ -89,7 +89,7 @@ install(FILES README.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} FILES_MATCHING PATTERN "*.md")
 install(FILES config/repld.yaml config/haproxy.cfg config/keepalived.conf config/vip-manager
         DESTINATION ${CMAKE_INSTALL_DOCDIR}/config)
-install(DIRECTORY config/prometheus config/grafana DESTINATION ${CMAKE_INSTALL_DOCDIR}/config)
+install(DIRECTORY config/ansible config/prometheus config/grafana DESTINATION ${CMAKE_INSTALL_DOCDIR}/config)
 install(FILES systemd/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/systemd)
 install(DIRECTORY systemd/ DESTINATION lib/systemd/system FILES_MATCHING PATTERN "*.service" PATTERN "*.d" EXCLUDE)
 # It leaves servers alone that repld does not manage, and never makes a unit fail.

@@ -17,6 +17,7 @@ void add_config_commands(CLI::App& root, command& chosen);
 void add_import_commands(CLI::App& root, command& chosen);
 // A command of one word.
 void add_doctor(CLI::App& root, command& chosen);
+void add_setup(CLI::App& root, command& chosen);
 void add_node_check(CLI::App* group, command& chosen);
 void add_node_members(CLI::App* group, command& chosen);
 // `unregister` of the group "standby", "witness" or "primary".

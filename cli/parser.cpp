@@ -217,6 +217,7 @@ void describe(CLI::App& root, typed_command& typed) {
     add_config_commands(root, typed.run);
     add_import_commands(root, typed.run);
     add_doctor(root, typed.run);
+    add_setup(root, typed.run);
     root.footer(
         "Example:\n  replctl cluster show\n\n"
         "Exit codes: 0 done, 1 usage or configuration, 2 refused, 3 not reachable, 4 timed "
