@@ -136,9 +136,12 @@ error invalid_option(const char* option, const std::string& value, const char* h
 }  // namespace
 
 result<void> check_options(const options& given) {
-    if (!consists_of(given.instance, "_-") || given.instance == "repld")
-        return invalid_option("--instance", given.instance,
-                              "Use letters, digits, \"_\" and \"-\", and not \"repld\".");
+    // These two names would collide with repld.yaml and cluster.key of the plain units.
+    if (!consists_of(given.instance, "_-") || given.instance == "repld" ||
+        given.instance == "cluster")
+        return invalid_option(
+            "--instance", given.instance,
+            "Use letters, digits, \"_\" and \"-\", and neither \"repld\" nor \"cluster\".");
     const std::string& address = given.address;
     const bool is_local = address == "localhost" || address == "::1" || address.starts_with("127.");
     if (!consists_of(address, ".:_-") || is_local || std::ranges::count(address, ':') == 1)

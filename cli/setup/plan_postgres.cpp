@@ -236,7 +236,10 @@ void plan_postgres(plan& result, const options& given, const host_facts& host) {
     bool stale = false;
     if (pg.configured) {
         stale = plan_settings(result, pg, host.address);
-        if (plan_hba(result, pg, given.allow) && pg.live)
+        const bool hba_edited = plan_hba(result, pg, given.allow);
+        // repld.yaml is written last: without it, an earlier run may have stopped before its
+        // reload.
+        if (pg.live && (hba_edited || !host.config))
             result.changes.push_back({.action = change::kind::reload_postgres});
     }
     plan_control(result, given, host);

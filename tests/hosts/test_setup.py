@@ -33,7 +33,7 @@ def n1(new_cluster):
     return installed(new_cluster, ["n1"]).n1
 
 
-def setup(host, options=""):
+def run_setup(host, options=""):
     return json.loads(host.run(f"replctl setup --format json {options} 2>/tmp/errors || {{ cat /tmp/errors; false; }}").stdout)
 
 
@@ -52,19 +52,19 @@ def psql(host, query):
 
 def test_restarts_only_when_told_and_repeats_nothing(n1):
     before, pid = files(n1), postmaster(n1)
-    rehearsal = setup(n1, "--dry-run")
-    assert not rehearsal["changed"] and not setup(n1, "--dry-run --restart")["restart_required"] and files(n1) == before
-    first = setup(n1)
+    rehearsal = run_setup(n1, "--dry-run")
+    assert not rehearsal["changed"] and not run_setup(n1, "--dry-run --restart")["restart_required"] and files(n1) == before
+    first = run_setup(n1)
     assert first["changed"] and first["changes"] == rehearsal["changes"] and first["restart_required"]
-    after, second = files(n1), setup(n1)
+    after, second = files(n1), run_setup(n1)
     assert not second["changed"] and second["restart_required"] and postmaster(n1) == pid
 
     n1.run(f"echo 'shared_bufers = 1GB' > {CONFIG}/conf.d/typo.conf")
     fails(n1, "--restart", 25, "typo.conf:1")
     assert postmaster(n1) == pid, "it would not have started again"
     n1.run(f"rm {CONFIG}/conf.d/typo.conf")
-    assert [change["target"] for change in setup(n1, "--restart")["changes"]] == [f"systemctl restart {UNIT}"]
-    assert psql(n1, "show listen_addresses") == "*" and not setup(n1, "--restart")["changed"] and files(n1) == after
+    assert [change["target"] for change in run_setup(n1, "--restart")["changes"]] == [f"systemctl restart {UNIT}"]
+    assert psql(n1, "show listen_addresses") == "*" and not run_setup(n1, "--restart")["changed"] and files(n1) == after
 
     n1.run(f"sudo -l /usr/bin/systemctl start postgresql@{int(PG) + 2}-main", "postgres")
     assert n1.run(f"sudo -nl /usr/bin/systemctl stop {UNIT} dbus", "postgres", check=False).returncode != 0
@@ -85,7 +85,8 @@ def test_bad_and_ambiguous_input_changes_nothing(n1):
     fails(n1, f"--postgres {DATA}", 2, "--address 10.0.0.11", "--address 172.18.0.1")
     for options, word in {"--address 127.0.0.1": "--address", "--address 10.0.0.11:7432": "--address", "--address 0.0.0.0": "advertise",
                           "--address n1 --name 'a b'": "name", "--allow 10.1.0.0": "CIDR", "--allow '10.1.0.0/8 trust #'": "CIDR",
-                          "--instance ../x": "--instance", "--config /srv/x.yaml": "/srv/x.yaml"}.items():
+                          "--instance ../x": "--instance", "--instance cluster": "--instance",
+                          "--config /srv/x.yaml": "/srv/x.yaml"}.items():
         fails(n1, f"--postgres {UNIT} {options}", 1, word)
     assert files(n1) == before
 
@@ -107,7 +108,7 @@ def test_the_operators_files_and_settings_are_kept(n1):
     n1.run(f"""sed -i "s/^listen_addresses = 'localhost'/listen_addresses = '10.0.0.11'/" {CONFIG}/postgresql.conf
         sed -i /samenet/d {CONFIG}/rules; echo '# edited' >> {YAML}; replctl cluster create""")
     before, pid = files(n1), postmaster(n1)
-    again = setup(n1, "--restart")
+    again = run_setup(n1, "--restart")
     assert again["restart_required"] and not again["changed"] and files(n1) == before
     assert postmaster(n1) == pid, "a member is restarted through its daemon"
 
@@ -127,8 +128,8 @@ def test_a_standby_without_a_cluster_or_sudo(new_cluster):
     cluster.n2.run(f"pg_dropcluster --stop {PG} main; SUDO_FORCE_REMOVE=yes dpkg --purge sudo")
     fails(cluster.w, "", 2, "--witness")
     for host, options in ((cluster.n1, "--restart"), (cluster.n2, ""), (cluster.w, "--witness")):
-        setup(host, options)
-        assert not setup(host, options)["changed"]
+        run_setup(host, options)
+        assert not run_setup(host, options)["changed"]
     cluster.n1.run("replctl cluster create")
     cluster.join(cluster.n2)
     cluster.join(cluster.w)
@@ -145,7 +146,7 @@ def test_pgdg_layout(new_cluster):
         echo 'host all postgres 10.0.0.1/32 trust' >> /var/lib/pgsql/{PG}/data/pg_hba.conf""", "postgres")
     cluster.n1.run(f"systemctl enable --now postgresql-{PG}")
     for host in cluster.hosts:
-        setup(host, "--restart")
+        run_setup(host, "--restart")
         assert "start-check" in host.run(f"systemctl cat postgresql-{PG}").stdout
     cluster.n1.run("replctl cluster create")
     cluster.join(cluster.n2)
@@ -153,17 +154,17 @@ def test_pgdg_layout(new_cluster):
     assert cluster.wait_healthy() is cluster.n2
     for host in cluster.hosts:
         host.run(f"systemctl is-active postgresql-{PG}")
-        assert not setup(host, "--restart")["changed"]
+        assert not run_setup(host, "--restart")["changed"]
 
 
 def test_a_second_instance(n1):
-    setup(n1, "--restart")
+    run_setup(n1, "--restart")
     n1.run(f"replctl cluster create; pg_createcluster --start {PG} shop -- --no-sync")
     fails(n1, f"--postgres {PG}-shop", 2, "--instance")
     fails(n1, f"--instance shop --postgres {PG}-main", 2, "already managed")
     fails(n1, "--instance shop --port 7432", 2, "already used")
-    setup(n1, "--instance shop --restart")
-    assert not setup(n1, "--instance shop")["changed"] and not setup(n1)["changed"]
+    run_setup(n1, "--instance shop --restart")
+    assert not run_setup(n1, "--instance shop")["changed"] and not run_setup(n1)["changed"]
     assert "10.0.0.11:7433" in n1.read("/etc/repld/shop.yaml")
     n1.run("replctl -f /etc/repld/shop.yaml cluster create --name shop; replctl -f /etc/repld/shop.yaml cluster show; replctl cluster show")
     assert sql(n1, "select pg_is_in_recovery()") == [(False,)]
