@@ -1,6 +1,6 @@
 #include "server/login_trial.hpp"
 
-#include "postgres/client/not_up.hpp"
+#include "postgres/client/connection.hpp"
 
 namespace repld {
 

@@ -1,7 +1,7 @@
 #include "server/missing_wal.hpp"
 
 #include "async/spawn.hpp"
-#include "postgres/rewind/rewind_missing.hpp"
+#include "postgres/rewind/rewind_fetch.hpp"
 
 namespace repld {
 

@@ -1,7 +1,7 @@
 #include "server/server_sessions.hpp"
 
 #include "platform/boottime.hpp"
-#include "postgres/client/not_up.hpp"
+#include "postgres/client/connection.hpp"
 
 namespace repld {
 

@@ -6,6 +6,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <type_traits>
 #include <utility>
 
 #include "async/asio.hpp"
@@ -14,6 +15,17 @@
 #include "core/time.hpp"
 
 namespace repld::async {
+
+// The call `function(arguments...)` as work for a disk_worker. It owns copies of the arguments.
+// Unlike a lambda with captures, which g++ 12 destroys twice, it may be written inside a co_await
+// expression: co_await disk.run(job(remove_file_durably, path), limit).
+template <class Function, class... Arguments>
+[[nodiscard]] auto job(Function function, Arguments&&... arguments) {
+    using outcome = std::invoke_result_t<const Function&, const std::decay_t<Arguments>&...>;
+    return std::function<outcome()>([function, ... owned = std::forward<Arguments>(arguments)] {
+        return std::invoke(function, owned...);
+    });
+}
 
 // One piece of work at a time, first in, first out. The last writes of a fence must come after all
 // work of the tasks that were cancelled for it: a `promote` file written after the fence would
@@ -46,8 +58,8 @@ public:
         const auto answered = std::make_shared<asio::steady_timer>(executor, limit);
         const caller<T> waits(shared);
         ++*pending_;
-        std::function<void()> job = [shared, executor, count = pending_, held = std::move(work),
-                                     timer = std::weak_ptr(answered)] {
+        std::function<void()> queued = [shared, executor, count = pending_, held = std::move(work),
+                                        timer = std::weak_ptr(answered)] {
             std::optional<result<T>> answer;
             if (!shared->is_abandoned()) answer.emplace(held());
             --*count;
@@ -59,7 +71,7 @@ public:
                 if (const auto waiting = timer.lock()) waiting->cancel();
             });
         };
-        post(std::move(job));
+        post(std::move(queued));
         co_await answered->async_wait(as_result);
         if (auto answer = shared->take()) co_return std::move(*answer);
         co_return error{errc::timed_out, "could not finish work on the disk in time"};

@@ -95,7 +95,7 @@ task<result<std::vector<repmgr_node>>> read_table(std::string conninfo, duration
     if (!opened) co_return opened.error();
     const auto rows = co_await (*opened)->query(nodes_query, {}, limit);
     if (!rows) {
-        const auto state = (*opened)->last_sqlstate();
+        const std::string& state = rows.error().sqlstate;
         if (state == "42P01" || state == "42703" || state == "3F000")
             co_return error{errc::configuration,
                             "the database has no table repmgr.nodes of repmgr 4.0 or newer",

@@ -1,24 +1,124 @@
 #include "postgres/client/connection.hpp"
 
-#include <algorithm>
+#include <libpq-fe.h>
+#include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <string>
+#include <system_error>
+#include <thread>
+
+#include "async/asio.hpp"
 #include "logging/redact.hpp"
-#include "postgres/client/cancel.hpp"
-#include "postgres/client/connection_state.hpp"
+#include "platform/os_error.hpp"
+#include "platform/signals_blocked.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/pq.hpp"
 #include "postgres/client/resolve.hpp"
 #include "postgres/client/session_settings.hpp"
 
 namespace repld::postgres {
+
+// Cancelling a statement that ran out of time.
+
+// Asks the server, on a separate connection, to cancel the statement that `connection` runs.
+// PQcancel blocks, for minutes when the host drops packets, so it runs on a detached thread. At
+// most four run at a time; a request above that is dropped. There is no guarantee: the statement
+// may have ended, or the request may never arrive.
+void cancel_in_background(PGconn* connection) noexcept;
+
+// The inside of a connection: handle, registered socket, and the time limit of the current
+// operation.
+
+enum class readiness { readable, writable, either };
+enum class wait_outcome { ready, limit_passed, given_up };
+
+struct connection_state {
+    explicit connection_state(const asio::any_io_executor& executor)
+        : socket(executor), timer(executor) {}
+    ~connection_state() { close(); }
+    connection_state(const connection_state&) = delete;
+    connection_state& operator=(const connection_state&) = delete;
+
+    // Registers libpq's socket, which may have changed. Error: io.
+    result<void> watch_socket();
+    // libpq closes the descriptor. By then the loop must not know it any more.
+    void forget_socket() noexcept;
+    // Breaks the connection for good.
+    void close() noexcept;
+    task<wait_outcome> wait(readiness what);
+    void add_notice(std::string text);
+
+    pq::connection_handle pg{};
+    asio::posix::stream_descriptor socket;
+    asio::steady_timer timer;
+    std::string where{};  // for people
+    std::deque<std::string> notices{};
+    int version = 0;  // kept: they are also asked for after the end
+    int backend_pid = 0;
+    bool busy = false;
+    bool limit_passed = false;
+    std::uint64_t operation = 0;  // a timer of an earlier one does nothing
+};
+
+// One operation: takes the connection, starts the limit, and returns the connection at the end of
+// the scope. An operation that is not marked as complete by then (an error, a destroyed coroutine)
+// breaks the connection, because the server's next answer is unknown.
+class operation_scope {
+public:
+    operation_scope(std::shared_ptr<connection_state> s,
+                    std::chrono::steady_clock::time_point deadline);
+    ~operation_scope();
+    operation_scope(const operation_scope&) = delete;
+    operation_scope& operator=(const operation_scope&) = delete;
+
+    void complete() noexcept { complete_ = true; }
+
+private:
+    std::shared_ptr<connection_state> state_;
+    bool complete_ = false;
+};
+
+// A limit above a year is cut to a year, so that adding it to a clock cannot overflow.
+[[nodiscard]] std::chrono::steady_clock::time_point deadline_after(duration limit);
+
 namespace {
+
+constexpr int threads_max = 4;
+
+struct free_cancel {
+    void operator()(PGcancel* c) const noexcept { PQfreeCancel(c); }
+};
+
+// Never destroyed: the detached threads may outlive main's statics.
+std::atomic<int>& running() noexcept {
+    static constinit std::atomic<int> count{0};
+    return count;
+}
+
+constexpr std::size_t notices_max = 32;
+
+task<boost::system::error_code> wait_either(asio::posix::stream_descriptor& socket) {
+    using namespace asio::experimental::awaitable_operators;
+    using descriptor = asio::posix::stream_descriptor;
+    auto first = co_await (socket.async_wait(descriptor::wait_read, as_result) ||
+                           socket.async_wait(descriptor::wait_write, as_result));
+    co_return first.index() == 0 ? std::get<0>(std::get<0>(first))
+                                 : std::get<0>(std::get<1>(first));
+}
 
 constexpr std::size_t answer_bytes_max = 32UL * 1024 * 1024;
 constexpr std::string_view sqlstate_cancelled = "57014";
 
 std::string place(const conninfo& c) {
     std::string text =
-        "\"" + c.get("host").value_or(c.get("hostaddr").value_or("local socket")) + "\"";
+        fmt::format(R"("{}")", c.get("host").value_or(c.get("hostaddr").value_or("local socket")));
     if (const auto port = c.get("port")) text += " port " + *port;
     return text;
 }
@@ -100,7 +200,7 @@ private:
             bytes_ += row.size() * sizeof(row_set::value);
             if (bytes_ > answer_bytes_max) {
                 return error{errc::protocol, "answer of PostgreSQL is too large",
-                             "More than " + std::to_string(answer_bytes_max) + " bytes."};
+                             fmt::format("More than {} bytes.", answer_bytes_max)};
             }
         }
         return {};
@@ -231,6 +331,89 @@ task<result<void>> log_in(std::shared_ptr<connection_state> s, conninfo target,
 
 }  // namespace
 
+void cancel_in_background(PGconn* connection) noexcept {
+    // Copies the address and the key: the connection may be closed while the thread works.
+    std::unique_ptr<PGcancel, free_cancel> request(PQgetCancel(connection));
+    if (!request) return;
+    if (running().fetch_add(1) >= threads_max) {
+        running().fetch_sub(1);
+        return;
+    }
+    try {
+        const platform::signals_blocked blocked;
+        std::thread([r = std::move(request)] {
+            std::array<char, 256> message{};
+            static_cast<void>(PQcancel(r.get(), message.data(), static_cast<int>(message.size())));
+            running().fetch_sub(1);
+        }).detach();
+    } catch (const std::exception&) {
+        running().fetch_sub(1);  // no thread could be started: the statement goes on
+    }
+}
+
+std::chrono::steady_clock::time_point deadline_after(duration limit) {
+    constexpr duration longest = std::chrono::hours(24 * 365);
+    return std::chrono::steady_clock::now() + std::clamp(limit, duration::zero(), longest);
+}
+
+result<void> connection_state::watch_socket() {
+    forget_socket();
+    boost::system::error_code failed;
+    socket.assign(PQsocket(pg.get()), failed);
+    if (failed) return platform::os_error("could not watch a socket", failed.value());
+    return {};
+}
+
+void connection_state::forget_socket() noexcept {
+    if (socket.is_open()) static_cast<void>(socket.release());
+}
+
+void connection_state::close() noexcept {
+    forget_socket();
+    pg.reset();
+}
+
+task<wait_outcome> connection_state::wait(readiness what) {
+    using descriptor = asio::posix::stream_descriptor;
+    if (limit_passed) co_return wait_outcome::limit_passed;
+    boost::system::error_code failed;
+    if (what == readiness::either) {
+        failed = co_await wait_either(socket);
+    } else {
+        const auto direction =
+            what == readiness::readable ? descriptor::wait_read : descriptor::wait_write;
+        std::tie(failed) = co_await socket.async_wait(direction, as_result);
+    }
+    if (!failed) co_return wait_outcome::ready;
+    co_return limit_passed ? wait_outcome::limit_passed : wait_outcome::given_up;
+}
+
+void connection_state::add_notice(std::string text) {
+    if (notices.size() == notices_max) notices.pop_front();
+    notices.push_back(std::move(text));
+}
+
+operation_scope::operation_scope(std::shared_ptr<connection_state> s,
+                                 std::chrono::steady_clock::time_point deadline)
+    : state_(std::move(s)) {
+    state_->busy = true;
+    state_->limit_passed = false;
+    state_->timer.expires_at(deadline);
+    state_->timer.async_wait([s = state_, mine = ++state_->operation](boost::system::error_code e) {
+        if (e || s->operation != mine) return;
+        s->limit_passed = true;
+        boost::system::error_code ignored;
+        s->socket.cancel(ignored);
+    });
+}
+
+operation_scope::~operation_scope() {
+    state_->busy = false;
+    ++state_->operation;
+    state_->timer.cancel();
+    if (!complete_) state_->close();
+}
+
 connection::connection(std::shared_ptr<connection_state> s) : state_(std::move(s)) {}
 
 connection::~connection() {
@@ -261,7 +444,7 @@ task<result<std::unique_ptr<connection>>> connection::open(std::string conninfo_
         auto done = co_await opened->query_simple(session_settings(s->version),
                                                   deadline - std::chrono::steady_clock::now());
         if (done) break;
-        if (sqlstate_of(done.error()) != sqlstate_cancelled || !opened->usable())
+        if (done.error().sqlstate != sqlstate_cancelled || !opened->usable())
             co_return std::move(done).error();
     }
     co_return opened;
@@ -273,9 +456,9 @@ task<result<row_set>> connection::run(std::shared_ptr<connection_state> s, std::
     if (s->busy) {
         co_return error{errc::internal, "a query runs on this PostgreSQL connection already"};
     }
-    s->sqlstate.clear();
     if (!s->pg || PQstatus(s->pg.get()) != CONNECTION_OK) {
-        co_return error{errc::unreachable, "connection to PostgreSQL at " + s->where + " is gone"};
+        co_return error{errc::unreachable,
+                        fmt::format("connection to PostgreSQL at {} is gone", s->where)};
     }
     if (has_zero_byte(sql, parameters)) {
         co_return error{errc::internal, "a query or parameter contains a zero byte"};
@@ -296,7 +479,6 @@ task<result<row_set>> connection::run(std::shared_ptr<connection_state> s, std::
     if (!done && !server_spoke) co_return std::move(done).error();
     if (done && PQstatus(s->pg.get()) == CONNECTION_OK) scope.complete();
     auto outcome = std::move(answer).finish();
-    if (!outcome) s->sqlstate = sqlstate_of(outcome.error());
     co_return outcome;
 }
 
@@ -320,10 +502,6 @@ int connection::server_version() const noexcept {
 
 int connection::backend_pid() const noexcept {
     return state_->backend_pid;
-}
-
-std::string_view connection::last_sqlstate() const noexcept {
-    return state_->sqlstate;
 }
 
 std::vector<std::string> connection::take_notices() {

@@ -51,9 +51,6 @@ public:
     [[nodiscard]] bool usable() const noexcept;
     [[nodiscard]] int server_version() const noexcept;  // 150004; 0 when not known
     [[nodiscard]] int backend_pid() const noexcept;     // on the server's host
-    // The SQLSTATE of the last query() that failed with errc::postgres; "" otherwise. Valid until
-    // the next query.
-    [[nodiscard]] std::string_view last_sqlstate() const noexcept;
     // Texts of notices since the last call, oldest first, at most 32 kept.
     [[nodiscard]] std::vector<std::string> take_notices();
 
@@ -66,8 +63,14 @@ private:
         state_;  // shared with handlers of the loop that may still be queued
 };
 
-// The SQLSTATE of an error of this adapter, else "". It is at the end of the detail.
-[[nodiscard]] std::string_view sqlstate_of(const error& e) noexcept;
+// Empty unless the server has reported the error.
+[[nodiscard]] inline std::string_view sqlstate_of(const error& e) noexcept {
+    return e.sqlstate;
+}
+
+// True if the server starts, stops, or recovers from a crash (57P03, cannot_connect_now). That says
+// nothing about its settings or its sessions.
+[[nodiscard]] bool is_not_up(const error& e) noexcept;
 
 // True if a login failed because the password was wrong or missing (28P01).
 [[nodiscard]] bool is_wrong_password(const error& e) noexcept;

@@ -1,5 +1,7 @@
 #include "postgres/client/pq.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <cctype>
 
@@ -9,7 +11,6 @@
 namespace repld::postgres {
 namespace {
 
-constexpr std::string_view state_open = "(SQLSTATE ";
 constexpr std::size_t state_length = 5;
 constexpr const char* state_no_password = "28P01";
 
@@ -29,7 +30,8 @@ std::string one_text(std::string_view text) {
 void add_sqlstate(error& e, std::string_view sqlstate) {
     if (sqlstate.empty()) return;
     if (!e.detail.empty()) e.detail += " ";
-    e.detail += std::string(state_open) + std::string(sqlstate) + ")";
+    e.detail += fmt::format("(SQLSTATE {})", sqlstate);
+    e.sqlstate = sqlstate;
 }
 
 std::string field(const PGresult* r, int code) {
@@ -66,17 +68,12 @@ std::string take_sqlstate(std::string& text) {
 
 }  // namespace
 
-std::string_view sqlstate_of(const error& e) noexcept {
-    constexpr std::size_t length = state_open.size() + state_length + 1;
-    const std::string_view detail = e.detail;
-    if (detail.size() < length || !detail.ends_with(')')) return {};
-    const auto tail = detail.substr(detail.size() - length);
-    if (!tail.starts_with(state_open)) return {};
-    return tail.substr(state_open.size(), state_length);
+bool is_wrong_password(const error& e) noexcept {
+    return e.sqlstate == state_no_password;
 }
 
-bool is_wrong_password(const error& e) noexcept {
-    return sqlstate_of(e) == state_no_password;
+bool is_not_up(const error& e) noexcept {
+    return e.sqlstate == "57P03";
 }
 
 std::string quote_literal(std::string_view text) {

@@ -1,8 +1,12 @@
 #include "postgres/clone/clone.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
+#include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "postgres/clone/clone_backup.hpp"
 #include "postgres/clone/clone_config.hpp"
+#include "postgres/clone/clone_swap.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/data_mode.hpp"
@@ -32,9 +36,9 @@ result<void> check_target(const fs::path& data_directory) {
     auto living = living_server_processes(data_directory);
     if (!living) return std::move(living).error();
     if (living->empty()) return {};
-    return error{errc::refused, "cannot clone while PostgreSQL runs",
-                 "Process " + std::to_string(living->front().pid) + " works in \"" +
-                     data_directory.string() + "\"."};
+    return error{
+        errc::refused, "cannot clone while PostgreSQL runs",
+        fmt::format(R"(Process {} works in "{}".)", living->front().pid, data_directory.string())};
 }
 
 // The command chooses where it restores tablespaces, and repld cannot move them afterwards.
@@ -75,9 +79,9 @@ result<copy_target> prepare_target(const fs::path& data_directory, const clone_s
     const auto room = fs::space(out.place, failed);
     if (!failed && options.command.empty() && room.available < source.bytes)
         return error{errc::refused, "there is no room for a copy beside the data directory",
-                     "The source has " + rounded_size(source.bytes) + ", and " +
-                         rounded_size(room.available) + " are free in \"" +
-                         out.place.parent_path().string() + "\"."};
+                     fmt::format(R"(The source has {}, and {} are free in "{}".)",
+                                 rounded_size(source.bytes), rounded_size(room.available),
+                                 out.place.parent_path().string())};
     if (!options.command.empty()) return out;
     auto spaces = stage_tablespaces(source, options.tablespaces, data_directory,
                                     replaces_own(data_directory, source, options));
@@ -100,17 +104,14 @@ task<result<void>> fill(clone_options options, std::string source_conninfo, clon
         request.disk = options.disk;
         auto restored = co_await restore_by_command(std::move(request));
         if (!restored || to.wal.empty()) co_return restored;
-        std::function<result<void>()> move = [place = to.place, wal = to.wal] {
-            return move_wal_out(place, wal);
-        };
-        co_return co_await options.disk(std::move(move), unobserved_limit);
+        co_return co_await options.disk(async::job(move_wal_out, to.place, to.wal),
+                                        unobserved_limit);
     }
     const fs::path place = to.place;
     const auto copied =
         co_await copy_by_backup(options, std::move(source_conninfo), std::move(to), options.limit);
     if (!copied) co_return copied;
-    std::function<result<void>()> tidy = [place] { return remove_copied_leftovers(place); };
-    co_return co_await options.disk(std::move(tidy), finish_limit);
+    co_return co_await options.disk(async::job(remove_copied_leftovers, place), finish_limit);
 }
 
 // The restored restore_command. The restore tool has put the folder into it in which it was
@@ -242,20 +243,7 @@ result<void> saved_and_finished(const fs::path& data_directory, const clone_opti
     if (!done) return done;
     const auto swap = plan_clone_swap(data_directory, copy.tablespaces);
     if (!swap) return swap.error();
-    done = set_old_aside(*swap);
-    // Before the new data is where a server starts: both have the same files.
-    if (done && copy.seeded) done = lock_old_data(swap->old);
-    if (done) done = install(*swap);
-    if (done) return finish_clone_swap(*swap);
-    auto back = roll_back(*swap);
-    if (back && copy.seeded) back = unlock_old_data(swap->live);
-    if (back) return done;
-    error e = done.error();
-    e.detail += " The old directory is \"" + swap->old.string() + "\" now.";
-    if (copy.seeded)
-        e.detail +=
-            " If the old data have no global/pg_control, it is global/pg_control.old there.";
-    return e;
+    return run_clone_swap({*swap, copy.seeded != nullptr});
 }
 
 // Its tables are links.
@@ -270,8 +258,8 @@ task<std::shared_ptr<wal_reservation>> reserve(clone_options options, std::strin
     auto begun = co_await wal_reservation::begin(options.upstream_conninfo, std::move(source));
     if (begun) co_return std::move(*begun);
     if (options.on_warning)
-        options.on_warning("could not keep the WAL that the copy will need: " +
-                           begun.error().message + " " + begun.error().detail);
+        options.on_warning(fmt::format("could not keep the WAL that the copy will need: {} {}",
+                                       begun.error().message, begun.error().detail));
     co_return nullptr;
 }
 
@@ -295,8 +283,8 @@ task<result<finished_copy>> copy_beside(std::string source_conninfo, fs::path da
         options.bin_directory = others = *found;
     } else if (*programs != source->major) {
         co_return error{errc::refused, "cannot clone a server of another major version",
-                        "The source is PostgreSQL " + std::to_string(source->major) +
-                            ", the programs here are " + std::to_string(*programs) + "."};
+                        fmt::format("The source is PostgreSQL {}, the programs here are {}.",
+                                    source->major, *programs)};
     }
     if (options.seed) needs_no_room(*source);
     const auto to = std::make_shared<copy_target>();
@@ -346,7 +334,7 @@ task<result<finished_copy>> copy_beside(std::string source_conninfo, fs::path da
         return clear_clone_place(data_directory);
     };
     const auto tidied = co_await options.disk(std::move(tidy), finish_limit);
-    if (!tidied) why.detail += " Half a clone is left: " + tidied.error().message + ".";
+    if (!tidied) why.detail += fmt::format(" Half a clone is left: {}.", tidied.error().message);
     co_return why;
 }
 
@@ -376,23 +364,16 @@ task<result<void>> put_in_place(finished_copy copy, fs::path data_directory,
 }
 
 task<result<void>> drop_copy(fs::path data_directory, disk_runner disk) {
-    std::function<result<void>()> work = [data_directory] {
-        return clear_clone_place(data_directory);
-    };
-    co_return co_await disk(std::move(work), finish_limit);
+    co_return co_await disk(async::job(clear_clone_place, data_directory), finish_limit);
 }
 
 task<result<void>> sweep_copy(fs::path data_directory, disk_runner disk) {
-    std::function<result<void>()> work = [data_directory] {
-        return sweep_clone_place(data_directory);
-    };
-    co_return co_await disk(std::move(work), finish_limit);
+    co_return co_await disk(async::job(sweep_clone_place, data_directory), finish_limit);
 }
 
 task<result<void>> clone(std::string source_conninfo, fs::path data_directory,
                          clone_options options) {
-    std::function<result<void>()> check = [data_directory] { return check_target(data_directory); };
-    auto free = co_await options.disk(std::move(check), finish_limit);
+    auto free = co_await options.disk(async::job(check_target, data_directory), finish_limit);
     if (!free) co_return free;
     auto copy = co_await copy_beside(std::move(source_conninfo), data_directory, options);
     if (!copy) co_return std::move(copy).error();
@@ -401,7 +382,7 @@ task<result<void>> clone(std::string source_conninfo, fs::path data_directory,
     const auto tidied = co_await drop_copy(data_directory, options.disk);
     if (!tidied) {
         error e = std::move(done).error();
-        e.detail += " A clone is left: " + tidied.error().message + ".";
+        e.detail += fmt::format(" A clone is left: {}.", tidied.error().message);
         co_return e;
     }
     co_return done;

@@ -89,8 +89,8 @@ struct finished_copy {
 // Renames the copy to the data directory, with the kept configuration, standby.signal and no
 // upstream. A data directory that is not empty is set aside as "<data_directory>.repld-old-<n>",
 // never removed. Precondition: no server runs on the data directory. Errors: refused (a server
-// runs), timed_out, io. After an error the data directory is as before. If the error came between
-// two renames, it is set aside, and the text says where.
+// runs), timed_out, io. After an error the data directory is as before, unless the text says
+// where it is (clone_swap.hpp).
 [[nodiscard]] task<result<void>> put_in_place(finished_copy copy,
                                               std::filesystem::path data_directory,
                                               clone_options options);

@@ -12,6 +12,7 @@
 #include "platform/os_error.hpp"
 #include "platform/paths.hpp"
 #include "postgres/clone/clone_config.hpp"
+#include "postgres/clone/clone_swap.hpp"
 #include "postgres/format/data_mode.hpp"
 #include "postgres/server/postmaster.hpp"
 
@@ -166,6 +167,7 @@ fs::path staged_wal(const fs::path& data_directory) {
 }
 
 result<void> make_clone_place(const fs::path& data_directory, const std::string& command) {
+    if (auto resumed = resume_clone_swap(data_directory); !resumed) return resumed;
     if (const auto vacant = is_vacant(data_directory);
         !vacant && vacant.error().code == errc::refused)
         return vacant.error();
@@ -179,6 +181,7 @@ result<void> make_clone_place(const fs::path& data_directory, const std::string&
 }
 
 result<void> clear_clone_place(const fs::path& data_directory) {
+    if (auto resumed = resume_clone_swap(data_directory); !resumed) return resumed;
     const fs::path staging = clone_place(data_directory);
     const fs::path wal = staged_wal(data_directory);
     if (lies_there(command_file(staging)))
@@ -192,7 +195,8 @@ result<void> clear_clone_place(const fs::path& data_directory) {
 }
 
 result<void> sweep_clone_place(const fs::path& data_directory) {
-    if (lies_there(command_file(clone_place(data_directory)))) return {};
+    if (lies_there(command_file(clone_place(data_directory))))
+        return resume_clone_swap(data_directory);
     return clear_clone_place(data_directory);
 }
 

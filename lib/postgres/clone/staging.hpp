@@ -31,8 +31,8 @@ namespace repld::postgres {
 // directory is a link to a disk that is not mounted), io.
 [[nodiscard]] result<void> make_clone_place(const std::filesystem::path& data_directory,
                                             const std::string& command);
-// Removes a staged clone, finished or not, from all disks. Errors: refused (a process still works
-// there), io.
+// Removes a staged clone, finished or not, from all disks, after resume_clone_swap(). Errors:
+// refused (a process still works there), corrupt, io.
 [[nodiscard]] result<void> clear_clone_place(const std::filesystem::path& data_directory);
 // The same, but the files that a command has restored stay for its next attempt.
 [[nodiscard]] result<void> sweep_clone_place(const std::filesystem::path& data_directory);

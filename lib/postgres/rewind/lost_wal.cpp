@@ -1,9 +1,12 @@
 #include "postgres/rewind/lost_wal.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <memory>
 #include <system_error>
 
+#include "async/disk_worker.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/rewind/rewind_run.hpp"
 #include "postgres/server/server_base.hpp"
@@ -19,13 +22,13 @@ constexpr duration count_limit = std::chrono::seconds(60);
 }  // namespace
 
 std::string describe(const lost_wal& lost) {
-    std::string text = lost.counted
-                           ? "losing " + std::to_string(lost.transactions) + " transactions in " +
-                                 std::to_string(lost.bytes) + " bytes of WAL"
-                           : "losing an unknown number of transactions";
-    if (!lost.aside.empty()) text += "; the WAL is kept in \"" + lost.aside.string() + "\"";
+    std::string text = lost.counted ? fmt::format("losing {} transactions in {} bytes of WAL",
+                                                  lost.transactions, lost.bytes)
+                                    : "losing an unknown number of transactions";
+    if (!lost.aside.empty())
+        text += fmt::format(R"(; the WAL is kept in "{}")", lost.aside.string());
     for (const std::string& name : lost.pruned)
-        text += "; the older copy \"" + name + "\" was removed";
+        text += fmt::format(R"(; the older copy "{}" was removed)", name);
     return text;
 }
 
@@ -43,8 +46,7 @@ task<lost_wal> count_lost_wal(local_server& server, wal_fork fork, timeline_id l
         lsn begin = fork.fork;
         if (t != fork.timeline) {
             // Timelines in between that are not this server's own have no history file here.
-            std::function<result<lsn>()> read = [data, t] { return timeline_begin(data, t); };
-            auto own = co_await server.read_disk(std::move(read), file_limit);
+            auto own = co_await server.read_disk(async::job(timeline_begin, data, t), file_limit);
             if (!own || *own < fork.fork) continue;
             begin = passed_over.value_or(*own);
         }

@@ -3,8 +3,10 @@
 // the copies are put back. The marker goes last.
 #include "postgres/rewind/rewind.hpp"
 
+#include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
+#include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/clone/clone_config.hpp"
@@ -39,7 +41,7 @@ result<void> set_aside(const rewind_plan& p) {
     const fs::space_info space = fs::space(p.data / "pg_wal", failed);
     if (!failed && !p.resumed && space.available < 2 * p.control.wal_segment_size)
         return error{errc::io, "cannot rewind: there is no room in pg_wal",
-                     std::to_string(space.available) + " bytes are free, two segments are needed.",
+                     fmt::format("{} bytes are free, two segments are needed.", space.available),
                      "Nothing was changed. Make room: it is tried again."};
     const fs::path config = rewind_config(p.request.state_directory);
     const bool saved = p.resumed && fs::exists(config, failed);
@@ -54,10 +56,11 @@ result<void> set_aside(const rewind_plan& p) {
     }
     if (!p.resumed)
         if (auto noted = remember_unarchived(p.data, unarchived_list(p)); !noted) return noted;
-    auto marked = write_rewind_marker(p.request.state_directory,
-                                      "rewind of \"" + p.data.string() +
-                                          "\" has begun: rewind it again or clone it, never start "
-                                          "it as it is\n");
+    auto marked = write_rewind_marker(
+        p.request.state_directory,
+        fmt::format(
+            "rewind of \"{}\" has begun: rewind it again or clone it, never start it as it is\n",
+            p.data.string()));
     if (!marked) return marked;
     // pg_rewind stops half-way at a file that it cannot open for writing, such as a read-only key.
     for (const fs::path& name : local_files(p.data).value_or(std::vector<fs::path>()))
@@ -118,8 +121,7 @@ task<result<rewind_report>> rewind(local_server& server, rewind_request request)
     if (!needed) co_return needed.error();
     rewind_report report;
     if (!*needed) {
-        std::function<result<void>()> tidy = [p] { return tidy_up(p); };
-        if (auto tidied = co_await server.on_disk(std::move(tidy), put_back_limit); !tidied)
+        if (auto tidied = co_await server.on_disk(async::job(tidy_up, p), put_back_limit); !tidied)
             co_return std::move(tidied).error();
         report.method = "none";
         report.lost.counted = true;
@@ -135,8 +137,7 @@ task<result<rewind_report>> rewind(local_server& server, rewind_request request)
         if (!saved) co_return std::move(saved).error();
         p.aside = std::move(*saved);
     }
-    std::function<result<void>()> before = [p] { return set_aside(p); };
-    auto ready = co_await server.on_disk(std::move(before), p.request.limit);
+    auto ready = co_await server.on_disk(async::job(set_aside, p), p.request.limit);
     if (!ready) co_return std::move(ready).error();
 
     auto ran = co_await run_without_links(server, p, *source, rewind_run::in_earnest);
@@ -148,8 +149,7 @@ task<result<rewind_report>> rewind(local_server& server, rewind_request request)
                         "configuration is kept and will be put back."};
     }
     const bool rewound = ran->succeeded;
-    std::function<result<void>()> after = [p, rewound] { return put_back(p, rewound); };
-    auto done = co_await server.on_disk(std::move(after), put_back_limit);
+    auto done = co_await server.on_disk(async::job(put_back, p, rewound), put_back_limit);
     if (!done) co_return std::move(done).error();
     if (!rewound) {
         co_return error{errc::refused, "cannot rewind the data directory", ran->words,
@@ -164,8 +164,8 @@ task<result<rewind_report>> rewind(local_server& server, rewind_request request)
         const auto pruned = co_await server.read_disk(std::move(prune), put_back_limit);
         if (pruned) report.lost.pruned = *pruned;
     }
-    report.text = "rewound to " + to_string(p.fork.fork) + " on timeline " +
-                  std::to_string(p.fork.timeline) + ", " + describe(report.lost);
+    report.text = fmt::format("rewound to {} on timeline {}, {}", to_string(p.fork.fork),
+                              p.fork.timeline, describe(report.lost));
     co_return report;
 }
 

@@ -1,20 +1,24 @@
 #include "postgres/rewind/rewind_fetch.hpp"
 
 #include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <filesystem>
 
+#include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "platform/unique_fd.hpp"
 #include "postgres/client/connection.hpp"
+#include "postgres/format/controldata.hpp"
 #include "postgres/format/data_mode.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/rewind/rewind_source.hpp"
 #include "postgres/server/server_base.hpp"
+#include "postgres/server/wal_salvage.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -27,7 +31,8 @@ result<void> write_chunk(const fs::path& path, std::uint64_t offset, const std::
     const int flags = O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | (offset == 0 ? O_TRUNC : 0);
     const platform::unique_fd fd(::open(path.c_str(), flags, S_IRUSR | S_IWUSR));
     if (!fd.valid())
-        return platform::os_error("could not create file \"" + path.string() + "\"", errno);
+        return platform::os_error(fmt::format(R"(could not create file "{}")", path.string()),
+                                  errno);
     static_cast<void>(::fchmod(fd.get(), file_mode_in(path.parent_path())));
     std::size_t done = 0;
     while (done < bytes.size()) {
@@ -35,11 +40,13 @@ result<void> write_chunk(const fs::path& path, std::uint64_t offset, const std::
                                    static_cast<off_t>(offset + done));
         if (n < 0 && errno == EINTR) continue;
         if (n < 0)
-            return platform::os_error("could not write file \"" + path.string() + "\"", errno);
+            return platform::os_error(fmt::format(R"(could not write file "{}")", path.string()),
+                                      errno);
         done += static_cast<std::size_t>(n);
     }
     if (::fsync(fd.get()) != 0)
-        return platform::os_error("could not fsync file \"" + path.string() + "\"", errno);
+        return platform::os_error(fmt::format(R"(could not fsync file "{}")", path.string()),
+                                  errno);
     return {};
 }
 
@@ -47,7 +54,8 @@ result<void> write_chunk(const fs::path& path, std::uint64_t offset, const std::
 result<void> name_segment(const fs::path& fresh, const fs::path& path, const fs::path& data,
                           const wal_fork& where) {
     if (::rename(fresh.c_str(), path.c_str()) != 0)
-        return platform::os_error("could not rename file \"" + fresh.string() + "\"", errno);
+        return platform::os_error(fmt::format(R"(could not rename file "{}")", fresh.string()),
+                                  errno);
     if (auto synced = platform::sync_directory(path.parent_path()); !synced) return synced;
     return keep_common_wal(data, where);
 }
@@ -83,19 +91,37 @@ task<result<void>> fetch_segment(local_server& server, std::string conninfo_text
         auto read = co_await read_source_wal(**opened, segment, offset, wanted, deadline);
         if (!read) co_return std::move(read).error();
         if (!*read) {
-            co_return error{errc::refused, "cannot get WAL segment \"" + segment + "\"",
+            co_return error{errc::refused, fmt::format(R"(cannot get WAL segment "{}")", segment),
                             "The source does not have it any more either."};
         }
-        std::function<result<void>()> write = [fresh, offset, held = std::move(**read)] {
-            return write_chunk(fresh, offset, held);
-        };
-        auto written = co_await server.on_disk(std::move(write), until(deadline));
+        auto written = co_await server.on_disk(
+            async::job(write_chunk, fresh, offset, std::move(**read)), until(deadline));
         if (!written) co_return written;
     }
-    std::function<result<void>()> name = [fresh, path, data, where] {
-        return name_segment(fresh, path, data, where);
-    };
-    co_return co_await server.on_disk(std::move(name), until(deadline));
+    co_return co_await server.on_disk(async::job(name_segment, fresh, path, data, where),
+                                      until(deadline));
+}
+
+// pg_rewind writes the end of its source's WAL into the control file, as the point from which the
+// data are consistent. On no other server are the data files ahead of the local WAL.
+task<result<std::optional<wal_position>>> missing_after_rewind(local_server& server,
+                                                               duration limit) {
+    const server_settings& settings = server.settings();
+    const auto control =
+        co_await read_control_data(settings.bin_directory, settings.data_directory, limit);
+    if (!control) co_return control.error();
+    const wal_position needed{control->min_recovery_end_timeline, control->min_recovery_end};
+    if (!needed.end.valid()) co_return std::optional<wal_position>();
+    std::function<result<wal_position>()> look =
+        [data = settings.data_directory, needed,
+         from = wal_position{control->timeline, control->checkpoint},
+         segment_size = control->wal_segment_size] {
+            return find_end_of_history(data, from, needed.timeline, segment_size);
+        };
+    const auto end = co_await server.read_disk(std::move(look), limit);
+    if (!end && end.error().code != errc::refused) co_return end.error();
+    if (end && end->end >= needed.end) co_return std::optional<wal_position>();
+    co_return std::optional(needed);
 }
 
 }  // namespace repld::postgres

@@ -9,7 +9,6 @@
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/clone/clone_config.hpp"
-#include "postgres/clone/clone_paths.hpp"
 #include "postgres/datadir/layout.hpp"
 #include "postgres/rewind/rewind.hpp"
 #include "postgres/rewind/rewind_undo.hpp"

@@ -1,20 +1,50 @@
 #include "postgres/rewind/rewind_plan.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <utility>
 
+#include "async/asio.hpp"
+#include "async/disk_worker.hpp"
+#include "core/result.hpp"
+#include "core/time.hpp"
+#include "platform/boottime.hpp"
+#include "platform/files.hpp"
+#include "postgres/format/conf_files.hpp"
+#include "postgres/format/controldata.hpp"
 #include "postgres/rewind/rewind_branch.hpp"
-#include "postgres/rewind/rewind_checkpoint.hpp"
 #include "postgres/rewind/rewind_fetch.hpp"
 #include "postgres/rewind/rewind_marker.hpp"
 #include "postgres/rewind/rewind_run.hpp"
+#include "postgres/server/server.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
+#include "process/runner.hpp"
 
 namespace repld::postgres {
+
+// Writes a checkpoint on the server's own timeline, for pg_rewind.
+
+// True for a server that was killed soon after its promotion and has run as a standby since. Its
+// last checkpoint is on the timeline before. Up to PostgreSQL 15 pg_rewind takes that timeline for
+// the server's own and looks for the fork at the wrong place (pg_rewind.c, main; from 16 on it also
+// uses minRecoveryPointTLI). Measured: "could not find previous WAL record", or "no rewind
+// required" where there is a fork.
+[[nodiscard]] inline bool checkpoint_is_behind(const control_data& c) {
+    return c.timeline < c.min_recovery_end_timeline;
+}
+
+// The server programs recover the directory, as pg_rewind would make them: one process in
+// single-user mode, which accepts no connections and keeps all WAL. standby.signal is removed
+// meanwhile and put back afterwards, also after a failure. Precondition: the server is stopped.
+// Errors: io (the process failed; the text has its output), timed_out.
+[[nodiscard]] task<result<void>> checkpoint_in_single_user_mode(local_server& server,
+                                                                duration limit);
+
 namespace {
 
 using namespace std::chrono_literals;
@@ -33,9 +63,8 @@ bool cleanly_stopped(const control_data& c) {
 task<result<void>> back_to_before(local_server& server, rewind_plan& p) {
     auto stopped = co_await server.stop(stop_mode::fast, p.request.limit);
     if (!stopped) co_return stopped;
-    std::function<result<std::optional<rewind_memory>>()> undo =
-        [data = p.data, state = p.request.state_directory] { return undo_rewind(data, state); };
-    auto undone = co_await server.read_disk(std::move(undo), p.request.limit);
+    auto undone = co_await server.read_disk(
+        async::job(undo_rewind, p.data, p.request.state_directory), p.request.limit);
     if (!undone) co_return std::move(undone).error();
     if (!*undone) {
         co_return error{errc::needs_person, "cannot rewind: an earlier rewind was interrupted",
@@ -70,9 +99,8 @@ task<result<control_data>> stop_cleanly(local_server& server, const rewind_plan&
     if (!stopped) co_return std::move(stopped).error();
     control = co_await read_control_data(p.bin, p.data, program_limit);
     if (control && !cleanly_stopped(*control)) {
-        co_return error{
-            errc::refused, "cannot rewind: PostgreSQL does not stop cleanly",
-            std::string("The control file says \"") + to_string(control->state) + "\"."};
+        co_return error{errc::refused, "cannot rewind: PostgreSQL does not stop cleanly",
+                        fmt::format(R"(The control file says "{}".)", to_string(control->state))};
     }
     co_return control;
 }
@@ -90,8 +118,8 @@ task<result<control_data>> on_own_timeline(local_server& server, const rewind_pl
                                            control_data control) {
     constexpr int knows_both = 16;
     if (p.resumed || !checkpoint_is_behind(control)) co_return control;
-    std::function<result<int>()> read = [data = p.data] { return data_directory_version(data); };
-    const auto version = co_await server.read_disk(std::move(read), file_limit);
+    const auto version =
+        co_await server.read_disk(async::job(data_directory_version, p.data), file_limit);
     if (!version) co_return version.error();
     if (*version >= knows_both) co_return control;
     auto written = co_await checkpoint_in_single_user_mode(server, p.request.limit);
@@ -125,8 +153,8 @@ task<result<void>> find_where(local_server& server, rewind_plan& p) {
     p.own_timeline = std::max(p.control.timeline, p.control.min_recovery_end_timeline);
     p.fork.segment_size = p.control.wal_segment_size;
     if (p.request.waits_for)
-        p.request.waits_for("waits for the primary's first checkpoint on timeline " +
-                            std::to_string(p.request.source_timeline));
+        p.request.waits_for(fmt::format("waits for the primary's first checkpoint on timeline {}",
+                                        p.request.source_timeline));
     auto source_timeline = co_await wait_for_timeline(p.request.source_conninfo,
                                                       p.request.source_timeline, p.step_deadline());
     if (p.request.waits_for) p.request.waits_for("");
@@ -189,13 +217,14 @@ task<result<rewind_outcome>> rehearse(local_server& server, const rewind_plan& p
 result<void> check_earlier(const rewind_plan& p, const rewind_outcome& rehearsed) {
     const bool covers = rehearsed.needed && rehearsed.checkpoint.end <= p.earlier.checkpoint.end;
     if (!p.resumed || covers) return {};
-    return error{errc::needs_person, "cannot finish the rewind that was interrupted",
-                 "It had begun at the checkpoint at " + to_string(p.earlier.checkpoint) +
-                     "; this source " +
-                     (rehearsed.needed ? "parts later, at " + to_string(p.fork.fork)
-                                       : std::string("does not part from here")) +
-                     ", so that not all of its blocks would be written again.",
-                 clone_hint};
+    return error{
+        errc::needs_person, "cannot finish the rewind that was interrupted",
+        fmt::format("It had begun at the checkpoint at {}; this source {}, so that not all of its "
+                    "blocks would be written again.",
+                    to_string(p.earlier.checkpoint),
+                    rehearsed.needed ? fmt::format("parts later, at {}", to_string(p.fork.fork))
+                                     : std::string("does not part from here")),
+        clone_hint};
 }
 
 // Runs the rehearsal and evaluates it. False: no rewind is required.
@@ -213,17 +242,18 @@ task<result<bool>> find_whether(local_server& server, rewind_plan& p, program_co
     if (auto may = check_earlier(p, *rehearsed); !may) co_return std::move(may).error();
     if (!rehearsed->needed && must_rewind(p)) {
         co_return error{errc::refused, "cannot rewind the data directory",
-                        "pg_rewind says that no rewind is required, but the WAL here goes beyond " +
-                            to_string(p.fork.fork) + " on timeline " +
-                            std::to_string(p.fork.timeline) + ", where the histories part.",
+                        fmt::format("pg_rewind says that no rewind is required, but the WAL here "
+                                    "goes beyond {} on timeline {}, where the histories part.",
+                                    to_string(p.fork.fork), p.fork.timeline),
                         "Nothing was changed. Clone this node."};
     }
     if (!rehearsed->deletes.empty()) {
         const std::filesystem::path old = p.data / rehearsed->deletes;
-        co_return error{
-            p.resumed ? errc::needs_person : errc::refused, "cannot rewind the data directory",
-            "pg_rewind would delete \"" + old.string() + "\", which a clone has set aside.",
-            "Delete it if nobody needs it, or move it out of the data directory."};
+        co_return error{p.resumed ? errc::needs_person : errc::refused,
+                        "cannot rewind the data directory",
+                        fmt::format(R"(pg_rewind would delete "{}", which a clone has set aside.)",
+                                    old.string()),
+                        "Delete it if nobody needs it, or move it out of the data directory."};
     }
     if (!rehearsed->needed || p.fork.timeline == 0) co_return rehearsed->needed;
     p.checkpoint = rehearsed->checkpoint;
@@ -236,14 +266,45 @@ task<result<bool>> find_whether(local_server& server, rewind_plan& p, program_co
 
 }  // namespace
 
+task<result<void>> checkpoint_in_single_user_mode(local_server& server, duration limit) {
+    const std::filesystem::path data = server.settings().data_directory;
+    const auto arguments = std::make_shared<std::string>();
+    std::function<result<void>()> away = [data, arguments] {
+        *arguments = start_arguments(data);
+        return platform::remove_file_durably(data / "standby.signal");
+    };
+    if (auto removed = co_await server.on_disk(std::move(away), file_limit); !removed)
+        co_return removed;
+
+    // Through a shell, for two reasons: the arguments of the last start are quoted for one, and
+    // standby.signal comes back even if this daemon dies meanwhile. The server reads an empty
+    // standard input, and ends with a checkpoint.
+    process::command what(
+        {"/bin/sh", "-c",
+         fmt::format(
+             "\"$0\" --single -D \"$1\" {} -c wal_keep_size=1000000 -c max_slot_wal_keep_size=-1 "
+             "-c archive_mode=off -c log_destination=stderr -c logging_collector=off template1; "
+             "ended=$?; : >> \"$1/standby.signal\"; exit $ended",
+             *arguments),
+         (server.settings().bin_directory / "postgres").string(), data.string()});
+    what.extra_env = {{"LC_ALL", "C"}};
+    auto ran = co_await process::run_command(std::move(what), limit);
+
+    if (auto put = co_await server.on_disk(async::job(put_standby_signal, data), file_limit); !put)
+        co_return put;
+    auto done = process::require_success(std::move(ran), "write a checkpoint in single-user mode");
+    if (!done) co_return std::move(done).error();
+    co_return result<void>{};
+}
+
 task<result<rewind_outcome>> run_without_links(local_server& server, const rewind_plan& p,
                                                program_conninfo source, rewind_run how) {
-    std::function<result<void>()> away = [data = p.data] { return set_links_aside(data); };
-    if (auto moved = co_await server.on_disk(std::move(away), p.request.limit); !moved)
+    if (auto moved = co_await server.on_disk(async::job(set_links_aside, p.data), p.request.limit);
+        !moved)
         co_return std::move(moved).error();
     auto ran = co_await run_pg_rewind(p.bin, p.data, std::move(source), how, p.request.stall_limit);
-    std::function<result<void>()> back = [data = p.data] { return bring_links_back(data); };
-    if (auto moved = co_await server.on_disk(std::move(back), links_limit); !moved)
+    if (auto moved = co_await server.on_disk(async::job(bring_links_back, p.data), links_limit);
+        !moved)
         co_return std::move(moved).error();
     co_return ran;
 }

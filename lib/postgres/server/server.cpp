@@ -1,11 +1,17 @@
 #include "postgres/server/server.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
+#include "async/disk_worker.hpp"
+#include "postgres/format/settings_file.hpp"
+#include "postgres/server/server_base.hpp"
 #include "postgres/server/server_state.hpp"
+#include "process/proc_table.hpp"
 
 namespace repld::postgres {
 
 std::string slot_name(node_id id) {
-    return "repld_" + std::to_string(id);
+    return fmt::format("repld_{}", id);
 }
 
 local_server::local_server(asio::any_io_executor executor, server_settings settings)
@@ -81,6 +87,43 @@ task<result<void>> local_server::checkpoint(duration limit) {
     auto done = co_await (*opened)->query_simple("CHECKPOINT", until(deadline));
     if (!done) co_return std::move(done).error();
     co_return result<void>{};
+}
+
+task<result<std::optional<postmaster_process>>> server_base::find(duration limit) {
+    auto found = co_await looking.run(async::job(find_postmaster, settings.data_directory), limit);
+    if (found && found->has_value()) last_postmaster = {(*found)->file.pid, (*found)->start_ticks};
+    co_return found;
+}
+
+task<result<std::vector<server_process>>> server_base::living(duration limit) {
+    return living_server_processes(looking, settings.data_directory, limit);
+}
+
+task<result<std::optional<std::string>>> server_base::stored_setting(std::string name,
+                                                                     duration limit) {
+    co_return co_await looking.run(async::job(read_auto_setting, settings.data_directory, name),
+                                   limit);
+}
+
+std::vector<server_process> server_base::known_processes() const {
+    std::vector<server_process> known;
+    if (!lives(last_postmaster)) return known;
+    const auto kind =
+        is_killed(last_postmaster) ? server_process_kind::child : server_process_kind::postmaster;
+    known.push_back({last_postmaster.pid, last_postmaster.start_ticks, "postgres", kind, true});
+    if (const auto children = process::children_of(last_postmaster.pid)) {
+        for (const auto& child : *children)
+            known.push_back(
+                {child.pid, child.start_ticks, child.comm, server_process_kind::child, true});
+    }
+    return known;
+}
+
+task<result<void>> server_base::signal(int number, duration limit) {
+    auto alive = co_await find(limit);
+    if (!alive) co_return std::move(alive).error();
+    if (!alive->has_value()) co_return result<void>{};
+    co_return signal_process(executor, last_postmaster, number);
 }
 
 }  // namespace repld::postgres

@@ -4,8 +4,11 @@
 // while, since only the archive may have the missing WAL.
 #include "postgres/server/server_archive.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <csignal>
 
+#include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
@@ -139,8 +142,9 @@ task<result<void>> server_starter::start_without_archive(
     archive_.begin();
     if (started) co_return started;
     // The server may need WAL that only the archive has before it accepts connections.
-    std::function<result<void>()> back = [directory] { return give_archive_back(directory); };
-    if (const auto given = co_await server_.disk.run(std::move(back), archive_file_limit); !given)
+    if (const auto given =
+            co_await server_.disk.run(async::job(give_archive_back, directory), archive_file_limit);
+        !given)
         co_return given.error();
     const auto told = co_await server_.signal(SIGHUP, archive_file_limit);
     static_cast<void>(told.has_value());  // the error of the start says more
@@ -167,16 +171,15 @@ task<std::optional<server_starter::shunning>> server_starter::why_without_archiv
     const bool ended = std::exchange(promotion_ended_, false);
     std::string command = co_await command_of_start(limit);
     if (command.empty()) co_return std::nullopt;
-    std::function<result<timeline_id>()> look = [data = server_.settings.data_directory] {
-        return newest_with_wal(data);
-    };
-    const auto own = co_await server_.looking.run(std::move(look), limit);
+    const auto own = co_await server_.looking.run(
+        async::job(newest_with_wal, server_.settings.data_directory), limit);
     shunning found;
     if (own && server_.settings.dead_end)
         found.timeline = co_await server_.settings.dead_end(std::move(command), *own);
     if (found.timeline != 0)
-        found.why = "the archive ends with timeline " + std::to_string(found.timeline) +
-                    ", which the cluster does not go on with";
+        found.why =
+            fmt::format("the archive ends with timeline {}, which the cluster does not go on with",
+                        found.timeline);
     else if (ended)
         found.why = "its promotion ended PostgreSQL, as half a file in the archive does";
     else
@@ -202,10 +205,8 @@ void archive_rest::cut_short() {
 }
 
 task<result<void>> archive_rest::give_back(boot_time deadline) {
-    std::function<result<taken>()> look = [directory = server_.settings.data_directory] {
-        return read_taken(directory);
-    };
-    const auto earlier = co_await server_.looking.run(std::move(look), until(deadline));
+    const auto earlier = co_await server_.looking.run(
+        async::job(read_taken, server_.settings.data_directory), until(deadline));
     if (!earlier) co_return earlier.error();
     if (!*earlier) {
         since_ = {};

@@ -5,15 +5,122 @@
 // walsender that is in both lists does not show which one it uses. So a change from one list to
 // another passes through the hold, under which every walsender shows nothing and no commit is
 // acknowledged.
-#include <algorithm>
+#include "postgres/server/server_commit_rule.hpp"
 
-#include "postgres/server/server_rule_change.hpp"
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <csignal>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "async/asio.hpp"
+#include "async/disk_worker.hpp"
+#include "core/result.hpp"
+#include "postgres/client/connection.hpp"
+#include "postgres/client/conninfo.hpp"
+#include "postgres/format/list_note.hpp"
+#include "postgres/format/settings_file.hpp"
+#include "postgres/server/server_reload.hpp"
+#include "postgres/server/server_rule.hpp"
+#include "postgres/server/server_rule_view.hpp"
 #include "postgres/server/server_state.hpp"
+#include "process/pidfd.hpp"
 
 namespace repld::postgres {
+
+// Commits of repld's own, which show whether commits wait for a standby (R21).
+
+// Commits again and again on a session of its own until stop(). Each commit writes one WAL record
+// without effect. A wait is never cancelled, since PostgreSQL then reports success. The destructor
+// ends a waiting session by SIGTERM.
+class commit_probe {
+public:
+    // Errors: those of connection::open.
+    [[nodiscard]] static task<result<std::unique_ptr<commit_probe>>> start(conninfo where,
+                                                                           duration limit);
+    ~commit_probe();
+    commit_probe(const commit_probe&) = delete;
+    commit_probe& operator=(const commit_probe&) = delete;
+
+    [[nodiscard]] int backend_pid() const noexcept;
+    [[nodiscard]] unsigned commits() const noexcept;  // acknowledged so far
+    // The current commit is the last one.
+    void stop() noexcept;
+    [[nodiscard]] bool ended() const noexcept;  // no commit is in progress any more
+
+private:
+    struct shared;
+    explicit commit_probe(std::shared_ptr<shared> s);
+    static task<void> run(std::shared_ptr<shared> s);
+    std::shared_ptr<shared> shared_;
+};
+
+// One change of synchronous_standby_names, from the first look to the last.
+
+inline constexpr const char* rule_setting_name = "synchronous_standby_names";
+
+// The facts that show that a rule is in effect.
+struct wanted_view {
+    std::string setting{};
+    std::vector<std::string> names{};
+    bool checkpointer = true;  // must have read the file
+    bool probe = false;        // must be seen waiting
+    bool owners = false;       // any value that the owner's files have
+    // With `owners`: the earlier value of repld's, and when sessions had read it. Empty: none.
+    std::string taken_back{};
+    std::string loaded{};
+
+    [[nodiscard]] bool fits(const rule_view& seen) const {
+        if (!owners) return seen.setting == setting;
+        return taken_back.empty() || seen.setting != taken_back || seen.loaded != loaded;
+    }
+};
+
+struct rule_keeper::rule_change {
+    rule_keeper& of;
+    boot_time deadline;
+    std::optional<reload_watch> checkpointer{};
+    bool checkpointer_done = false;
+    pid_t checkpointer_pid = 0;             // at the last look
+    std::vector<pid_t> ended{};             // walsenders that were told to end
+    std::unique_ptr<commit_probe> probe{};  // released by the rule after the hold
+
+    task<result<rule_view>> look(boot_time until_when);
+    task<result<void>> reload_with(std::string setting, boot_time until_when);
+    task<result<void>> apply(std::string setting, boot_time until_when);
+    result<void> nudge();
+    task<result<void>> kick(boot_time until_when);
+    task<result<void>> release_waiting(boot_time until_when);
+    task<result<void>> await_effect(wanted_view wanted, boot_time until_when);
+    task<result<void>> end_stragglers(std::vector<sender_facts> late, boot_time until_when);
+    task<error> not_in_effect(wanted_view wanted, std::optional<rule_view> last);
+    task<result<void>> pass_hold(rule_view before);
+    task<result<void>> put_back(std::string setting);
+    task<result<void>> hold_and_see(rule_view before, boot_time limit);
+    task<result<rule_effect>> hold();
+    task<result<rule_effect>> run(std::string setting, std::vector<std::string> names);
+    task<result<rule_effect>> finish(bool primary, boot_time ended_at);
+    [[nodiscard]] bool is_known(const rule_view& seen) const;
+
+    task<result<std::string>> hold_that_keeps(boot_time until_when);
+    task<result<rule_effect>> give_back();
+};
+
 namespace {
 
 using namespace std::chrono_literals;
+
+// The message needs a transaction number, so its commit waits. It is WAL at any wal_level and
+// changes no table.
+constexpr const char* commit_sql =
+    "SET synchronous_commit = on; SELECT pg_logical_emit_message(true, 'repld', 'probe')";
+constexpr duration probe_pause_min = 1ms;
+constexpr duration probe_pause_max = 20ms;
+// The session is ended, never timed out: a time-out would cancel the wait.
+constexpr duration longest_wait = 24h;
 
 constexpr duration rule_look_again = 1ms;
 // If the deadline cuts a look off, the kept connection is lost, just when it is needed most.
@@ -31,7 +138,74 @@ constexpr duration lists_differ_for = 50ms;
 constexpr duration kicks_at_most = 500ms;
 constexpr duration login_again = 200ms;
 
+constexpr duration note_limit = std::chrono::seconds(2);
+
 }  // namespace
+
+struct commit_probe::shared {
+    shared(std::unique_ptr<connection> l, asio::any_io_executor executor)
+        : link(std::move(l)), pause(executor) {
+        auto opened = process::process_watch::open(executor, link->backend_pid());
+        if (opened) session.emplace(std::move(*opened));
+    }
+    std::unique_ptr<connection> link;
+    asio::steady_timer pause;
+    std::optional<process::process_watch> session{};
+    unsigned commits = 0;
+    bool stopped = false;
+    bool ended = false;
+};
+
+commit_probe::commit_probe(std::shared_ptr<shared> s) : shared_(std::move(s)) {}
+
+commit_probe::~commit_probe() {
+    stop();
+    // Without the signal a waiting backend does not notice that its client has gone.
+    if (!shared_->ended) static_cast<void>(shared_->session->send(SIGTERM).has_value());
+}
+
+int commit_probe::backend_pid() const noexcept {
+    return shared_->link->backend_pid();
+}
+
+unsigned commit_probe::commits() const noexcept {
+    return shared_->commits;
+}
+
+void commit_probe::stop() noexcept {
+    shared_->stopped = true;
+    shared_->pause.cancel();
+}
+
+bool commit_probe::ended() const noexcept {
+    return shared_->ended;
+}
+
+task<void> commit_probe::run(std::shared_ptr<shared> s) {
+    duration pause = probe_pause_min;
+    while (!s->stopped) {
+        auto done = co_await s->link->query_simple(commit_sql, longest_wait);
+        if (!done) break;
+        ++s->commits;
+        if (s->stopped) break;
+        s->pause.expires_after(pause);
+        co_await s->pause.async_wait(as_result);
+        pause = std::min(pause * 2, probe_pause_max);
+    }
+    s->ended = true;
+}
+
+task<result<std::unique_ptr<commit_probe>>> commit_probe::start(conninfo where, duration limit) {
+    auto opened = co_await connection::open(where.to_string(), limit);
+    if (!opened) co_return std::move(opened).error();
+    auto executor = co_await asio::this_coro::executor;
+    auto made = std::make_shared<shared>(std::move(*opened), executor);
+    if (!made->session) {
+        co_return error{errc::unreachable, "the session of the probe commit has ended"};
+    }
+    asio::co_spawn(executor, run(made), asio::detached);
+    co_return std::unique_ptr<commit_probe>(new commit_probe(std::move(made)));
+}
 
 task<result<rule_view>> rule_keeper::rule_change::look(boot_time until_when) {
     const pid_t pid = probe ? probe->backend_pid() : 0;
@@ -112,10 +286,10 @@ task<result<void>> rule_keeper::rule_change::end_stragglers(std::vector<sender_f
     for (const auto& sender : late) {
         if (std::find(ended.begin(), ended.end(), sender.pid) != ended.end()) continue;
         ended.push_back(sender.pid);
-        of.server_.note(
-            note_level::warning,
-            "ending " + describe({sender}) + ", which does not take up the changed configuration");
-        std::string end = "SELECT pg_terminate_backend(" + std::to_string(sender.pid) + ")";
+        of.server_.note(note_level::warning,
+                        fmt::format("ending {}, which does not take up the changed configuration",
+                                    describe({sender})));
+        std::string end = fmt::format("SELECT pg_terminate_backend({})", sender.pid);
         auto done = co_await of.link_.statement_until(std::move(end), until_when);
         if (!done) co_return std::move(done).error();
     }
@@ -130,23 +304,21 @@ task<error> rule_keeper::rule_change::not_in_effect(wanted_view wanted,
         co_return e;
     }
     if (!wanted.fits(*last)) {
-        e.detail = "Sessions still have " + quote_literal(last->setting) + ".";
+        e.detail = fmt::format("Sessions still have {}.", quote_literal(last->setting));
         std::string why = "SELECT error FROM pg_file_settings WHERE error IS NOT NULL LIMIT 1";
         const auto rows =
             co_await of.link_.statement_until(std::move(why), platform::boot_now() + reason_limit);
         if (rows && rows->size() == 1)
-            e.detail +=
-                " A configuration file has an error: " + rows->at(0, std::size_t{0}).value_or("") +
-                ".";
+            e.detail += fmt::format(" A configuration file has an error: {}.",
+                                    rows->at(0, std::size_t{0}).value_or(""));
         co_return e;
     }
     const auto late = wanted.owners ? std::vector<sender_facts>() : behind(*last, wanted.names);
     if (!late.empty()) {
-        e.detail = "Not taken up by " + describe(late) + ".";
+        e.detail = fmt::format("Not taken up by {}.", describe(late));
     } else {
-        e.detail = "Not taken up by the checkpointer (process " +
-                   std::to_string(last->checkpointer) + ", waits for \"" + last->checkpointer_wait +
-                   "\").";
+        e.detail = fmt::format(R"(Not taken up by the checkpointer (process {}, waits for "{}").)",
+                               last->checkpointer, last->checkpointer_wait);
     }
     co_return e;
 }
@@ -210,7 +382,7 @@ task<result<void>> rule_keeper::rule_change::put_back(std::string setting) {
     error e = back.error();
     e.detail += (e.detail.empty() ? "" : " ") +
                 std::string("PostgreSQL may hold every commit until its commit rule is set again.");
-    of.server_.note(note_level::warning, e.message + ": " + e.detail);
+    of.server_.note(note_level::warning, fmt::format("{}: {}", e.message, e.detail));
     co_return e;
 }
 
@@ -373,6 +545,114 @@ task<result<rule_effect>> local_server::set_commit_rule(commit_rule rule, member
     effect.earlier_ended = platform::boot_now();
     if (seen.core.state == server_state::primary) effect.position = seen.wal_end;
     co_return effect;
+}
+
+// In asynchronous mode synchronous_standby_names belongs to the owner. A hold replaces it for a
+// while. Afterwards repld's entry in postgresql.auto.conf is removed.
+
+task<bool> rule_keeper::is_own_list(std::string in_effect, duration limit) {
+    if (is_own_rule(in_effect)) co_return in_effect != owners_list_;
+    if (!is_unmarked_list(in_effect)) co_return false;
+    std::function<result<bool>()> look = [directory = server_.settings.data_directory, in_effect] {
+        const auto stored = read_auto_setting(directory, rule_setting_name);
+        return result<bool>(stored && *stored == in_effect && is_own_entry(directory, in_effect));
+    };
+    const auto own = co_await server_.looking.run(std::move(look), limit);
+    co_return own&&* own;
+}
+
+// After the upgrade of a member. Runs in the background.
+void rule_keeper::note_lists_soon(std::string_view in_effect) {
+    if (lists_noted_ || is_unmarked_list(in_effect)) return;
+    lists_noted_ = true;
+    const auto work = [](std::shared_ptr<server_base> held) -> task<void> {
+        const auto done = co_await held->disk.run(
+            async::job(note_lists_of_member, held->settings.data_directory), note_limit);
+        if (!done)
+            held->note(note_level::warning,
+                       fmt::format("{} {}", done.error().message, done.error().detail));
+    };
+    asio::co_spawn(server_.executor, work(server_.shared_from_this()), asio::detached);
+}
+
+task<result<std::optional<std::string>>> rule_keeper::entry_for(commit_rule rule,
+                                                                std::string setting,
+                                                                boot_time deadline) {
+    if (!rule.hold && !rule.owners) co_return std::optional<std::string>(std::move(setting));
+    std::function<result<std::optional<std::string>>()> owners_part =
+        [directory = server_.settings.data_directory] {
+            auto stored = read_auto_setting(directory, rule_setting_name);
+            if (stored && *stored && is_own_entry(directory, **stored))
+                *stored = kept_by_hold(**stored);
+            return stored;
+        };
+    auto entry = co_await server_.looking.run(std::move(owners_part), until(deadline));
+    if (!entry) co_return std::move(entry).error();
+    if (rule.hold) *entry = hold_setting(*entry);
+    co_return std::move(*entry);
+}
+
+task<result<std::string>> rule_keeper::rule_change::hold_that_keeps(boot_time until_when) {
+    commit_rule hold;
+    hold.hold = true;
+    auto entry = co_await of.entry_for(std::move(hold), std::string(), until_when);
+    if (!entry) co_return std::move(entry).error();
+    co_return std::move(**entry);
+}
+
+task<result<rule_effect>> rule_keeper::rule_change::give_back() {
+    if (auto ended_all = co_await of.link_.end_abandoned(rule_setting_name, deadline); !ended_all)
+        co_return std::move(ended_all).error();
+    auto before = co_await look(deadline);
+    if (!before) co_return std::move(before).error();
+    const bool primary = !before->in_recovery;
+    const bool ours = co_await of.is_own_list(before->setting, until(deadline));
+    if (!ours && is_known(*before)) co_return co_await finish(primary, {});
+    commit_rule owners;
+    owners.owners = true;
+    auto entry = co_await of.entry_for(std::move(owners), std::string(), deadline);
+    if (!entry) co_return std::move(entry).error();
+    of.proven_ = {};
+    of.defined_in_ = {};
+    setting_changes change{{rule_setting_name, std::move(*entry)}};
+    auto changed = co_await of.running_.change(std::move(change), deadline);
+    if (!changed) co_return std::move(changed).error();
+    if (auto told = nudge(); !told) co_return std::move(told).error();
+    wanted_view wanted;
+    wanted.owners = true;
+    if (ours) wanted.taken_back = before->setting;
+    wanted.loaded = before->loaded;
+    auto seen = co_await await_effect(std::move(wanted), deadline);
+    if (!seen) co_return std::move(seen).error();
+    if (primary && ours)
+        if (auto gone = co_await release_waiting(deadline); !gone)
+            co_return std::move(gone).error();
+    auto effect = co_await finish(primary, platform::boot_now());
+    // The owner may have copied a list of repld's into a file of their own. It is then not repld's
+    // to change.
+    if (effect && is_own_rule(of.proven_.setting)) of.owners_list_ = of.proven_.setting;
+    co_return effect;
+}
+
+// R21: another server that uses the name of a member, for example after its configuration was
+// copied. PostgreSQL counts its confirmations as the member's.
+
+task<result<std::string>> local_server::end_namesakes(node_id id, duration limit) {
+    const auto held = state_;
+    const auto named = held->members.find(id);
+    if (named == held->members.end()) co_return std::string();
+    // The member itself streams through its own slot, which only one connection can use.
+    const std::string slot = quote_literal(slot_name(id));
+    std::string statement = fmt::format(
+        "SELECT string_agg(coalesce(host(e.client_addr), 'this host'), ', ') FILTER (WHERE e.done) "
+        "AS places FROM (SELECT r.client_addr, pg_terminate_backend(r.pid) AS done FROM "
+        "pg_stat_replication r WHERE lower(r.application_name) = lower({}) AND NOT EXISTS (SELECT "
+        "FROM pg_replication_slots s WHERE s.active_pid = r.pid) AND EXISTS (SELECT FROM "
+        "pg_replication_slots s WHERE s.active AND s.slot_name = {})) e",
+        quote_literal(named->second), slot);
+    auto ended = co_await held->statement_until(std::move(statement), platform::boot_now() + limit);
+    if (!ended) co_return std::move(ended).error();
+    co_return ended->text(0, "places");
 }
 
 }  // namespace repld::postgres

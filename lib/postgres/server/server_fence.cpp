@@ -5,6 +5,7 @@
 #include <csignal>
 #include <tuple>
 
+#include "async/disk_worker.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_kill.hpp"
 #include "postgres/server/server_state.hpp"
@@ -92,10 +93,7 @@ task<result<void>> end_late_start(async::disk_worker& looking, std::filesystem::
 task<result<void>> leave_fenced(async::disk_worker& disk, async::disk_worker& looking,
                                 std::filesystem::path directory, earlier_signal before,
                                 boot_time deadline) {
-    std::function<result<bool>()> last = [directory, before] {
-        return still_standby(directory, before);
-    };
-    const auto stood = co_await disk.run(std::move(last), kill_time);
+    const auto stood = co_await disk.run(async::job(still_standby, directory, before), kill_time);
     if (!stood) co_return stood.error();
     if (*stood) co_return result<void>{};
     co_return co_await end_late_start(looking, directory, deadline);

@@ -1,8 +1,11 @@
 // A planned handover stops the old primary's server under watch, and seals it (R38). A new daemon
 // ends the sessions of the old one.
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <csignal>
 
+#include "async/disk_worker.hpp"
 #include "async/spawn.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/server/server_files.hpp"
@@ -20,7 +23,6 @@ using namespace std::chrono_literals;
 constexpr duration afterwards = 1s;
 constexpr duration stop_look_again = 2ms;
 constexpr duration statistics_limit = 100ms;
-constexpr const char* archiver_is_busy = "the archiver has not archived all WAL";
 
 bool has_child(pid_t postmaster, server_role role) {
     const auto children = process::children_of(postmaster);
@@ -52,18 +54,18 @@ result<stored_control> final_checkpoint(const std::filesystem::path& data_direct
 task<result<stored_control>> watched_stop::await_checkpoint(
     const process::process_watch& postmaster, pid_t pid, shutdown_deadline& deadline) {
     // All of this off the event loop: finding the children takes a scan of /proc.
-    std::function<result<stored_control>()> look = [directory = server_.settings.data_directory,
-                                                    pid] {
-        auto found = final_checkpoint(directory);
-        if (found && has_child(pid, server_role::archiver))
-            found = error{errc::refused, archiver_is_busy};
-        return found;
+    using progress = std::pair<stored_control, bool>;  // and whether the archiver still runs
+    std::function<result<progress>()> look = [directory = server_.settings.data_directory,
+                                              pid]() -> result<progress> {
+        const auto control = final_checkpoint(directory);
+        if (!control) return control.error();
+        return progress(*control, has_child(pid, server_role::archiver));
     };
     while (!postmaster.dead() && !passed(deadline.at())) {
         co_await until_dead(postmaster, std::min(until(deadline.at()), stop_look_again));
         auto found = co_await server_.looking.run(look, until(deadline.at()));
-        if (found) co_return found;
-        if (found.error().message == archiver_is_busy) deadline.fix();
+        if (found && !found->second) co_return found->first;
+        if (found) deadline.fix();
         co_await deadline.poll();
     }
     co_return error{errc::timed_out, "there is no shutdown checkpoint yet"};
@@ -89,15 +91,12 @@ task<void> watched_stop::end_the_rest(boot_time deadline) {
 }
 
 task<result<stop_report>> watched_stop::report_stopped(boot_time deadline) {
-    std::function<result<stored_control>()> look = [directory = server_.settings.data_directory] {
-        return stored_control_of(directory);
-    };
-    auto control = co_await server_.looking.run(std::move(look), until(deadline));
+    auto control = co_await server_.looking.run(
+        async::job(stored_control_of, server_.settings.data_directory), until(deadline));
     if (!control) co_return std::move(control).error();
     if (control->state != cluster_state_on_disk::shut_down) {
-        co_return error{
-            errc::io, "PostgreSQL ended without a shutdown checkpoint",
-            std::string("Its control file says \"") + to_string(control->state) + "\"."};
+        co_return error{errc::io, "PostgreSQL ended without a shutdown checkpoint",
+                        fmt::format(R"(Its control file says "{}".)", to_string(control->state))};
     }
     stop_report report;
     report.stopped = true;
@@ -159,10 +158,8 @@ task<result<void>> watched_stop::seal(boot_time deadline) {
     // Beside a running primary the file would demote it at the next crash of a backend.
     const auto through = co_await server_.looking.run(look, until(deadline));
     if (!through) co_return through.error();
-    std::function<result<void>()> work = [directory = server_.settings.data_directory] {
-        return leave_as_standby(directory);
-    };
-    auto sealed = co_await server_.disk.run(std::move(work), until(deadline));
+    auto sealed = co_await server_.disk.run(
+        async::job(leave_as_standby, server_.settings.data_directory), until(deadline));
     if (!sealed) co_return sealed;
     // A server that was started before the file existed has its own pid by now.
     const auto after_all = co_await server_.looking.run(look, until(deadline));
@@ -210,7 +207,7 @@ task<result<unsigned>> local_server::end_earlier_sessions(duration limit) {
         ended = std::max(ended, left);
         if (until(deadline) < stop_look_again)
             co_return time_is_up("end the sessions of an earlier repld",
-                                 std::to_string(left) + " of them live.");
+                                 fmt::format("{} of them live.", left));
         co_await pause_for(stop_look_again);
     }
 }

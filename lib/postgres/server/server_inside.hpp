@@ -1,5 +1,5 @@
-// A look at a server through the kept connection: its answer (server_inside.cpp), and the end of a
-// standby's WAL (server_locate.cpp). Owns the facts about recovery from earlier looks.
+// A look at a server through the kept connection: its answer, and the end of a
+// standby's WAL. Owns the facts about recovery from earlier looks.
 #pragma once
 
 #include <memory>

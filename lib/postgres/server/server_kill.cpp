@@ -1,8 +1,11 @@
 #include "postgres/server/server_kill.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <csignal>
 #include <string>
 
+#include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "postgres/server/server_state.hpp"
 #include "process/proc_table.hpp"
@@ -95,10 +98,10 @@ result<std::vector<server_process>> living_server_processes(
 
 task<result<std::vector<server_process>>> living_server_processes(
     async::disk_worker& looking, std::filesystem::path data_directory, duration limit) {
-    std::function<result<std::vector<server_process>>()> look = [data_directory] {
+    std::function<result<std::vector<server_process>>()> work = [data_directory] {
         return living_server_processes(data_directory);
     };
-    co_return co_await looking.run(std::move(look), limit);
+    co_return co_await looking.run(std::move(work), limit);
 }
 
 task<bool> wait_for_end(async::disk_worker& looking, std::filesystem::path data_directory,
@@ -143,9 +146,8 @@ task<result<void>> kill_all(async::disk_worker& looking, std::filesystem::path d
             if (!living) co_return std::move(living).error();
             error e = time_is_up("end all processes of PostgreSQL");
             if (!targets.empty()) {
-                e.detail = "Process " + std::to_string(targets.front().pid) + " (" +
-                           targets.front().comm + ") and " + std::to_string(targets.size() - 1) +
-                           " others live.";
+                e.detail = fmt::format("Process {} ({}) and {} others live.", targets.front().pid,
+                                       targets.front().comm, targets.size() - 1);
             }
             co_return e;
         }
@@ -174,11 +176,10 @@ result<bool> drop_stale_pid_file(const std::filesystem::path& data_directory) {
     // The socket's own lock file begins with the same process and the same data directory. Another
     // server may have got the process number, and this socket with it.
     if (!file->socket_directory.empty() && file->port != 0) {
-        auto lock = file->socket_directory / (".s.PGSQL." + std::to_string(file->port) + ".lock");
+        auto lock = file->socket_directory / (fmt::format(".s.PGSQL.{}.lock", file->port));
         if (lock.is_relative()) lock = data_directory / lock;
         const auto owner = platform::read_file(lock, 64 * 1024);
-        const std::string begin =
-            std::to_string(file->pid) + "\n" + file->data_directory.string() + "\n";
+        const std::string begin = fmt::format("{}\n{}\n", file->pid, file->data_directory.string());
         if (owner && owner->starts_with(begin)) {
             if (auto gone = platform::remove_file_durably(lock); !gone) return gone.error();
         }

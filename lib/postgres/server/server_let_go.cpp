@@ -1,4 +1,8 @@
 // let_go(): gives the server back to its owner after its node has left the cluster.
+#include <spdlog/fmt/fmt.h>
+
+#include "async/disk_worker.hpp"
+#include "platform/files.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/settings_file.hpp"
 #include "postgres/server/server_files.hpp"
@@ -8,6 +12,7 @@ namespace repld::postgres {
 namespace {
 
 using namespace std::chrono_literals;
+namespace fs = std::filesystem;
 
 constexpr duration files_back_limit = 5s;
 
@@ -28,11 +33,37 @@ result<void> no_upstream_below(const std::filesystem::path& data_directory,
         if (set && (!set->contains(name) || set->at(name).empty())) continue;
         return error{
             errc::refused, name + " stays empty in postgresql.auto.conf",
-            set ? "The server would stream again, since " + file.string() + " sets it."
-                : "The other files with settings cannot be read: " + set.error().message + ".",
-            "Remove it there, then type ALTER SYSTEM RESET " + name + "."};
+            set ? fmt::format("The server would stream again, since {} sets it.", file.string())
+                : fmt::format("The other files with settings cannot be read: {}.",
+                              set.error().message),
+            fmt::format("Remove it there, then type ALTER SYSTEM RESET {}.", name)};
     }
     return {};
+}
+
+constexpr const char* kept_setting = "wal_keep_size";
+// Certainly repld's: nobody else sets a tebibyte and one megabyte.
+constexpr const char* raised = "1048577MB";
+// Has the earlier value of the file. Missing if the setting was not there.
+constexpr const char* earlier_name = "repld.wal_keep_size";
+
+struct left_setting {
+    bool is_raised = false;
+    std::optional<std::string> earlier{};
+};
+
+result<left_setting> find_left_setting(const fs::path& data) {
+    const auto now = read_auto_setting(data, kept_setting);
+    if (!now) return now.error();
+    left_setting found;
+    found.is_raised = *now == raised;
+    if (!found.is_raised) return found;
+    auto earlier = platform::read_file(data / earlier_name, 256);
+    if (earlier)
+        found.earlier = std::move(*earlier);
+    else if (earlier.error().code != errc::refused)
+        return std::move(earlier).error();
+    return found;
 }
 
 }  // namespace
@@ -40,10 +71,8 @@ result<void> no_upstream_below(const std::filesystem::path& data_directory,
 task<result<void>> local_server::state::take_settings_back(boot_time deadline) {
     setting_changes changes{{"primary_conninfo", std::nullopt},
                             {"primary_slot_name", std::nullopt}};
-    std::function<result<void>()> look = [directory = settings.data_directory, file = config_file] {
-        return no_upstream_below(directory, file);
-    };
-    const auto alone = co_await looking.run(std::move(look), until(deadline));
+    const auto alone = co_await looking.run(
+        async::job(no_upstream_below, settings.data_directory, config_file), until(deadline));
     if (!alone) changes["primary_conninfo"] = "";
     for (const auto& [name, value] : settings.standby) changes[name] = std::nullopt;
     // While the server still streams.
@@ -79,6 +108,30 @@ task<result<void>> local_server::let_go(duration limit) {
     note_first(outcome, co_await held->disk.run(std::move(files), files_back_limit));
     held->mark.removed();
     co_return outcome;
+}
+
+// wal_keep_size as earlier versions of repld left it. They raised it in postgresql.auto.conf while
+// a server had no upstream. In some cases they never restored it, and copies inherited it. A slot
+// does that work now (rewind_slot.hpp).
+
+task<result<void>> local_server::state::return_kept_wal(boot_time deadline) {
+    const fs::path data = settings.data_directory;
+    const auto found = co_await looking.run(async::job(find_left_setting, data), until(deadline));
+    if (!found) co_return found.error();
+    if (!found->is_raised) co_return result<void>{};
+    const auto seen = co_await inside.answer(deadline);
+    if (!seen) co_return seen.error();
+    // A server that has parted from its cluster may not have a slot yet that keeps the WAL.
+    if (seen->in_recovery && seen->walreceiver_status != "streaming") co_return result<void>{};
+    setting_changes changes{{kept_setting, found->earlier}};
+    auto changed = co_await running.change(std::move(changes), deadline);
+    if (!changed) co_return changed;
+    note(note_level::info, "wal_keep_size, which an earlier version of repld had raised, is " +
+                               found->earlier.value_or("no longer set in postgresql.auto.conf"));
+    std::function<result<void>()> forget = [data] {
+        return platform::remove_file_durably(data / earlier_name);
+    };
+    co_return co_await disk.run(std::move(forget), file_limit);
 }
 
 }  // namespace repld::postgres

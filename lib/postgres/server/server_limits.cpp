@@ -1,10 +1,13 @@
 #include "postgres/server/server_limits.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <charconv>
 #include <optional>
 #include <vector>
 
+#include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
@@ -102,12 +105,12 @@ result<std::string> raise_limits(const fs::path& data_directory, const limit_val
     setting_changes changes = raise(*files, wanted);
     if (changes.empty()) return std::string();
     setting_changes replaced = find_overrides(data_directory);
-    std::string text;
+    std::vector<std::string> raised;
     for (auto& [name, value] : changes) {
         const auto entry = read_auto_setting(data_directory, name);
         if (!entry) return entry.error();
         replaced.try_emplace(name, *entry);
-        text += (text.empty() ? "" : ", ") + name + " = " + value.value_or("");
+        raised.push_back(fmt::format("{} = {}", name, value.value_or("")));
         value = "+" + value.value_or("");
     }
     auto written =
@@ -115,7 +118,7 @@ result<std::string> raise_limits(const fs::path& data_directory, const limit_val
                                      change_settings("", replaced), file_mode_in(data_directory));
     if (written) written = write_auto_settings(data_directory, changes);
     if (!written) return std::move(written).error();
-    return text;
+    return fmt::format("{}", fmt::join(raised, ", "));
 }
 
 result<setting_changes> unneeded_overrides(const fs::path& data_directory,
@@ -138,16 +141,17 @@ task<result<setting_changes>> overrides_to_drop(server_base& server, bool standb
     if (!found || found->empty() || !standby) co_return found;
     const auto control = co_await read_control_data(server.settings.bin_directory, data, limit);
     if (!control) co_return control.error();
-    std::function<result<setting_changes>()> unneeded = [data, required = control->primary_limits] {
-        return unneeded_overrides(data, required);
-    };
-    co_return co_await server.looking.run(std::move(unneeded), limit);
+    co_return co_await server.looking.run(
+        async::job(unneeded_overrides, data, control->primary_limits), limit);
 }
 
 void log_dropped(const server_base& server, const setting_changes& overrides) {
     for (const auto& [name, value] : overrides)
-        server.note(note_level::info, "removed repld's override of " + name +
-                                          "; the configured value applies from the next start");
+        server.note(
+            note_level::info,
+            fmt::format(
+                "removed repld's override of {}; the configured value applies from the next start",
+                name));
 }
 
 }  // namespace
@@ -156,11 +160,8 @@ void log_dropped(const server_base& server, const setting_changes& overrides) {
 task<void> server_starter::drop_limit_overrides(bool standby, duration limit) {
     const auto changes = co_await overrides_to_drop(server_, standby, limit);
     if (!changes || changes->empty()) co_return;
-    std::function<result<void>()> write = [data = server_.settings.data_directory,
-                                           drop = *changes] {
-        return write_auto_settings(data, drop);
-    };
-    const auto written = co_await server_.disk.run(std::move(write), limit);
+    const auto written = co_await server_.disk.run(
+        async::job(write_auto_settings, server_.settings.data_directory, *changes), limit);
     if (written) log_dropped(server_, *changes);
 }
 
@@ -176,14 +177,13 @@ task<result<void>> local_server::drop_limit_overrides(bool standby, duration lim
 }
 
 std::string too_low(const limit_values& own, const limit_values& wanted) {
-    std::string text;
+    std::vector<std::string> low;
     for (const auto& [name, least] : wanted) {
         const auto has = own.find(name);
         if (has == own.end() || has->second >= least) continue;
-        text += (text.empty() ? "" : ", ") + name + " " + std::to_string(has->second) + " < " +
-                std::to_string(least);
+        low.push_back(fmt::format("{} {} < {}", name, has->second, least));
     }
-    return text;
+    return fmt::format("{}", fmt::join(low, ", "));
 }
 
 // PostgreSQL does not start, or ends while it replays, if a limit is lower than the primary's.
@@ -191,11 +191,8 @@ task<result<bool>> server_starter::raise_limits_after_failure(duration limit) {
     const auto control = co_await read_control_data(server_.settings.bin_directory,
                                                     server_.settings.data_directory, limit);
     if (!control) co_return control.error();
-    std::function<result<std::string>()> work = [directory = server_.settings.data_directory,
-                                                 wanted = control->primary_limits] {
-        return raise_limits(directory, wanted);
-    };
-    const auto changed = co_await server_.disk.run(std::move(work), limit);
+    const auto changed = co_await server_.disk.run(
+        async::job(raise_limits, server_.settings.data_directory, control->primary_limits), limit);
     if (!changed) co_return changed.error();
     if (changed->empty()) co_return false;
     server_.note(note_level::warning,

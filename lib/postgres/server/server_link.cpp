@@ -1,7 +1,11 @@
 #include "postgres/server/server_link.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <csignal>
 
+#include "async/disk_worker.hpp"
+#include "platform/boottime.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/session_settings.hpp"
 #include "postgres/format/controldata.hpp"
@@ -22,8 +26,12 @@ constexpr duration login_patience = 1s;
 error login_under_way(const login_attempt& login) {
     const auto age = (platform::boot_now() - login.begun()) / 1s;
     return error{errc::timed_out, "PostgreSQL does not let repld log in",
-                 "A login has waited for " + std::to_string(age) + " s."};
+                 fmt::format("A login has waited for {} s.", age)};
 }
+
+// The server itself ends an attempt that does not get through authentication.
+constexpr duration login_given_up = std::chrono::hours(1);
+constexpr duration first_statement_limit = std::chrono::minutes(1);
 
 }  // namespace
 
@@ -45,9 +53,10 @@ task<result<void>> kept_link::wait_for_abandoned(boot_time deadline) {
         std::erase_if(abandoned_, [](const process_life& backend) { return !lives(backend); });
         if (abandoned_.empty()) co_return result<void>{};
         if (passed(deadline)) {
-            co_return time_is_up("end an earlier session of repld",
-                                 "Process " + std::to_string(abandoned_.front().pid) +
-                                     " lives and may still carry out its last statement.");
+            co_return time_is_up(
+                "end an earlier session of repld",
+                fmt::format("Process {} lives and may still carry out its last statement.",
+                            abandoned_.front().pid));
         }
         co_await pause_for(abandoned_pause);
     }
@@ -82,8 +91,9 @@ task<result<conninfo>> kept_link::target(boot_time deadline) {
         auto alive = co_await server_.find(until(deadline));
         if (!alive) co_return std::move(alive).error();
         if (!alive->has_value()) {
-            co_return error{errc::unreachable, "PostgreSQL does not run on data directory \"" +
-                                                   server_.settings.data_directory.string() + "\""};
+            co_return error{errc::unreachable,
+                            fmt::format(R"(PostgreSQL does not run on data directory "{}")",
+                                        server_.settings.data_directory.string())};
         }
         if ((*alive)->file.port == 0) {
             co_return error{errc::unreachable, "PostgreSQL has not opened its socket yet"};
@@ -93,10 +103,10 @@ task<result<conninfo>> kept_link::target(boot_time deadline) {
     made->set_default("dbname", "postgres");
     made->set("application_name", "repld");
     if (major_ == 0) {
-        std::function<result<int>()> look = [directory = server_.settings.data_directory] {
-            return data_directory_version(directory);
-        };
-        major_ = (co_await server_.looking.run(std::move(look), until(deadline))).value_or(0);
+        major_ = (co_await server_.looking.run(
+                      async::job(data_directory_version, server_.settings.data_directory),
+                      until(deadline)))
+                     .value_or(0);
     }
     log_in_plainly(*made, major_);
     co_return made;
@@ -177,6 +187,42 @@ task<result<row_set>> kept_link::statement_until(std::string sql, boot_time dead
         if (rows || fresh || link_->usable() || passed(deadline)) co_return rows;
     }
     co_return error{errc::unreachable, "could not keep a connection to PostgreSQL"};
+}
+
+login_attempt::login_attempt(const asio::any_io_executor& executor)
+    : ended_(executor), begun_(platform::boot_now()) {}
+
+std::shared_ptr<login_attempt> login_attempt::begin(const asio::any_io_executor& executor,
+                                                    std::string conninfo, std::string first) {
+    std::shared_ptr<login_attempt> made(new login_attempt(executor));
+    asio::co_spawn(executor, run(made, std::move(conninfo), std::move(first)), asio::detached);
+    return made;
+}
+
+task<void> login_attempt::run(std::shared_ptr<login_attempt> self, std::string conninfo,
+                              std::string first) {
+    auto opened = co_await connection::open(std::move(conninfo), login_given_up);
+    if (opened && !first.empty()) {
+        auto prepared = co_await (*opened)->query_simple(std::move(first), first_statement_limit);
+        if (!prepared) opened = std::move(prepared).error();
+    }
+    self->outcome_.emplace(std::move(opened));
+    self->ended_.cancel();
+}
+
+task<bool> login_attempt::wait(std::shared_ptr<login_attempt> attempt, boot_time until) {
+    const duration left = until - platform::boot_now();
+    if (!attempt->outcome_ && left > duration::zero()) {
+        attempt->ended_.expires_after(left);
+        co_await attempt->ended_.async_wait(as_result);
+    }
+    co_return attempt->outcome_.has_value();
+}
+
+result<std::unique_ptr<connection>> login_attempt::take() {
+    auto taken = std::move(*outcome_);
+    outcome_.reset();
+    return taken;
 }
 
 }  // namespace repld::postgres

@@ -2,17 +2,114 @@
 // After a failure the next attempt waits.
 #pragma once
 
+#include <algorithm>
+#include <deque>
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
+#include "async/asio.hpp"
+#include "core/result.hpp"
+#include "core/time.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/server/server_base.hpp"
-#include "postgres/server/server_login.hpp"
-#include "postgres/server/server_turns.hpp"
 
 namespace repld::postgres {
+
+class turns {
+public:
+    // The destructor gives the turn back. Must not outlive the turns object.
+    class holder {
+    public:
+        holder() = default;
+        explicit holder(turns* of) : of_(of) {}
+        holder(holder&& other) noexcept : of_(std::exchange(other.of_, nullptr)) {}
+        holder& operator=(holder&&) = delete;
+        ~holder() {
+            if (of_ != nullptr) of_->give_back();
+        }
+        explicit operator bool() const noexcept { return of_ != nullptr; }
+
+    private:
+        turns* of_ = nullptr;
+    };
+
+    // An empty holder when the limit passed first.
+    [[nodiscard]] task<holder> take(duration limit) {
+        if (!taken_) {
+            taken_ = true;
+            co_return holder(this);
+        }
+        waiter w(co_await asio::this_coro::executor, limit, *this);
+        co_await w.timer.async_wait(as_result);
+        if (!w.granted) co_return holder();
+        w.granted = false;  // handed over to the holder
+        co_return holder(this);
+    }
+
+private:
+    // Leaves the queue when its coroutine ends, for any reason. Passes on a turn that was granted
+    // and never used (a coroutine destroyed between the grant and its resumption).
+    struct waiter {
+        waiter(const asio::any_io_executor& executor, duration limit, turns& all)
+            : timer(executor, limit), of(all) {
+            of.waiting_.push_back(this);
+        }
+        waiter(const waiter&) = delete;
+        waiter& operator=(const waiter&) = delete;
+        ~waiter() {
+            std::erase(of.waiting_, this);
+            if (granted) of.give_back();
+        }
+        asio::steady_timer timer;
+        turns& of;
+        bool granted = false;
+    };
+
+    void give_back() {
+        if (waiting_.empty()) {
+            taken_ = false;
+            return;
+        }
+        waiter* next = waiting_.front();
+        waiting_.pop_front();
+        next->granted = true;
+        next->timer.cancel();
+    }
+
+    bool taken_ = false;
+    std::deque<waiter*> waiting_{};
+};
+
+// One attempt to log in to the local server. It continues when its caller stops waiting. A backend
+// that waits for a lock on a catalogue does not notice that its client has gone, so a new attempt
+// with every look would use up the connections of the server.
+
+class login_attempt {
+public:
+    // `first`: a statement that every use of the connection needs; empty: none.
+    [[nodiscard]] static std::shared_ptr<login_attempt> begin(const asio::any_io_executor& executor,
+                                                              std::string conninfo,
+                                                              std::string first);
+
+    // True if it has an outcome by then. One coroutine at a time.
+    [[nodiscard]] static task<bool> wait(std::shared_ptr<login_attempt> attempt, boot_time until);
+    // Precondition: it has an outcome, which was not taken before.
+    [[nodiscard]] result<std::unique_ptr<connection>> take();
+
+    [[nodiscard]] boot_time begun() const noexcept { return begun_; }
+
+private:
+    explicit login_attempt(const asio::any_io_executor& executor);
+    [[nodiscard]] static task<void> run(std::shared_ptr<login_attempt> self, std::string conninfo,
+                                        std::string first);
+
+    asio::steady_timer ended_;
+    boot_time begun_;
+    std::optional<result<std::unique_ptr<connection>>> outcome_{};
+};
 
 class kept_link {
 public:

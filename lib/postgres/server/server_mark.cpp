@@ -1,5 +1,9 @@
 #include "postgres/server/server_mark.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
+#include "async/disk_worker.hpp"
+
 namespace repld::postgres {
 namespace {
 
@@ -17,9 +21,8 @@ std::optional<mark_owner> mark_keeper::owner() const {
 }
 
 task<void> mark_keeper::read_again(duration limit) {
-    std::function<result<std::optional<member_mark>>()> read =
-        [directory = server_.settings.data_directory] { return read_mark(directory); };
-    auto found = co_await server_.looking.run(std::move(read), limit);
+    auto found =
+        co_await server_.looking.run(async::job(read_mark, server_.settings.data_directory), limit);
     learn(std::move(found));
 }
 
@@ -37,7 +40,9 @@ task<void> mark_keeper::change(std::function<result<void>()> work, std::uint64_t
     busy_ = true;
     const auto done = co_await server_.disk.run(std::move(work), write_limit);
     busy_ = false;
-    if (!done) server_.note(note_level::warning, done.error().message + " " + done.error().detail);
+    if (!done)
+        server_.note(note_level::warning,
+                     fmt::format("{} {}", done.error().message, done.error().detail));
 }
 
 void mark_keeper::change_soon(std::function<result<void>()> work, std::uint64_t epoch) {

@@ -1,4 +1,5 @@
 // One look at the server: its state, and all facts that can be seen in that state.
+#include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -6,9 +7,10 @@
 #include <filesystem>
 #include <utility>
 
+#include "async/disk_worker.hpp"
 #include "platform/boottime.hpp"
+#include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
-#include "postgres/client/not_up.hpp"
 #include "postgres/format/settings_file.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_rule.hpp"
@@ -108,8 +110,8 @@ task<observation> local_server::state::without_postmaster(duration limit) {
     }
     if (!left->empty()) {
         seen.core.state = server_state::orphaned;
-        seen.core.reason = "the postmaster is dead and " + std::to_string(left->size()) +
-                           " of its processes still live";
+        seen.core.reason =
+            fmt::format("the postmaster is dead and {} of its processes still live", left->size());
         co_return seen;
     }
     seen.core.state = server_state::stopped;
@@ -253,7 +255,6 @@ task<observation> local_server::state::look_at_server(boot_time deadline, bool& 
     if (seen.core.streaming && stream_end.pid() != seen.walreceiver)
         stream_end.arm({seen.walreceiver, process::start_ticks(seen.walreceiver).value_or(0)});
     if (!seen.in_recovery) {
-        death.arm_closely(life);
         promoting = {};
         seen.core.state = server_state::primary;
         seen.core.standbys = members_seen(seen.senders, members);
@@ -333,17 +334,11 @@ task<observation> local_server::observe(duration limit) {
 }
 
 task<result<void>> local_server::state::raise_standby_signal(duration limit) {
-    std::function<result<void>()> work = [directory = settings.data_directory] {
-        return put_standby_signal(directory);
-    };
-    co_return co_await disk.run(std::move(work), limit);
+    co_return co_await disk.run(async::job(put_standby_signal, settings.data_directory), limit);
 }
 
 task<result<void>> local_server::state::keep_spare_signal(duration limit) {
-    std::function<result<void>()> work = [directory = settings.data_directory] {
-        return put_spare_signal(directory);
-    };
-    co_return co_await disk.run(std::move(work), limit);
+    co_return co_await disk.run(async::job(put_spare_signal, settings.data_directory), limit);
 }
 
 }  // namespace repld::postgres

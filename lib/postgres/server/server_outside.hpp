@@ -1,5 +1,5 @@
-// A look at a living server that accepts no session of repld's: whether it works
-// (server_signs.cpp), and its state by files and processes (server_by_files.cpp).
+// A look at a living server that accepts no session of repld's: whether it works,
+// and its state by files and processes.
 #pragma once
 
 #include <memory>

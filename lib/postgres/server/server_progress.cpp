@@ -1,5 +1,8 @@
 #include "postgres/server/server_progress.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
+#include "async/disk_worker.hpp"
 #include "postgres/server/server_reload.hpp"
 #include "process/proc_table.hpp"
 
@@ -17,7 +20,7 @@ process_activity activity_of(const process::process_info& child, const std::stri
     found.segment = segment_in_title(title);
     // The counters of the whole process include its children's, such as a restore_command that
     // fetches the same file at every retry.
-    const std::string counters = "task/" + std::to_string(child.pid) + "/io";
+    const std::string counters = fmt::format("task/{}/io", child.pid);
     parse_io_counters(process::read_proc(child.pid, counters.c_str()), found);
     const process_rest rest = rest_of(child.pid).value_or(process_rest{});
     found.sleeps = rest.sleeps;
@@ -46,10 +49,8 @@ result<server_activity> activity_of_children(pid_t postmaster) {
 
 task<std::optional<server_activity>> sample_activity(server_base& server) {
     if (!lives(server.last_postmaster)) co_return server_activity();
-    std::function<result<server_activity>()> read = [pid = server.last_postmaster.pid] {
-        return activity_of_children(pid);
-    };
-    auto sample = co_await server.looking.run(std::move(read), activity_limit);
+    auto sample = co_await server.looking.run(
+        async::job(activity_of_children, server.last_postmaster.pid), activity_limit);
     if (!sample) co_return std::nullopt;
     co_return std::move(*sample);
 }
@@ -84,9 +85,10 @@ task<void> progress_deadline::expiry() {
 task<result<void>> progress_deadline::run(service_command command) {
     using asio::experimental::awaitable_operators::operator||;
     constexpr duration unlimited = std::chrono::hours(24 * 7);
-    error late{errc::io, "could not " + command.purpose,
-               "postgres.service." + command.name +
-                   " did not end in time, and PostgreSQL made no progress."};
+    error late{
+        errc::io, "could not " + command.purpose,
+        fmt::format("postgres.service.{} did not end in time, and PostgreSQL made no progress.",
+                    command.name)};
     auto either = server_.run_service(std::move(command), unlimited) || expiry();
     auto first = co_await std::move(either);
     if (first.index() != 0) co_return late;

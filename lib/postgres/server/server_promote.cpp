@@ -1,12 +1,17 @@
 // R26: ends recovery, on exactly the timeline that the register has assigned.
+#include <spdlog/fmt/fmt.h>
+
 #include <csignal>
 #include <utility>
 
+#include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/archive/archive_watch.hpp"
+#include "postgres/server/replay_conflicts.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_kill.hpp"
+#include "postgres/server/server_reload.hpp"
 #include "postgres/server/server_state.hpp"
 #include "postgres/server/server_title.hpp"
 #include "process/proc_table.hpp"
@@ -34,11 +39,14 @@ result<void> remove_if_there(const std::filesystem::path& path) {
 
 error took_another(timeline_id wanted, timeline_id taken) {
     return error{errc::needs_person,
-                 "PostgreSQL was promoted to timeline " + std::to_string(taken) + ", not " +
-                     std::to_string(wanted),
+                 fmt::format("PostgreSQL was promoted to timeline {}, not {}", taken, wanted),
                  "A history file in pg_wal or in the archive kept the number from being taken.",
                  "Fence this server; it has to be rewound or cloned."};
 }
+
+constexpr duration ends_within = 200ms;
+constexpr duration looks_within = 200ms;
+constexpr duration look_whether_moved = 1ms;
 
 }  // namespace
 
@@ -74,10 +82,8 @@ task<result<void>> local_server::state::trigger_promotion(const observation& see
 
 task<result<void>> local_server::state::signal_promotion(boot_time deadline) {
     // A separate job: it is skipped if this promotion was cancelled before its turn.
-    std::function<result<void>()> work = [directory = settings.data_directory] {
-        return put_promote(directory);
-    };
-    auto written = co_await disk.run(std::move(work), until(deadline));
+    auto written =
+        co_await disk.run(async::job(put_promote, settings.data_directory), until(deadline));
     if (!written) co_return written;
     co_return co_await signal(SIGUSR1, until(deadline));
 }
@@ -108,7 +114,7 @@ task<result<void>> local_server::state::wait_until_writable(
                                 std::move(*hangs)};
         co_await deadline.poll();
         if (passed(deadline.at())) {
-            const std::string stalled = "Replay makes no progress at " + replayed + ".";
+            const std::string stalled = fmt::format("Replay makes no progress at {}.", replayed);
             co_return time_is_up("promote PostgreSQL", last ? last->message : stalled);
         }
         auto rows = co_await statement_until(
@@ -165,15 +171,15 @@ task<result<promotion>> local_server::promote(timeline_id timeline, boot_time de
     if (seen.core.state != server_state::standby) {
         co_return error{
             errc::refused, "cannot promote PostgreSQL, which is no standby",
-            seen.core.reason.empty() ? std::string() : "State: " + seen.core.reason + "."};
+            seen.core.reason.empty() ? std::string() : fmt::format("State: {}.", seen.core.reason)};
     }
     if (seen.timeline == 0) {
         co_return error{errc::refused, "cannot promote PostgreSQL",
-                        "Its timeline is not known: " + seen.core.position_unknown + "."};
+                        fmt::format("Its timeline is not known: {}.", seen.core.position_unknown)};
     }
     if (timeline <= seen.timeline) {
-        co_return error{errc::refused, "cannot promote to timeline " + std::to_string(timeline),
-                        "The server is on timeline " + std::to_string(seen.timeline) + "."};
+        co_return error{errc::refused, fmt::format("cannot promote to timeline {}", timeline),
+                        fmt::format("The server is on timeline {}.", seen.timeline)};
     }
     if (seen.replay_paused) {
         auto resumed = co_await held->statement_until("SELECT pg_wal_replay_resume()", deadline);
@@ -212,6 +218,36 @@ task<result<promotion>> local_server::promote(timeline_id timeline, boot_time de
     if (!fork) co_return std::move(fork).error();
     held->promoting = {};
     co_return promotion{timeline, *fork, now.wal_end};
+}
+
+// A promotion does not wait for reports: it ends the sessions that hold up replay.
+
+// One session at a time, the worst first: the others may not be in the way at all.
+task<bool> local_server::state::end_conflict(boot_time deadline) {
+    const auto rows = co_await statement_until(std::string(replay_conflicts_sql()), deadline);
+    if (!rows || rows->empty()) co_return false;
+    const auto pid = static_cast<pid_t>(rows->number(0, "pid").value_or(0));
+    const auto now = process::look_up(pid);
+    if (!now || now->parent != last_postmaster.pid) co_return true;
+    note(note_level::warning,
+         fmt::format("the promotion ends {}, which holds replay up", describe_conflict(*rows, 0)));
+    static_cast<void>(signal_process(executor, {pid, now->start_ticks}, SIGTERM).has_value());
+    if (const auto watch = process::process_watch::open(executor, pid, now->start_ticks))
+        co_await until_dead(*watch, std::min(until(deadline), ends_within));
+    // Recovery checks the session only once a second, and a signal wakes it earlier. Until it
+    // sleeps again it still seems to wait, and the next session would be ended for nothing.
+    const auto startup = process::look_up(inside.startup());
+    if (!startup || startup->parent != last_postmaster.pid) co_return true;
+    const auto before = rest_of(startup->pid);
+    static_cast<void>(
+        signal_process(executor, {startup->pid, startup->start_ticks}, SIGHUP).has_value());
+    const boot_time latest = std::min(deadline, platform::boot_now() + looks_within);
+    while (before && !passed(latest)) {
+        co_await pause_for(look_whether_moved);
+        const auto after = rest_of(startup->pid);
+        if (!after || after->sleeps > before->sleeps) break;
+    }
+    co_return true;
 }
 
 }  // namespace repld::postgres

@@ -1,7 +1,10 @@
 #include "postgres/server/server_settings.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
+#include "async/disk_worker.hpp"
 #include "postgres/server/server_title.hpp"
 #include "process/proc_table.hpp"
 
@@ -16,7 +19,7 @@ constexpr int may_forbid_alter = 170000;
 
 std::string alter(const std::string& name, const std::optional<std::string>& value) {
     if (!value) return "ALTER SYSTEM RESET " + name;
-    return "ALTER SYSTEM SET " + name + " = " + quote_literal(*value);
+    return fmt::format("ALTER SYSTEM SET {} = {}", name, quote_literal(*value));
 }
 
 // The title of a process shows its command.
@@ -89,11 +92,9 @@ task<result<void>> running_settings::store(setting_changes changes, boot_time de
                                  "An ALTER SYSTEM of somebody does not end.");
         co_await pause_for(look_at_sessions_again);
     }
-    std::function<result<void>()> write = [directory = server_.settings.data_directory,
-                                           changes = std::move(changes)] {
-        return write_auto_settings(directory, changes);
-    };
-    co_return co_await server_.disk.run(std::move(write), until(deadline));
+    co_return co_await server_.disk.run(
+        async::job(write_auto_settings, server_.settings.data_directory, std::move(changes)),
+        until(deadline));
 }
 
 }  // namespace repld::postgres

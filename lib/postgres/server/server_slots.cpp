@@ -1,7 +1,13 @@
 // ensure_slots(): slots that keep WAL for other nodes, and for a rewind of this server.
+#include "postgres/server/server_slots.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
+#include <chrono>
 #include <limits>
 
+#include "postgres/format/settings_file.hpp"
 #include "postgres/server/server_state.hpp"
 
 namespace repld::postgres {
@@ -86,9 +92,10 @@ std::optional<lsn> slowest(const observation& seen, const std::vector<std::strin
 // Several nodes that join at a time make each other's slots, too, so one may be there since the
 // look. Likewise one to be dropped may be gone.
 std::string create_statement(const std::string& name) {
-    return "SELECT pg_create_physical_replication_slot(" + quote_literal(name) +
-           ", true) WHERE NOT EXISTS (SELECT FROM pg_get_replication_slots() WHERE slot_name = " +
-           quote_literal(name) + ")";
+    return fmt::format(
+        "SELECT pg_create_physical_replication_slot({}, true) WHERE NOT EXISTS (SELECT FROM "
+        "pg_get_replication_slots() WHERE slot_name = {})",
+        quote_literal(name), quote_literal(name));
 }
 
 std::vector<std::string> statements_for(const slot_work& work) {
@@ -101,16 +108,15 @@ std::vector<std::string> statements_for(const slot_work& work) {
             quote_literal(name));
     for (const auto& name : work.create) statements.push_back(create_statement(name));
     for (const auto& [name, to] : work.advance)
-        statements.push_back("SELECT pg_replication_slot_advance(" + quote_literal(name) + ", '" +
-                             to_string(to) + "')");
+        statements.push_back(fmt::format("SELECT pg_replication_slot_advance({}, '{}')",
+                                         quote_literal(name), to_string(to)));
     // A slot keeps the xmin of a standby that streams from elsewhere now. Only a new slot has none.
     // It begins at the redo position of the last checkpoint (ReplicationSlotReserveWal in slot.c).
     for (const auto& [name, to] : work.renew) {
-        statements.push_back(
+        statements.push_back(fmt::format(
             "SELECT pg_drop_replication_slot(slot_name) FROM pg_get_replication_slots() WHERE NOT "
-            "active "
-            "AND (SELECT redo_lsn FROM pg_control_checkpoint()) <= '" +
-            to_string(to) + "' AND slot_name = " + quote_literal(name));
+            "active AND (SELECT redo_lsn FROM pg_control_checkpoint()) <= '{}' AND slot_name = {}",
+            to_string(to), quote_literal(name)));
         statements.push_back(create_statement(name));
     }
     return statements;
@@ -119,14 +125,28 @@ std::vector<std::string> statements_for(const slot_work& work) {
 // Some slots are unused by design, and would reach idle_replication_slot_timeout. Advancing a slot
 // to its own position acquires it and restarts that time.
 std::string touch_idle_slots() {
-    return std::string(
-               "SELECT count(pg_replication_slot_advance(slot_name, restart_lsn)) FROM "
-               "pg_get_replication_slots() WHERE slot_type = 'physical' AND NOT active AND "
-               "restart_lsn "
-               "IS NOT NULL AND wal_status <> 'lost' AND "
-               "current_setting('idle_replication_slot_timeout') <> '0' AND "
-               "starts_with(slot_name, 'repld_') AND (pg_is_in_recovery() OR slot_name = '") +
-           rewind_slot + "')";
+    return fmt::format(
+        "SELECT count(pg_replication_slot_advance(slot_name, restart_lsn)) FROM "
+        "pg_get_replication_slots() WHERE slot_type = 'physical' AND NOT active AND "
+        "restart_lsn IS NOT NULL AND wal_status <> 'lost' AND "
+        "current_setting('idle_replication_slot_timeout') <> '0' AND "
+        "starts_with(slot_name, 'repld_') AND (pg_is_in_recovery() OR slot_name = '{}')",
+        rewind_slot);
+}
+
+constexpr duration sync_slots_limit = std::chrono::seconds(5);
+constexpr std::string_view slot_prefix = "repld_";
+
+// Slot names are lower case and have no blanks, so quotes around one mean nothing.
+std::string bare_name(std::string_view text) {
+    const auto first = text.find_first_not_of(" \t\"");
+    if (first == std::string_view::npos) return {};
+    return std::string(text.substr(first, text.find_last_not_of(" \t\"") - first + 1));
+}
+
+bool is_named_by_repld(const std::string& slot) {
+    return slot.size() > slot_prefix.size() && slot.starts_with(slot_prefix) &&
+           slot.find_first_not_of("0123456789", slot_prefix.size()) == std::string::npos;
 }
 
 }  // namespace
@@ -147,10 +167,10 @@ task<result<void>> rewind_slot_keeper::move(observation seen, std::vector<std::s
                                   parse_lsn(rows->text(0, "checkpoint_lsn")).value_or(lsn{})};
     const auto next = next_rewind_place(latest, *others, waiting_);
     if (!next || *next <= own->restart) co_return result<void>{};
-    auto moved = co_await link_.statement_until("SELECT pg_replication_slot_advance('" +
-                                                    std::string(rewind_slot) + "', '" +
-                                                    to_string(*next) + "')",
-                                                deadline);
+    auto moved =
+        co_await link_.statement_until(fmt::format("SELECT pg_replication_slot_advance('{}', '{}')",
+                                                   rewind_slot, to_string(*next)),
+                                       deadline);
     if (!moved) co_return std::move(moved).error();
     co_return result<void>{};
 }
@@ -158,8 +178,9 @@ task<result<void>> rewind_slot_keeper::move(observation seen, std::vector<std::s
 void rewind_slot_keeper::tell(std::string trouble) {
     if (!trouble.empty() && trouble != told_)
         server_.note(note_level::warning,
-                     "no slot keeps the WAL that a rewind of this server needs: " + trouble +
-                         "; it may have to be cloned instead");
+                     fmt::format("no slot keeps the WAL that a rewind of this server needs: {}; it "
+                                 "may have to be cloned instead",
+                                 trouble));
     told_ = std::move(trouble);
 }
 
@@ -183,17 +204,48 @@ task<result<void>> local_server::ensure_slots(std::vector<std::string> names,
     }
     std::string trouble;
     if (work.no_room)
-        trouble = "max_replication_slots (" + std::to_string(seen->max_replication_slots) +
-                  ") leaves no room for it";
+        trouble = fmt::format("max_replication_slots ({}) leaves no room for it",
+                              seen->max_replication_slots);
     result<void> own;
     if (work.create_own) {
         auto made = co_await held->statement_until(create_statement(rewind_slot), deadline);
         if (!made) own = std::move(made).error();
     }
     if (own) own = co_await held->own_slot.move(std::move(*seen), std::move(names), deadline);
-    if (!own) trouble = own.error().message + " " + own.error().detail;
+    if (!own) trouble = fmt::format("{} {}", own.error().message, own.error().detail);
     held->own_slot.tell(std::move(trouble));
     co_return outcome;
+}
+
+slot_list without_strangers(std::string_view setting, const std::vector<std::string>& members) {
+    slot_list list;
+    while (!setting.empty()) {
+        const auto comma = setting.find(',');
+        const std::string name = bare_name(setting.substr(0, comma));
+        setting.remove_prefix(comma == std::string_view::npos ? setting.size() : comma + 1);
+        if (name.empty()) continue;
+        const bool member = std::find(members.begin(), members.end(), name) != members.end();
+        if (is_named_by_repld(name) && !member)
+            list.taken.push_back(name);
+        else
+            list.kept += (list.kept.empty() ? "" : ",") + name;
+    }
+    return list;
+}
+
+task<result<std::vector<std::string>>> local_server::forget_synchronized_slots(
+    std::vector<std::string> members) {
+    const auto held = state_;
+    const boot_time deadline = platform::boot_now() + sync_slots_limit;
+    const auto rows = co_await held->statement_until(
+        "SELECT current_setting('synchronized_standby_slots', true) AS slots", deadline);
+    if (!rows) co_return rows.error();
+    slot_list list = without_strangers(rows->text(0, "slots"), members);
+    if (list.taken.empty()) co_return std::move(list.taken);
+    setting_changes change{{"synchronized_standby_slots", std::move(list.kept)}};
+    const auto changed = co_await held->running.change(std::move(change), deadline);
+    if (!changed) co_return changed.error();
+    co_return std::move(list.taken);
 }
 
 }  // namespace repld::postgres

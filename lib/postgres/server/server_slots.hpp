@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "postgres/rewind/rewind_slot.hpp"
@@ -26,5 +27,14 @@ private:
     process_life waiting_in_{};
     std::string told_{};
 };
+
+// synchronized_standby_slots as a list. Pure.
+
+struct slot_list {
+    std::string kept{};                // the setting without the taken slots
+    std::vector<std::string> taken{};  // slots with repld's names that are none of `members`
+};
+[[nodiscard]] slot_list without_strangers(std::string_view setting,
+                                          const std::vector<std::string>& members);
 
 }  // namespace repld::postgres

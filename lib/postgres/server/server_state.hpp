@@ -107,15 +107,15 @@ struct local_server::state : server_base {
     task<result<void>> raise_standby_signal(duration limit);
     task<result<void>> keep_spare_signal(duration limit);
 
-    // The upstream that the server uses, which may differ from its file (server_follow.cpp).
+    // The upstream that the server uses, which may differ from its file (server_upstream.cpp).
     // Errors: refused (no standby), those of a statement.
     task<result<upstream_target>> upstream_now(boot_time deadline);
 
-    // The position of a server that was frozen a moment ago and still is (server_freeze.cpp).
+    // The position of a server that was frozen a moment ago and still is (server_upstream.cpp).
     task<std::optional<wal_position>> still_frozen(boot_time deadline);
     task<result<wal_position>> frozen_position(boot_time deadline);
 
-    // Salvage (server_salvage.cpp).
+    // Salvage (server_upstream.cpp).
     task<std::string> fetch_wal(wal_position& at, wal_position target, wal_giver give,
                                 boot_time deadline);
     task<result<void>> take_up(wal_position before, boot_time deadline);
@@ -123,7 +123,7 @@ struct local_server::state : server_base {
     // Removes everything that ALTER SYSTEM has set for repld (server_let_go.cpp). Does all of it,
     // then returns the first error.
     task<result<void>> take_settings_back(boot_time deadline);
-    // Restores wal_keep_size, which earlier versions raised (server_kept_wal.cpp).
+    // Restores wal_keep_size, which earlier versions raised.
     task<result<void>> return_kept_wal(boot_time deadline);
 
     // Steps of promote() (server_promote.cpp).
@@ -139,7 +139,7 @@ struct local_server::state : server_base {
     task<result<void>> promote_by_service(progress_deadline& deadline);
     // server_shutdown.cpp
     [[nodiscard]] known_senders describe_senders() const;
-    // Ends one of the sessions that hold up replay (server_conflicts.cpp). False: there is none.
+    // Ends one of the sessions that hold up replay. False: there is none.
     task<bool> end_conflict(boot_time deadline);
 };
 

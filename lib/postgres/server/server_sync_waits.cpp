@@ -1,8 +1,10 @@
 #include "postgres/server/server_sync_waits.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
-#include "postgres/server/sync_waits.hpp"
+#include "postgres/server/server_types.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -12,9 +14,10 @@ constexpr std::size_t suspects_max = 100;
 // The look itself reads no catalogue, so it has only the oids.
 std::string names_sql(const sync_wait& wait) {
     const auto oid = [](const std::string& text) { return quote_literal(text) + "::oid"; };
-    return "SELECT pg_get_userbyid(" + oid(wait.user) +
-           ") AS role, (SELECT datname FROM pg_database WHERE oid = " + oid(wait.database) +
-           ") AS database";
+    return fmt::format(
+        "SELECT pg_get_userbyid({}) AS role, (SELECT datname FROM pg_database WHERE oid = {}) AS "
+        "database",
+        oid(wait.user), oid(wait.database));
 }
 
 // Everything that can release a commit, as text to compare. Positions are not enough: a walsender
@@ -24,8 +27,7 @@ std::string release_state(const observation& seen) {
     std::string state = seen.synchronous_standby_names;
     for (const sender_facts& s : seen.senders)
         if (s.sync_priority > 0)
-            state += "\n" + std::to_string(s.pid) + " " + s.state + " " + to_string(s.flush) + " " +
-                     s.last_reply;
+            state += fmt::format("\n{} {} {} {}", s.pid, s.state, to_string(s.flush), s.last_reply);
     return state;
 }
 
@@ -58,10 +60,10 @@ task<void> cancelled_waits::find(observation& seen, process_life life, boot_time
     std::string pids;
     for (const auto& s : suspects_) pids += (pids.empty() ? "" : ",") + std::to_string(s.pid);
     const auto rows = co_await link_.statement_until(
-        "SELECT pid || '@' || extract(epoch FROM backend_start) AS session,"
-        " extract(epoch FROM query_start) AS statement, state FROM "
-        "pg_stat_get_activity(NULL) WHERE pid IN (" +
-            pids + ")",
+        fmt::format(
+            "SELECT pid || '@' || extract(epoch FROM backend_start) AS session, extract(epoch FROM "
+            "query_start) AS statement, state FROM pg_stat_get_activity(NULL) WHERE pid IN ({})",
+            pids),
         deadline);
     if (!rows) co_return;  // asked again at the next look
     std::vector<sync_wait> undecided;

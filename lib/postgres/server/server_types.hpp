@@ -14,9 +14,19 @@
 #include "core/server.hpp"
 #include "core/types.hpp"
 #include "postgres/format/member_mark.hpp"
-#include "postgres/server/sync_waits.hpp"
 
 namespace repld::postgres {
+
+// A session whose commit waits, or waited.
+struct sync_wait {
+    pid_t pid = 0;
+    std::string session{};    // pid and start of the backend: never the same twice
+    std::string statement{};  // when the waiting statement began; text, only compared
+    std::string user{};
+    std::string database{};
+    std::string application{};
+    bool operator==(const sync_wait&) const = default;
+};
 
 enum class note_level { debug, info, warning, error };
 // One-line texts without secrets. May be empty. Called on the event loop; must not block or throw.

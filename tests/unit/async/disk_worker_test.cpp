@@ -13,6 +13,20 @@ using namespace std::chrono_literals;
 
 namespace {
 
+// Counts its living copies through the pointer. g++ 12 destroys some aggregates twice.
+struct counted_argument {
+    std::shared_ptr<int> value;
+};
+
+result<int> add(const counted_argument& a, int b) {
+    return *a.value + b;
+}
+
+task<void> add_on_disk(async::disk_worker& disk, counted_argument a, int& sum) {
+    const auto added = co_await disk.run(async::job(add, a, 2), 30s);
+    sum = added.value_or(0);
+}
+
 using clock_type = std::chrono::steady_clock;
 
 // A disk that does not answer until it is told to.
@@ -169,4 +183,18 @@ TEST_CASE("workers that end together wait for a disk that hangs once, not one af
     }
     CHECK(clock_type::now() - begun < 1500ms);
     disk->answer();
+}
+
+TEST_CASE("a job inside a co_await expression destroys each copy of its arguments once") {
+    const counted_argument forty{std::make_shared<int>(40)};
+    const counted_argument spare = forty;
+    int sum = 0;
+    {
+        asio::io_context loop;
+        async::disk_worker disk(30s);
+        async::spawn(loop.get_executor(), add_on_disk(disk, forty, sum));
+        loop.run();
+    }
+    CHECK(sum == 42);
+    CHECK(spare.value.use_count() == 2);
 }

@@ -28,6 +28,8 @@ repld_unit(postgres
   wal_file_test.cpp
   wal_scan_test.cpp
 )
+# Without PostgreSQL only some cases run. If they pass it is a skip, otherwise a failure.
+set_tests_properties(unit.postgres PROPERTIES SKIP_REGULAR_EXPRESSION "skipped: no PostgreSQL.*All tests passed")
 target_link_libraries(unit_postgres PRIVATE repld_platform repld_process PostgreSQL::PostgreSQL)
 target_precompile_headers(unit_postgres PRIVATE [["async/asio.hpp"]] <chrono>)
 
@@ -67,6 +69,6 @@ target_precompile_headers(unit_postgres_server PRIVATE [["async/asio.hpp"]])
 # Cases that judge by durations, or give a server parts of a second, run alone: a busy machine would spoil them.
 add_test(NAME unit.postgres_server COMMAND ${own_memory} $<TARGET_FILE:unit_postgres_server> ~[timing])
 add_test(NAME unit.postgres_timing COMMAND ${own_memory} $<TARGET_FILE:unit_postgres_server> [timing])
-set_tests_properties(unit.postgres_server unit.postgres_timing PROPERTIES LABELS unit TIMEOUT 900)
+set_tests_properties(unit.postgres_server unit.postgres_timing PROPERTIES LABELS unit TIMEOUT 900 SKIP_RETURN_CODE 77)
 set_tests_properties(unit.postgres_timing PROPERTIES RUN_SERIAL TRUE)
 set_tests_properties(unit.postgres_server PROPERTIES COST 200)

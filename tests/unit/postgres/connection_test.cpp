@@ -64,7 +64,6 @@ task<void> errors(connection& c) {
     REQUIRE_FALSE(r);
     CHECK(r.error().code == errc::postgres);
     CHECK(r.error().message == "relation \"nowhere\" does not exist");
-    CHECK(c.last_sqlstate() == "42P01");
     CHECK(sqlstate_of(r.error()) == "42P01");
     CHECK(c.usable());
     std::vector<std::optional<std::string>> parameters{"x"};
@@ -72,7 +71,6 @@ task<void> errors(connection& c) {
     CHECK(sqlstate_of(bad.error()) == "22P02");
     const auto good = co_await c.query("SELECT 1", {}, 5s);
     CHECK(good);
-    CHECK(c.last_sqlstate().empty());
     const auto nothing = co_await c.query("", {}, 5s);
     CHECK(nothing);
     const auto zero = co_await c.query(std::string("SELECT 1\0", 9), {}, 5s);

@@ -1,4 +1,4 @@
-#include "postgres/server/directory_watch.hpp"
+#include "postgres/server/server_watch.hpp"
 
 #include <algorithm>
 #include <chrono>

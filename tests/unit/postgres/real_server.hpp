@@ -13,7 +13,7 @@
 namespace repld::testing {
 
 // Where initdb and postgres are: $REPLD_TEST_PG_BIN, else the newest below /usr/lib/postgresql,
-// else empty: the test says so and does nothing.
+// else empty: the test is skipped.
 [[nodiscard]] std::filesystem::path server_programs();
 
 // The command run by the user who may run a server: ourselves, or "postgres" when we are root.

@@ -1,6 +1,7 @@
 #include "server_fixture.hpp"
 
 #include <csignal>
+#include <cstdio>
 #include <cstdlib>
 #include <fstream>
 #include <sstream>
@@ -20,6 +21,10 @@ namespace {
 // itself anew, so that it is a plain process of that user.
 struct run_as_postgres {
     run_as_postgres() {
+        if (bin_directory().empty()) {
+            std::fputs("skipped: no PostgreSQL server programs (set REPLD_TEST_PG_BIN)\n", stderr);
+            std::_Exit(77);
+        }
         if (::geteuid() != 0) return;
         const passwd* user = ::getpwnam("postgres");
         if (user == nullptr) return;

@@ -11,7 +11,6 @@
 #include "postgres/rewind/rewind.hpp"
 #include "postgres/rewind/rewind_fetch.hpp"
 #include "postgres/rewind/rewind_fork.hpp"
-#include "postgres/rewind/rewind_missing.hpp"
 #include "postgres/rewind/rewind_run.hpp"
 #include "postgres/rewind/rewind_source.hpp"
 

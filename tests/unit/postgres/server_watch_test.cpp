@@ -1,52 +1,12 @@
 // The ends of a server's processes that are reported without a look.
-#include <poll.h>
-
 #include "catch.hpp"
 #include "held_process.hpp"
-#include "postgres/server/life_pipe.hpp"
 #include "postgres/server/server_kill.hpp"
 #include "process/proc_table.hpp"
 #include "slow_to_exit.hpp"
 
 using namespace repld;
 using namespace repld::testing;
-
-namespace {
-
-bool is_readable(const platform::unique_fd& fd, int within_ms) {
-    pollfd asked{fd.get(), POLLIN, 0};
-    return ::poll(&asked, 1, within_ms) == 1;
-}
-
-// Descriptors of this process that lead to the same pipe.
-int copies_of(const platform::unique_fd& fd) {
-    namespace fs = std::filesystem;
-    const fs::path pipe = fs::read_symlink("/proc/self/fd/" + std::to_string(fd.get()));
-    int copies = 0;
-    std::error_code closed;
-    for (const auto& entry : fs::directory_iterator("/proc/self/fd"))
-        copies += fs::read_symlink(entry.path(), closed) == pipe ? 1 : 0;
-    return copies;
-}
-
-}  // namespace
-
-TEST_CASE("a postmaster's pipe is silent until it is killed, though a child lives on") {
-    test_group group;
-    auto a = group.primary("a");
-    const pid_t postmaster = a->observe().postmaster;
-    const auto pipe = postgres::open_life_pipe(postmaster);
-    REQUIRE(pipe.valid());
-    a->observe();
-    CHECK(copies_of(pipe) == 2);  // the other one is watched since the first look
-    a->sql("SELECT pg_reload_conf()");
-    CHECK_FALSE(is_readable(pipe, 200));
-    held_process child(checkpointer_of(*a));
-    a->kill_postmaster();
-    CHECK(is_readable(pipe, 5000));
-    child.kill();
-    CHECK_FALSE(postgres::open_life_pipe(::getpid()).valid());
-}
 
 TEST_CASE("a death is told once, and a fence at that moment leaves no process") {
     test_group group;

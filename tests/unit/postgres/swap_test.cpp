@@ -12,6 +12,8 @@
 
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
+#include "postgres/clone/clone_swap.hpp"
+#include "postgres/clone/staging.hpp"
 #include "postgres/datadir/layout.hpp"
 
 namespace {
@@ -117,7 +119,7 @@ struct host {
 
     static void place(const fs::path& live, bool mount_point, fs::path& old, fs::path& staged) {
         old = mount_point ? live / "repld-old-1.DS_Store" : fs::path(live.string() + ".old");
-        staged = mount_point ? live / "repld-clone" : fs::path(live.string() + ".new");
+        staged = mount_point ? live / "repld-clone" : fs::path(live.string() + ".repld-clone");
         fs::create_directories(mount_point ? live / "lost+found" : live);
         fs::create_directories(staged);
     }
@@ -282,4 +284,58 @@ TEST_CASE("a finished swap of mount points stays finished") {
     CHECK(fs::exists(h.swap.live / "lost+found"));
     CHECK_FALSE(roll_back(h.swap));
     h.check_installs();
+}
+
+TEST_CASE("the next daemon undoes or finishes the swap of a clone that was killed at any rename") {
+    const bool shares_files = GENERATE(false, true);
+    const auto wal = GENERATE(wal_layout::inside, wal_layout::linked);
+    const action run = [&](const datadir_swap& swap) {
+        return run_clone_swap({swap, shares_files});
+    };
+    int undone = 0;
+    int finished = 0;
+    for (int point = 0;; ++point) {
+        CAPTURE(shares_files, wal, point);
+        const host h(data_layout::plain, wal, space_layout::other_version);
+        if (!crashes_at(point, run, h.swap)) break;
+        const bool installed = files_of(h.swap.live) == h.new_files;
+        REQUIRE(sweep_clone_place(h.swap.live));
+        REQUIRE(files_of(h.swap.live) == (installed ? h.new_files : h.old_files));
+        REQUIRE(fs::exists(h.swap.old / "global/pg_control") == (installed && !shares_files));
+        REQUIRE_FALSE(lies_there(h.swap.staged));
+        REQUIRE_FALSE(lies_there(h.swap.staged.string() + "-swap"));
+        for (const linked_dir& dir : h.swap.linked) REQUIRE_FALSE(lies_there(dir.staged));
+        ++(installed ? finished : undone);
+    }
+    CHECK(undone > 0);
+    CHECK(finished > 0);
+}
+
+TEST_CASE("a clone whose swap fails gives the old data back, with its control file") {
+    const host h(data_layout::plain, wal_layout::linked, space_layout::same_version);
+    fs::remove_all(h.swap.linked.back().staged / "PG_15_1");
+    CHECK_FALSE(run_clone_swap({h.swap, true}));
+    CHECK(files_of(h.swap.live) == h.old_files);
+}
+
+TEST_CASE("a server that an operator has put in place after a killed clone keeps its files") {
+    const host h(data_layout::plain, wal_layout::linked, space_layout::none);
+    const action run = [](const datadir_swap& swap) { return run_clone_swap({swap, false}); };
+    REQUIRE(crashes_at(9, run, h.swap));  // the new WAL has arrived
+    REQUIRE_FALSE(lies_there(h.swap.linked[0].staged));
+    write(h.swap.live / "global/pg_control", "operator");
+    fs::create_symlink(h.swap.linked[0].target, h.swap.live / "pg_wal");
+    write(h.swap.live / "pg_wal/2", "operator");
+    const file_map before = files_of(h.swap.live);
+    REQUIRE(sweep_clone_place(h.swap.live));
+    CHECK(files_of(h.swap.live) == before);
+}
+
+TEST_CASE("nothing of a clone is removed while its journal cannot be read") {
+    const host h(data_layout::plain, wal_layout::inside, space_layout::none);
+    write(h.swap.staged.string() + "-swap", "1 0 \"/cut short");
+    const auto swept = sweep_clone_place(h.swap.live);
+    REQUIRE_FALSE(swept);
+    CHECK(swept.error().hint.find("main.repld-clone-swap") != std::string::npos);
+    CHECK(files_of(h.swap.staged) == h.new_files);
 }

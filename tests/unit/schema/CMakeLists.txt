@@ -10,5 +10,7 @@ repld_unit(schema
   ../postgres/real_server.cpp
   ../../compat/schema_test.cpp
 )
+# Without PostgreSQL only some cases run. If they pass it is a skip, otherwise a failure.
+set_tests_properties(unit.schema PROPERTIES SKIP_REGULAR_EXPRESSION "skipped: no PostgreSQL.*All tests passed")
 target_link_libraries(unit_schema PRIVATE nlohmann_json::nlohmann_json repld_platform repld_process)
 target_precompile_headers(unit_schema PRIVATE [["async/asio.hpp"]])

@@ -1,0 +1,448 @@
+// Where a standby gets its WAL from: nowhere, its upstream, another standby, or a dead primary.
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <csignal>
+
+#include "async/disk_worker.hpp"
+#include "postgres/format/settings_file.hpp"
+#include "postgres/server/server_rule.hpp"
+#include "postgres/server/server_state.hpp"
+#include "postgres/server/server_title.hpp"
+#include "postgres/server/wal_salvage.hpp"
+#include "process/proc_table.hpp"
+
+namespace repld::postgres {
+namespace {
+
+using namespace std::chrono_literals;
+
+// A walreceiver that waits for a paused or delayed replay does not see the setting. It stays and
+// goes on acknowledging.
+constexpr duration patience = 20ms;
+constexpr duration settle = 4ms;
+constexpr duration reload_takes = 200ms;
+constexpr duration look_for_end = 2ms;
+constexpr duration signal_again = 50ms;
+constexpr duration look_counts = 20ms;
+constexpr duration short_question = 100ms;
+// A setting that waits for a restart keeps no other from being read.
+constexpr const char* files_are_sound =
+    "SELECT NOT EXISTS (SELECT FROM pg_catalog.pg_file_settings f WHERE error IS NOT NULL AND NOT "
+    "EXISTS (SELECT FROM pg_catalog.pg_settings s WHERE s.name = f.name AND s.pending_restart)) AS "
+    "sound";
+
+struct living_process {
+    pid_t pid = 0;
+    std::uint64_t start_ticks = 0;
+};
+
+// From /proc: the view hides a walreceiver that is starting or ending. One that the kernel is
+// taking apart has flushed its WAL, and confirms nothing any more.
+result<std::optional<living_process>> find_walreceiver(pid_t postmaster) {
+    auto children = process::children_of(postmaster);
+    if (!children) return std::move(children).error();
+    for (const auto& child : *children) {
+        if (child.state != process::process_state::alive || child.exits) continue;
+        const auto words = process::command_line(child.pid);
+        if (!words.empty() && is_walreceiver_title(words.front()))
+            return std::optional(living_process{child.pid, child.start_ticks});
+    }
+    return std::optional<living_process>();
+}
+
+// True: it runs no code any more.
+task<bool> wait_for_exit(const process::process_watch& watch, pid_t pid, boot_time limit) {
+    for (;;) {
+        const auto now = process::look_up(pid);
+        if (watch.dead() || (now && now->exits)) co_return true;
+        if (passed(limit)) co_return false;
+        co_await until_dead(watch, std::min(until(limit), look_for_end));
+    }
+}
+
+// Only for the one that streams now: after its end the startup process tries another.
+task<void> let_drain(asio::any_io_executor executor, living_process walreceiver, boot_time limit) {
+    const auto watch =
+        process::process_watch::open(executor, walreceiver.pid, walreceiver.start_ticks);
+    if (watch) co_await wait_for_exit(*watch, walreceiver.pid, limit);
+}
+
+task<result<void>> wait_until_gone(asio::any_io_executor executor, pid_t postmaster,
+                                   boot_time deadline) {
+    const boot_time begun = platform::boot_now();
+    int absent = 0;
+    for (;;) {
+        auto walreceiver = find_walreceiver(postmaster);
+        if (!walreceiver) co_return std::move(walreceiver).error();
+        if (!walreceiver->has_value()) {
+            // Checked twice, some milliseconds apart. Between two walreceivers there is a moment
+            // with none, and the startup process learns of the reload a moment after the
+            // postmaster.
+            if (++absent == 2) co_return result<void>{};
+            co_await pause_for(settle);
+            continue;
+        }
+        absent = 0;
+        // The pid comes from the list of the postmaster's children. The handle and the start time
+        // ensure that the signal reaches that very process.
+        const living_process& found = **walreceiver;
+        const auto watch = process::process_watch::open(executor, found.pid, found.start_ticks);
+        bool ended = true;
+        if (watch) ended = co_await wait_for_exit(*watch, found.pid, begun + patience);
+        if (!ended) {
+            static_cast<void>(watch->send(SIGTERM).has_value());
+            co_await until_dead(*watch, signal_again);
+        }
+        if (passed(deadline))
+            co_return time_is_up(
+                "freeze the standby",
+                fmt::format("The walreceiver (process {}) does not end.", found.pid));
+    }
+}
+
+error not_a_standby(const observation& seen) {
+    error e{errc::refused, "cannot freeze PostgreSQL, which is no standby"};
+    if (!seen.core.reason.empty()) e.detail = fmt::format("State: {}.", seen.core.reason);
+    return e;
+}
+
+constexpr duration follow_limit = 10s;
+
+constexpr duration catch_up_look_again = 5ms;
+// Time kept for freezing again.
+constexpr duration freeze_min = 100ms;
+constexpr duration freeze_max = 1s;
+
+constexpr duration freeze_limit = 2s;
+constexpr duration look_again = 1ms;
+constexpr duration wake_again = 50ms;
+// Part of the time, kept for recovery to replay the WAL that has come.
+constexpr duration take_up_time = 200ms;
+// A source that is silent for so long is given up, since clients wait.
+constexpr duration answer_limit = 500ms;
+
+}  // namespace
+
+// R14: stops all incoming WAL, for good.
+
+// Voters and successors are frozen before anybody asks for their promise. Nothing has come in
+// since, unless another hand has given the server an upstream: one short question tells that.
+task<std::optional<wal_position>> local_server::state::still_frozen(boot_time deadline) {
+    const bool young =
+        frozen_look && platform::boot_now() - frozen_look->second < frozen_look_counts;
+    if (!young || frozen != last_postmaster || !lives(frozen)) co_return std::nullopt;
+    const boot_time soon = std::min(deadline, platform::boot_now() + short_question);
+    const auto stored = co_await stored_setting("primary_conninfo", until(soon));
+    if (!stored || !stored->has_value() || !(*stored)->empty()) co_return std::nullopt;
+    const auto rows = co_await statement_until(
+        "SELECT pg_is_in_recovery() AND current_setting('primary_conninfo') = '' AND NOT EXISTS "
+        "(SELECT FROM pg_stat_wal_receiver) AS frozen",
+        soon);
+    if (!frozen_look || !rows || !rows->flag(0, "frozen")) co_return std::nullopt;
+    co_return frozen_look->first.core.position;
+}
+
+// Read after the end of the walreceiver, which flushes its WAL when it ends. An unknown position
+// becomes known when replay or the scan reaches the end.
+task<result<wal_position>> local_server::state::frozen_position(boot_time deadline) {
+    std::string unknown;
+    const boot_time reads_by = platform::boot_now() + reload_takes;
+    for (;;) {
+        const observation seen = co_await look(std::max<duration>(until(deadline), 1ms));
+        if (seen.core.state != server_state::standby) {
+            // The last look had no time left, so the result of the one before counts.
+            if (passed(deadline) && !unknown.empty()) break;
+            co_return not_a_standby(seen);
+        }
+        if (seen.walreceiver != 0) {
+            const auto gone = co_await wait_until_gone(executor, seen.postmaster, deadline);
+            if (!gone) co_return gone.error();
+            continue;
+        }
+        // A postmaster that has not read the change yet may start another walreceiver. With an
+        // error in the configuration files it never reads it, and somebody has to be elected all
+        // the same. One that is only slow is waited for.
+        bool told_all = seen.primary_conninfo.empty();
+        if (!told_all && passed(reads_by)) {
+            const auto files = co_await statement_until(files_are_sound, deadline);
+            told_all = files ? !files->flag(0, "sound") : !passed(deadline);
+        }
+        if (seen.core.position && told_all) {
+            frozen = last_postmaster;
+            frozen_look.emplace(seen, platform::boot_now());
+            co_return *seen.core.position;
+        }
+        unknown = told_all ? seen.core.position_unknown : "it has not read primary_conninfo yet";
+        if (passed(deadline) || until(deadline) < 5ms) break;
+        co_await pause_for(5ms);
+    }
+    co_return time_is_up("tell how far the WAL of this standby goes",
+                         fmt::format("It is frozen, but {}.", unknown));
+}
+
+task<result<wal_position>> local_server::freeze(duration limit, duration drain) {
+    const auto held = state_;
+    const boot_time deadline = platform::boot_now() + limit;
+    held->note(note_level::debug, "freezes the standby");
+    const boot_time drained_by = std::min(deadline, platform::boot_now() + drain);
+    if (const auto still = co_await held->still_frozen(deadline)) co_return *still;
+    // A look has just shown an upstream, as for the target of a switchover. All steps are due then,
+    // and the look at their end decides.
+    const auto [looked_at, when] = held->seen_following;
+    const bool follows = platform::boot_now() - when < look_counts &&
+                         looked_at == held->last_postmaster && lives(looked_at);
+    observation seen;
+    if (!follows) {
+        seen = co_await held->look(limit);
+        if (seen.core.state != server_state::standby) {
+            if (passed(deadline)) co_return time_is_up("freeze the standby", seen.core.reason);
+            co_return not_a_standby(seen);
+        }
+    }
+    const pid_t postmaster = follows ? looked_at.pid : seen.postmaster;
+    const bool has_upstream = follows || !seen.primary_conninfo.empty() || seen.walreceiver != 0;
+
+    std::optional<living_process> drains;
+    if (drain > duration::zero())
+        if (const auto found = find_walreceiver(postmaster)) drains = *found;
+
+    // A statement of repld's that ran out of time continues in its backend, and could set it again
+    // later. So could a statement that its backend has not read yet.
+    auto ended = co_await held->link.end_abandoned("primary_conninfo", deadline);
+    if (!ended) co_return std::move(ended).error();
+
+    // The file has the durable value. The copy of a session may be older.
+    auto stored = co_await held->stored_setting("primary_conninfo", until(deadline));
+    if (!stored) co_return std::move(stored).error();
+    const bool emptied = stored->has_value() && (*stored)->empty();
+    if (emptied && held->frozen == held->last_postmaster && !has_upstream && seen.core.position) {
+        held->frozen_look.emplace(seen, platform::boot_now());
+        co_return *seen.core.position;
+    }
+    result<void> told;
+    if (!emptied) {
+        setting_changes nobody{{"primary_conninfo", std::string()}};
+        told = co_await held->running.store(std::move(nobody), deadline);
+    }
+    if (told && drains) co_await let_drain(held->executor, *drains, drained_by);
+    held->stream_end.stop();  // its end is no news from here on
+    if (told && (!emptied || has_upstream)) told = co_await held->running.reload(deadline);
+    if (!told) co_return std::move(told).error();
+    auto gone = co_await wait_until_gone(held->executor, postmaster, deadline);
+    if (!gone) co_return std::move(gone).error();
+    co_return co_await held->frozen_position(deadline);
+}
+
+// follow() sets the upstream. keep_settings() restores settings of a standby.
+
+// Errors: those of a statement.
+task<result<upstream_target>> local_server::state::upstream_now(boot_time deadline) {
+    auto rows = co_await statement_until(
+        "SELECT pg_is_in_recovery() AS rec, current_setting('primary_conninfo') AS conninfo, "
+        "current_setting('primary_slot_name') AS slot",
+        deadline);
+    bool standby = false;
+    upstream_target now;
+    if (rows) {
+        standby = rows->flag(0, "rec");
+        now = {rows->text(0, "conninfo"), rows->text(0, "slot")};
+    } else {
+        const observation seen = co_await look(until(deadline));
+        if (!seen.by_files) co_return std::move(rows).error();
+        standby = seen.core.state == server_state::standby;
+        now = {seen.primary_conninfo, seen.primary_slot_name};
+    }
+    if (!standby)
+        co_return error{errc::refused, "cannot follow an upstream: PostgreSQL is no standby"};
+    co_return now;
+}
+
+task<result<void>> local_server::follow(std::string conninfo_text, std::string slot) {
+    const auto held = state_;
+    const boot_time deadline = platform::boot_now() + follow_limit;
+    const auto now = co_await held->upstream_now(deadline);
+    if (!now) co_return now.error();
+    auto stored_conninfo = co_await held->stored_setting("primary_conninfo", until(deadline));
+    auto stored_slot = co_await held->stored_setting("primary_slot_name", until(deadline));
+    if (!stored_conninfo) co_return std::move(stored_conninfo).error();
+    if (!stored_slot) co_return std::move(stored_slot).error();
+
+    setting_changes changes;
+    // Without an entry in the file the setting counts as ''.
+    if (stored_slot->value_or("") != slot || now->slot != slot) changes["primary_slot_name"] = slot;
+    if (*stored_conninfo != conninfo_text || now->conninfo != conninfo_text)
+        changes["primary_conninfo"] = conninfo_text;
+    if (changes.empty()) co_return result<void>{};
+    held->frozen = {};
+    auto ended = co_await held->link.end_abandoned("primary_conninfo", deadline);
+    if (!ended) co_return ended;
+    co_return co_await held->running.change(std::move(changes), deadline);
+}
+
+task<result<void>> local_server::keep_settings() {
+    const auto held = state_;
+    const boot_time deadline = platform::boot_now() + follow_limit;
+    if (auto back = co_await held->return_kept_wal(deadline); !back) co_return back;
+    if (auto back = co_await held->archive_away.give_back(deadline); !back) co_return back;
+    if (held->archive_away.lasts()) co_return result<void>{};
+    setting_changes changes;
+    for (const auto& [name, value] : held->settings.standby) {
+        const auto stored = co_await held->stored_setting(name, until(deadline));
+        if (!stored) co_return stored.error();
+        if (*stored != value) changes[name] = value;
+    }
+    if (changes.empty()) co_return result<void>{};
+    co_return co_await held->running.change(std::move(changes), deadline);
+}
+
+// R16: fetches WAL that this candidate lacks from a standby that has it and cannot lead.
+
+task<result<wal_position>> local_server::catch_up(std::string source_conninfo, wal_position target,
+                                                  boot_time deadline) {
+    const auto held = state_;
+    auto source = conninfo::parse(source_conninfo);
+    if (!source) co_return std::move(source).error();
+    source->remove("fallback_application_name");
+    source->set("application_name", catch_up_name);
+
+    observation seen = co_await held->look(until(deadline));
+    if (seen.core.state != server_state::standby) {
+        error e{errc::refused, "cannot fetch WAL for PostgreSQL, which is no standby"};
+        if (!seen.core.reason.empty()) e.detail = fmt::format("State: {}.", seen.core.reason);
+        co_return e;
+    }
+    held->frozen = {};
+    auto ended = co_await held->link.end_abandoned("primary_conninfo", deadline);
+    if (!ended) co_return std::move(ended).error();
+    // Without a slot: the source keeps none for this node.
+    setting_changes changes{{"primary_slot_name", std::string()},
+                            {"primary_conninfo", source->to_string()}};
+    const auto told = co_await held->running.change(std::move(changes), deadline);
+
+    const duration share = std::clamp<duration>(until(deadline) / 5, freeze_min, freeze_max);
+    bool reached = false;
+    while (told && !reached && until(deadline) > share) {
+        seen = co_await held->look(until(deadline) - share / 2);
+        reached = seen.core.position && *seen.core.position >= target;
+        if (!reached) co_await pause_for(catch_up_look_again);
+    }
+    // Always: the next promise of this node requires that it is frozen.
+    auto frozen = co_await freeze(std::max(until(deadline), freeze_min));
+    if (!frozen || !told) co_return frozen ? result<wal_position>(told.error()) : frozen;
+    if (*frozen < target) {
+        co_return time_is_up(fmt::format("fetch WAL up to {}", to_string(target)),
+                             fmt::format("It is frozen again at {}.", to_string(*frozen)));
+    }
+    co_return *frozen;
+}
+
+// R35: both halves of salvage. On the server of a dead primary: the end of its WAL, and its bytes.
+// On the candidate: those bytes in its own pg_wal, as its walreceiver would have written them.
+
+task<result<wal_position>> local_server::end_of_written_wal(duration limit) {
+    const auto held = state_;
+    if (held->primary_wal.timeline == 0)
+        co_return error{errc::refused, "PostgreSQL was not seen as a primary"};
+    co_return co_await held->copying.run(async::job(find_end_of_wal, held->settings.data_directory,
+                                                    held->primary_wal, held->segment_size),
+                                         limit);
+}
+
+task<result<std::string>> local_server::written_wal(wal_position from, lsn end, duration limit) {
+    const auto held = state_;
+    co_return co_await held->copying.run(
+        async::job(read_wal, held->settings.data_directory, from, end, held->segment_size), limit);
+}
+
+// Moves `at` on. Returns the reason if it ends before `target`.
+task<std::string> local_server::state::fetch_wal(wal_position& at, wal_position target,
+                                                 wal_giver give, boot_time deadline) {
+    while (at < target) {
+        if (passed(deadline)) co_return "it took too long";
+        auto bytes = co_await give(at, std::min(until(deadline), answer_limit));
+        if (!bytes) co_return bytes.error().message;
+        // The source sends everything that it has, also beyond the target.
+        bytes->resize(std::min<std::uint64_t>(bytes->size(), target.end.value - at.end.value));
+        const std::uint64_t size = bytes->size();
+        if (size == 0) co_return "the answer is wrong";
+        const auto done = co_await disk.run(
+            async::job(write_wal, settings.data_directory, at, std::move(*bytes), segment_size),
+            std::max(until(deadline), take_up_time));
+        if (!done) co_return done.error().message;
+        at.end.value += size;
+    }
+    co_return std::string();
+}
+
+// The signal makes recovery read pg_wal again. Only WAL whose replay has begun is certain to be
+// part of a promotion: if recovery still stands at the old end, the promotion could end there.
+task<result<void>> local_server::state::take_up(wal_position before, boot_time deadline) {
+    boot_time wake_at{};
+    for (;;) {
+        if (platform::boot_now() >= wake_at) {
+            // At first recovery alone: every process that is signalled reads all configuration.
+            const auto recovery = process::look_up(inside.startup());
+            result<void> told;
+            if (wake_at == boot_time{} && recovery && recovery->parent == last_postmaster.pid)
+                told = signal_process(executor, {recovery->pid, recovery->start_ticks}, SIGHUP);
+            else
+                told = co_await signal(SIGHUP, until(deadline));
+            if (!told) co_return told;
+            wake_at = platform::boot_now() + wake_again;
+        }
+        auto rows =
+            co_await statement_until("SELECT pg_last_wal_replay_lsn()::text AS replay", deadline);
+        if (!rows) co_return std::move(rows).error();
+        if (parse_lsn(rows->text(0, "replay")).value_or(lsn{}) > before.end)
+            co_return result<void>{};
+        if (passed(deadline)) co_return time_is_up("replay the salvaged WAL");
+        co_await pause_for(look_again);
+    }
+}
+
+task<result<salvage_report>> local_server::salvage(wal_position target, wal_giver give,
+                                                   boot_time deadline) {
+    const auto held = state_;
+    const auto frozen = co_await freeze(freeze_limit);
+    if (!frozen) co_return frozen.error();
+    salvage_report report{*frozen, 0, {}};
+    // It may have arrived before the walreceiver ended.
+    if (*frozen >= target) co_return report;
+    if (frozen->timeline != target.timeline) {
+        report.missing = fmt::format("this server is on timeline {}", frozen->timeline);
+        co_return report;
+    }
+    if (held->inside.startup_wait() == "RecoveryPause" ||
+        held->inside.startup_wait() == "RecoveryApplyDelay") {
+        report.missing = "replay is paused or delayed here";
+        co_return report;
+    }
+    held->frozen_look.reset();
+    wal_position at = *frozen;
+    report.missing = co_await held->fetch_wal(at, target, std::move(give), deadline - take_up_time);
+    if (at == *frozen) co_return report;
+
+    // Counts the WAL that is found here, not the bytes that were sent.
+    std::function<result<wal_position>()> find = [directory = held->settings.data_directory,
+                                                  from = *frozen, size = held->segment_size] {
+        return find_end_of_wal(directory, from, size);
+    };
+    const boot_time last = std::max(deadline, platform::boot_now() + take_up_time);
+    const auto end = co_await held->disk.run(std::move(find), until(last));
+    if (!end || !(*end > *frozen)) {
+        report.missing = "the WAL that came is not valid";
+        co_return report;
+    }
+    const auto taken = co_await held->take_up(*frozen, last);
+    if (!taken) {
+        report.missing = taken.error().message;
+        co_return report;
+    }
+    held->inside.salvaged(*end);
+    report.position = *end;
+    report.bytes = end->end.value - frozen->end.value;
+    co_return report;
+}
+
+}  // namespace repld::postgres
