@@ -1,22 +1,27 @@
 #include "server/archive_keeper.hpp"
 
-#include <algorithm>
-#include <filesystem>
-#include <utility>
-
+#include <spdlog/fmt/fmt.h>
 #include <nlohmann/json.hpp>
 
+#include <algorithm>
+#include <filesystem>
+#include <optional>
+#include <utility>
+
+#include "async/disk_worker.hpp"
 #include "async/spawn.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/format/wal_file.hpp"
+#include "postgres/server/server_files.hpp"
+#include "process/runner.hpp"
 
 namespace repld {
-
 namespace {
 
 namespace fs = std::filesystem;
 using namespace std::chrono_literals;
+
 using postgres::archive_state;
 using postgres::archive_step;
 
@@ -34,7 +39,8 @@ SELECT json_build_object('mode', current_setting('archive_mode'),
 FROM pg_catalog.pg_stat_archiver)";
 
 std::string other_copy_text(const std::string& name) {
-    return "the archive refuses \"" + name + "\" and takes others: it has a file of that name";
+    return fmt::format("the archive refuses \"{}\" and takes others: it has a file of that name",
+                       name);
 }
 
 // A server that was promoted by hand has archived a number that the register left out. A restore
@@ -50,16 +56,56 @@ SELECT coalesce((SELECT setting FROM pg_catalog.pg_file_settings
     WHERE name = 'restore_command' ORDER BY seqno DESC LIMIT 1),
   current_setting('restore_command')))";
 
+using postgres::archive_state;
+
+// The archiver itself knows no limit. A command that is killed may leave half a file.
+constexpr duration archive_command_limit = 30s;
+constexpr unsigned leftover_refusals = 3;
+constexpr duration archive_retry_pause = 1s;  // as the archiver's
+
+// A shell's exit code for a command that a signal has ended: 128 plus the signal.
+bool ended_by_itself(const process::command_outcome& outcome) {
+    return !outcome.timed_out && outcome.signal == 0 && outcome.exit_code <= 128;
+}
+
+std::string in_list(const std::vector<std::string>& names) {
+    if (names.size() == 1) return fmt::format("{} (1 file)", names.front());
+    return fmt::format("{} to {} ({} files)", names.front(), names.back(), names.size());
+}
+
 }  // namespace
 
-archive_keeper::archive_keeper(asio::any_io_executor executor, postgres::local_server& server,
-                               surroundings around)
-    : server_(server),
-      executor_(executor),
-      wake_(executor),
-      around_(std::move(around)),
-      attempts_(around_.state_directory),
-      marks_(server.settings().data_directory, around_.state_directory) {}
+archive_keeper::archive_keeper(cluster_service& cluster, server_service& server,
+                               event_service& events, host_service& host)
+    : cluster_(cluster),
+      local_(server),
+      events_(events),
+      host_(host),
+      server_(server.instance()),
+      executor_(host.loop.get_executor()),
+      wake_(executor_),
+      attempts_(host.config.paths.state),
+      marks_(server_.settings().data_directory, host.config.paths.state) {}
+
+bool archive_keeper::serves_writes() const {
+    const cluster_state* const state = cluster_.state();
+    return cluster_.leads() && cluster_.view().writable && state != nullptr && !state->switchover &&
+           local_.last().core.state == server_state::primary &&
+           local_.last().timeline == state->last_timeline();
+}
+
+bool archive_keeper::is_idle() const {
+    return !local_.busy() && !host_.joining() && !host_.upgrading();
+}
+
+timeline_maker archive_keeper::origin_of(timeline_id timeline) const {
+    const cluster_state* const state = cluster_.state();
+    if (state == nullptr) return timeline_maker::cluster;
+    const node_view view = cluster_.view();
+    const bool of_leader =
+        view.has_quorum && view.leader == state->leader && !cluster_.durable().went_back;
+    return maker_of(*state, timeline, of_leader);
+}
 
 void archive_keeper::start() {
     async::spawn(executor_, loop());
@@ -71,16 +117,16 @@ void archive_keeper::stop() {
 }
 
 void archive_keeper::note_change() {
-    if (around_.leads() != led_) wake_.cancel();
+    if (serves_writes() != led_) wake_.cancel();
 }
 
 task<bool> archive_keeper::complete(duration limit) {
     const boot_time deadline = platform::boot_now() + limit;
     asio::steady_timer pause(executor_);
     const auto lacks_some = [this] {
-        return facts_.mode != "off" && known_ < around_.last().timeline;
+        return facts_.mode != "off" && known_ < local_.last().timeline;
     };
-    while (!stopped_ && around_.leads() && lacks_some() && platform::boot_now() < deadline) {
+    while (!stopped_ && serves_writes() && lacks_some() && platform::boot_now() < deadline) {
         pause.expires_after(at_once);
         co_await pause.async_wait(as_result);
     }
@@ -93,30 +139,30 @@ void archive_keeper::learn(timeline_id known) {
 }
 
 void archive_keeper::forget_other_data() {
-    if (std::exchange(known_of_, around_.data()) != known_of_) known_ = 0;
+    if (std::exchange(known_of_, cluster_.durable().system_identifier) != known_of_) known_ = 0;
 }
 
 void archive_keeper::say(severity level, const char* name, std::string text) const {
     note n{level, name, "", {}};
     n.text = std::move(text);
-    around_.tell(n);
+    events_.record(n);
 }
 
 task<void> archive_keeper::loop() {
     while (!stopped_) {
         duration pause = soon;
         forget_other_data();
-        const auto state = around_.last().core.state;
-        led_ = around_.leads();
+        const auto state = local_.last().core.state;
+        led_ = serves_writes();
         if (!busy_ && led_) {
             const turn mine(*this);
             pause = co_await serve_primary();
-        } else if (!busy_ && around_.idle() && state == server_state::standby) {
+        } else if (!busy_ && is_idle() && state == server_state::standby) {
             const turn mine(*this);
             pause = co_await archive_leftovers(boot_time::max());
         }
         // A node that gains or loses the lead does not wait for the end of the pause.
-        if (!stopped_ && around_.leads() == led_) co_await around_.rest(wake_, pause);
+        if (!stopped_ && serves_writes() == led_) co_await host_.beat.next(wake_, pause);
     }
 }
 
@@ -142,7 +188,7 @@ task<bool> archive_keeper::ask() {
 }
 
 task<duration> archive_keeper::serve_primary() {
-    const timeline_id living = around_.last().timeline;
+    const timeline_id living = local_.last().timeline;
     if (living == 0) co_return soon;
     const bool answered = co_await ask();
     if (!answered) co_return soon;
@@ -171,13 +217,13 @@ task<duration> archive_keeper::serve_primary() {
         return result<postgres::archiver_view>(std::move(seen));
     };
     const auto seen = co_await server_.read_disk(std::move(read), look_limit);
-    if (!seen || !around_.leads()) co_return soon;
+    if (!seen || !serves_writes()) co_return soon;
     archive_step step = order_.next(*seen);
     if (step.what == archive_step::act::nothing) {
         known_ = living;
         if (!foreign_.is_due(living)) co_return seldom;
         std::string command = co_await restore_command();
-        co_await foreign_.look(server_, std::move(command), living, around_.state_directory);
+        co_await foreign_.look(server_, std::move(command), living, host_.config.paths.state);
         co_return seldom;
     }
     if (step.what == archive_step::act::compare) {
@@ -189,7 +235,7 @@ task<duration> archive_keeper::serve_primary() {
     if (step.what == archive_step::act::offer && step.name == order_.asks_for()) {
         const auto there = co_await compare(step.name);
         order_.compared(step.name, is_as_good(there, step.name, living));
-        if (!around_.leads()) co_return soon;
+        if (!serves_writes()) co_return soon;
     }
     if (step.what != archive_step::act::wait) co_await carry_out(std::move(step), living);
     co_return pause;
@@ -231,15 +277,15 @@ task<void> archive_keeper::carry_out(archive_step step, timeline_id living) {
     const bool own = step.name == postgres::history_name(living);
     say(own ? severity::error : severity::notice, "archive_refused",
         other_copy_text(step.name) +
-            (own ? ", by another server. A restore may not find this timeline: make a base backup, "
-                   "and restore with recovery_target_timeline = " +
-                       std::to_string(living)
+            (own ? fmt::format(", by another server. A restore may not find this timeline: make a "
+                               "base backup, and restore with recovery_target_timeline = {}",
+                               living)
                  : ""));
 }
 
 task<bool> archive_keeper::mark(std::string name, archive_state wanted) {
     std::function<result<void>()> work = [marks = marks_, wanted, name,
-                                          postmaster = around_.last().postmaster] {
+                                          postmaster = local_.last().postmaster] {
         auto set = marks.set(name, wanted);
         postgres::wake_archiver(postmaster);
         return set;
@@ -260,13 +306,13 @@ task<archived_copy> archive_keeper::compare(std::string name) {
     const fs::path file = server_.settings().data_directory / "pg_wal" / name;
     std::string command = co_await restore_command();
     co_return co_await compare_with_archive(server_, std::move(command), file,
-                                            around_.state_directory);
+                                            host_.config.paths.state);
 }
 
 // Up to version 13 the server keeps the value of its last start. A former primary has none then.
 task<std::string> archive_keeper::restore_command() {
-    std::string command = around_.last().restore_command;
-    if (around_.last().server_version >= 140000) co_return command;
+    std::string command = local_.last().restore_command;
+    if (local_.last().server_version >= 140000) co_return command;
     const auto set = co_await server_.query_value(restore_command_question, shared_link_limit);
     if (set) command = *set;
     co_return command;
@@ -281,7 +327,7 @@ task<std::optional<bool>> archive_keeper::inquire(std::string name) {
     const auto verdict = inquiry_.found(name, there, platform::boot_now());
     if (verdict.news)
         say(there == archived_copy::unknown ? severity::warning : severity::error,
-            "archive_refused", refusal_text(name, there, !around_.last().restore_command.empty()));
+            "archive_refused", refusal_text(name, there, !local_.last().restore_command.empty()));
     co_return there == archived_copy::same;
 }
 
@@ -321,22 +367,211 @@ task<result<bool>> archive_keeper::keep_if_half(std::string name, archived_copy 
     const auto kept = co_await server_.read_disk(std::move(keep), look_limit);
     if (!kept && there == archived_copy::same) co_return kept.error();
     if (kept && kept->empty()) co_return there == archived_copy::same;
-    const std::string begin =
-        there == archived_copy::half    ? "the archive has only half of \"" + name + "\""
-        : there == archived_copy::other ? "the archive has another file called \"" + name + "\""
-                                        : "the archive may hold half of \"" + name + "\"";
+    const std::string begin = there == archived_copy::half
+                                  ? fmt::format(R"(the archive has only half of "{}")", name)
+                              : there == archived_copy::other
+                                  ? fmt::format(R"(the archive has another file called "{}")", name)
+                                  : fmt::format(R"(the archive may hold half of "{}")", name);
     const std::string why =
         there == archived_copy::other ? ". " : ": an archive_command was cut off at this file. ";
     if (!kept) {
         say(severity::error, "archive_refused",
-            begin + why + "Compare the archive's with \"" + file.string() +
-                "\", which could not be kept: " + to_string(kept.error()));
+            fmt::format(R"({}{}Compare the archive's with "{}", which could not be kept: {})",
+                        begin, why, file.string(), to_string(kept.error())));
         co_return kept.error();
     }
     say(severity::error, "archive_refused",
-        begin + why + "Compare the archive's with \"" + kept->string() +
-            "\", and put that in its place if they differ");
+        fmt::format(
+            "{}{}Compare the archive's with \"{}\", and put that in its place if they differ",
+            begin, why, kept->string()));
     co_return true;
+}
+
+// Archives the WAL that a former primary had not archived. As a standby its server has no archiver,
+// and removes WAL whether it was archived or not.
+
+task<void> archive_keeper::finish(duration limit) {
+    const boot_time deadline = platform::boot_now() + limit;
+    while (busy_ && !stopped_) {
+        asio::steady_timer pause(executor_, 20ms);
+        co_await pause.async_wait(as_result);
+    }
+    const turn mine(*this);
+    co_await archive_leftovers(deadline);
+    const auto left = co_await server_.read_disk(
+        async::job(postgres::waiting_for_archiver, server_.settings().data_directory), look_limit);
+    if (left && !left->empty() && !facts_.mode.empty() && facts_.mode != "off")
+        say(severity::warning, "not_archived",
+            fmt::format("could not archive {} before the data directory is changed; tried again "
+                        "after a rewind",
+                        in_list(*left)));
+}
+
+// Without a deadline the server's tasks go first.
+bool archive_keeper::is_over(boot_time deadline) const {
+    if (stopped_ || platform::boot_now() >= deadline) return true;
+    return deadline == boot_time::max() && !is_idle();
+}
+
+// A standby with archive_mode = on has no archiver, and removes WAL whether it was archived or not.
+task<duration> archive_keeper::archive_leftovers(boot_time deadline) {
+    co_await give_marks_back();
+    auto waiting = co_await server_.read_disk(
+        async::job(postgres::waiting_for_archiver, server_.settings().data_directory), look_limit);
+    if (!waiting || waiting->empty()) co_return seldom;
+    co_await ask();
+    if (facts_.mode != "on" || facts_.command.empty()) co_return seldom;
+    co_await leave_out_foreign(*waiting);
+    if (waiting->empty()) co_return seldom;
+    // With a deadline this is the last chance.
+    std::optional<archive_trials> trials;
+    if (deadline != boot_time::max() || trials_.due(platform::boot_now())) trials = trials_;
+    archive_round round(std::move(*waiting), std::move(trials));
+    while (!is_over(deadline)) {
+        const auto name = round.next();
+        if (!name) break;
+        const archive_answer answer = co_await archive_one(*name);
+        round.answered(*name, answer);
+    }
+    if (round.taken().empty()) {
+        if (!round.trial().empty()) trials_.refused(round.trial(), platform::boot_now());
+        const duration pause = round.unclear().empty() ? seldom : down_pause;
+        co_await settle_last(round.unclear(), round.is_undecided(), deadline);
+        co_return pause;
+    }
+    trials_ = {};
+    say(severity::notice, "archived",
+        fmt::format("archived {}, left from the time as primary", in_list(round.taken())));
+    co_await settle_refused(round.passed_over(), deadline);
+    co_return soon;
+}
+
+// A person has promoted this server without repld. A restore would follow that timeline if it were
+// in the archive. The numbers that the register left out have a history file as well. Files
+// of which it is not known yet whose they are wait.
+task<void> archive_keeper::leave_out_foreign(std::vector<std::string>& waiting) {
+    std::vector<std::string> theirs;
+    std::erase_if(waiting, [&](const std::string& name) {
+        const timeline_maker maker = origin_of(postgres::timeline_of_file(name));
+        if (maker == timeline_maker::stranger) theirs.push_back(name);
+        return maker == timeline_maker::unknown;
+    });
+    std::vector<std::string> left_out;
+    for (const std::string& name : theirs) {
+        const auto history = postgres::parse_history_name(name);
+        std::function<result<bool>()> look = [data = server_.settings().data_directory, history] {
+            return result<bool>(history && postgres::is_reserved(data, *history));
+        };
+        const auto ours = co_await server_.read_disk(std::move(look), look_limit);
+        if (ours && *ours) continue;
+        std::erase(waiting, name);
+        if (!ours) continue;
+        const bool marked = co_await mark(name, archive_state::done);
+        if (marked) left_out.push_back(name);
+    }
+    if (!left_out.empty())
+        say(severity::warning, "not_archived",
+            fmt::format(
+                "does not archive {}: this server was promoted to that timeline without repld",
+                in_list(left_out)));
+}
+
+task<archive_answer> archive_keeper::archive_one(std::string name) {
+    const fs::path data = server_.settings().data_directory;
+    std::function<result<bool>()> there = [data, name] {
+        std::error_code failed;
+        return result<bool>(fs::exists(data / "pg_wal" / name, failed) || failed);
+    };
+    const auto exists = co_await server_.read_disk(std::move(there), look_limit);
+    if (!exists) co_return archive_answer::not_asked;
+    if (*exists) {
+        const fs::path file = data / "pg_wal" / name;
+        std::function<result<bool>()> begin = [attempts = attempts_, file] {
+            return attempts.begin(file);
+        };
+        const auto cut_off = co_await server_.read_disk(std::move(begin), look_limit);
+        if (!cut_off) co_return archive_answer::not_asked;
+        process::command what(
+            {"/bin/sh", "-c", postgres::archive_command_for(facts_.command, name)});
+        what.working_dir = data;
+        const auto outcome = co_await process::run_command(std::move(what), archive_command_limit);
+        const bool taken = outcome && outcome->succeeded();
+        const bool ended = !outcome || ended_by_itself(*outcome);
+        const bool clear = taken || (ended && !*cut_off);
+        std::function<result<void>()> note = [attempts = attempts_, file, clear] {
+            if (clear) return attempts.forget(file.filename().string());
+            // A standby recycles it, archived or not.
+            const auto kept = attempts.keep(file);
+            return kept ? result<void>() : kept.error();
+        };
+        const auto noted = co_await server_.on_disk(std::move(note), look_limit);
+        if (!outcome || !noted) co_return archive_answer::not_asked;
+        if (!taken) co_return archive_answer::refused;
+        const bool marked = co_await mark(std::move(name), archive_state::done);
+        co_return marked ? archive_answer::taken : archive_answer::not_asked;
+    }
+    const auto copy = co_await compare(name);
+    if (const auto told = co_await keep_if_half(name, copy); !told || !*told)
+        say(severity::warning, "not_archived",
+            fmt::format(R"(could not archive "{}", which is not in pg_wal any more)", name));
+    co_await mark(std::move(name), archive_state::done);
+    co_return archive_answer::gone;
+}
+
+// Nothing else is left here that could show whether the archive takes anything. A later primary has
+// shown it since, by its history file. The archive's copy tells the rest, unless the archive is
+// down: it may be full, or archive_command stores files in several places.
+task<void> archive_keeper::settle_last(std::vector<std::string> refused, bool undecided,
+                                       boot_time deadline) {
+    const timeline_id living = local_.last().timeline;
+    if (living == 0 || known_ < living) co_return;
+    const std::string later = postgres::history_name(living).substr(0, 8);
+    for (const std::string& name : refused) {
+        if (is_over(deadline)) co_return;
+        if (name.substr(0, 8) >= later || !inquiry_.due(name, platform::boot_now())) continue;
+        const auto there = co_await compare(name);
+        const auto verdict = inquiry_.found(name, there, platform::boot_now());
+        const bool can_settle = !undecided && there != archived_copy::unknown;
+        if (can_settle && verdict.certain) co_await settle(name, there);
+        if (!can_settle && verdict.news)
+            say(severity::warning, "not_archived",
+                fmt::format("could not archive \"{}\", left from the time as primary. If the "
+                            "archive has a file of that name, compare it with the one in pg_wal, "
+                            "and put that in its place if they differ",
+                            name));
+    }
+}
+
+// As on the primary: if an archive takes other files and refuses one three times, it has that file
+// already.
+task<void> archive_keeper::settle_refused(std::vector<std::string> refused, boot_time deadline) {
+    for (const std::string& name : refused) {
+        bool taken = false;
+        for (unsigned tries = 1; tries < leftover_refusals && !taken; ++tries) {
+            asio::steady_timer pause(executor_, archive_retry_pause);
+            co_await pause.async_wait(as_result);
+            if (is_over(deadline)) co_return;
+            const archive_answer answer = co_await archive_one(name);
+            taken = answer != archive_answer::refused;  // or the next round has it again
+        }
+        if (taken) continue;
+        const auto there = co_await compare(name);
+        co_await settle(name, there);
+    }
+}
+
+task<bool> archive_keeper::settle(std::string name, archived_copy there) {
+    const auto kept = co_await keep_if_half(name, there);
+    if (!kept) co_return false;
+    const bool marked = co_await mark(name, archive_state::done);
+    // Every node has the same history files.
+    if (marked && there == archived_copy::same && !postgres::parse_history_name(name))
+        say(severity::notice, "archive_refused", same_copy_text(name));
+    if (marked && !*kept)
+        say(severity::notice, "archive_refused",
+            fmt::format("the archive refuses \"{}\" and takes others: it has a file of that name",
+                        name));
+    co_return marked;
 }
 
 }  // namespace repld

@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <cstdint>
 #include <filesystem>
-#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -18,33 +17,21 @@
 #include "core/types.hpp"
 #include "postgres/archive/archive_order.hpp"
 #include "postgres/server/server.hpp"
-#include "server/archive_attempts.hpp"
 #include "server/archive_marks.hpp"
 #include "server/archive_round.hpp"
 #include "server/archived_copy.hpp"
-#include "server/copy_inquiry.hpp"
 #include "server/foreign_timeline.hpp"
+#include "services/cluster.hpp"
+#include "services/events.hpp"
+#include "services/host.hpp"
+#include "services/server.hpp"
 
 namespace repld {
 
 class archive_keeper {
 public:
-    // All are asked at the moment of use.
-    struct surroundings {
-        std::function<bool()> leads;  // its server is writable, and nobody is to stop it
-        std::function<bool()> idle;   // nothing is done to the server
-        // PostgreSQL's number of the cluster's data. What is known of another cluster counts no
-        // more.
-        std::function<std::uint64_t()> data;
-        std::function<timeline_maker(timeline_id)> maker;
-        std::function<postgres::observation()> last;
-        std::function<void(const note&)> tell;
-        // Waits on the timer for about that time, until the process is awake anyway.
-        std::function<task<void>(asio::steady_timer& timer, duration time)> rest;
-        std::filesystem::path state_directory{};
-    };
-    archive_keeper(asio::any_io_executor executor, postgres::local_server& server,
-                   surroundings around);
+    archive_keeper(cluster_service& cluster, server_service& server, event_service& events,
+                   host_service& host);
     void start();
     void stop();
     // Call this when something has changed: a new primary has its files archived at once.
@@ -57,7 +44,7 @@ public:
     [[nodiscard]] timeline_id known() const { return known_; }
     // On the primary: a restore would follow this timeline of another server; 0: none.
     [[nodiscard]] timeline_id foreign() const {
-        return around_.leads() ? foreign_.above(around_.last().timeline) : 0;
+        return serves_writes() ? foreign_.above(local_.last().timeline) : 0;
     }
     // Takes the number that another member has told.
     void learn(timeline_id known);
@@ -93,6 +80,12 @@ private:
     static constexpr duration seldom = std::chrono::seconds(5);
     static constexpr duration down_pause = std::chrono::seconds(10);
 
+    // The server is the cluster's writable primary, and nobody is about to stop it.
+    [[nodiscard]] bool serves_writes() const;
+    // Nothing is being done to the server.
+    [[nodiscard]] bool is_idle() const;
+    [[nodiscard]] timeline_maker origin_of(timeline_id timeline) const;
+
     task<void> loop();
     task<bool> ask();
     task<duration> serve_primary();
@@ -115,10 +108,13 @@ private:
     [[nodiscard]] bool is_over(boot_time deadline) const;
     void say(severity level, const char* name, std::string text) const;
 
+    cluster_service& cluster_;
+    server_service& local_;
+    event_service& events_;
+    host_service& host_;
     postgres::local_server& server_;
     asio::any_io_executor executor_;
     asio::steady_timer wake_;
-    surroundings around_;
     archive_attempts attempts_;
     archive_marks marks_;
     archive_trials trials_{};

@@ -1,11 +1,15 @@
 #include "server/archived_copy.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstdint>
 #include <fstream>
 #include <system_error>
 
+#include "async/disk_worker.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/archive/archive_order.hpp"
 #include "process/runner.hpp"
@@ -41,7 +45,7 @@ result<void> make_room(std::uintmax_t size, const fs::path& copy) {
     const fs::space_info room = fs::space(copy.parent_path(), failed);
     if (failed) return platform::path_error("read directory", copy.parent_path(), failed);
     if (room.available < size + room_left)
-        return platform::os_error("no room for \"" + copy.string() + "\"", ENOSPC);
+        return platform::os_error(fmt::format(R"(no room for "{}")", copy.string()), ENOSPC);
     return {};
 }
 
@@ -64,18 +68,30 @@ task<std::optional<bool>> get_copy(postgres::local_server& server, std::string r
 }
 
 task<void> drop_copy(postgres::local_server& server, fs::path got) {
-    std::function<result<void>()> remove = [got = std::move(got)] { return remove_copy(got); };
-    const auto removed = co_await server.on_disk(std::move(remove), compare_limit);
+    const auto removed =
+        co_await server.on_disk(async::job(remove_copy, std::move(got)), compare_limit);
     static_cast<void>(removed.has_value());  // the next comparison tries again
+}
+
+constexpr duration shortest_pause = std::chrono::seconds(10);
+constexpr duration longest_pause = std::chrono::minutes(5);
+
+// An archive that is down for two minutes is no news. At the first look the archiver may be writing
+// the file, or a second place may be down where archive_command stores it.
+unsigned looks_needed(archived_copy there) {
+    if (there == archived_copy::unknown) return 5;
+    return there == archived_copy::same ? 3 : 2;
 }
 
 }  // namespace
 
 result<archived_copy> compare_copies(const fs::path& own, const fs::path& archived) {
     std::ifstream ours(own, std::ios::binary);
-    if (!ours) return platform::os_error("could not read \"" + own.string() + "\"", errno);
+    if (!ours)
+        return platform::os_error(fmt::format(R"(could not read "{}")", own.string()), errno);
     std::ifstream theirs(archived, std::ios::binary);
-    if (!theirs) return platform::os_error("could not read \"" + archived.string() + "\"", errno);
+    if (!theirs)
+        return platform::os_error(fmt::format(R"(could not read "{}")", archived.string()), errno);
     std::array<char, 64 * 1024> mine{};
     std::array<char, 64 * 1024> other{};
     for (;;) {
@@ -84,7 +100,7 @@ result<archived_copy> compare_copies(const fs::path& own, const fs::path& archiv
         const auto wanted = static_cast<std::size_t>(ours.gcount());
         const auto got = static_cast<std::size_t>(theirs.gcount());
         if (ours.bad() || theirs.bad())
-            return platform::os_error("could not compare \"" + own.string() + "\"", EIO);
+            return platform::os_error(fmt::format(R"(could not compare "{}")", own.string()), EIO);
         const std::string_view begin(other.data(), got);
         if (got > wanted || !std::string_view(mine.data(), wanted).starts_with(begin))
             return archived_copy::other;
@@ -104,17 +120,15 @@ task<archived_copy> compare_with_archive(postgres::local_server& server,
     const fs::path got = scratch / "archived-copy";
     if (restore_command.empty() || needs_quotes(got.string())) co_return archived_copy::unknown;
     const std::string name = own.filename().string();
-    std::function<result<void>()> prepare = [own, got] { return make_room_for(own, got); };
-    const auto prepared = co_await server.on_disk(std::move(prepare), compare_limit);
+    const auto prepared =
+        co_await server.on_disk(async::job(make_room_for, own, got), compare_limit);
     if (!prepared) co_return archived_copy::unknown;
     const auto there =
         co_await get_copy(server, std::move(restore_command), name, got, fetch_limit);
     auto found = archived_copy::unknown;
     if (there.value_or(false)) {
-        std::function<result<archived_copy>()> compare = [own, got] {
-            return compare_copies(own, got);
-        };
-        const auto compared = co_await server.read_disk(std::move(compare), compare_limit);
+        const auto compared =
+            co_await server.read_disk(async::job(compare_copies, own, got), compare_limit);
         if (compared) found = *compared;
     }
     co_await drop_copy(server, got);
@@ -138,6 +152,58 @@ task<std::optional<bool>> archive_has(postgres::local_server& server, std::strin
     co_await drop_copy(server, got);
     if (!given || !there) co_return std::nullopt;
     co_return *given&&* there;
+}
+
+bool copy_inquiry::due(const std::string& name, boot_time now) const {
+    const auto at = asked_.find(name);
+    return at == asked_.end() || now >= at->second.next;
+}
+
+copy_inquiry::verdict copy_inquiry::found(const std::string& name, archived_copy there,
+                                          boot_time now) {
+    inquiry& last = asked_[name];
+    if (last.there != there) last.times = 0;
+    last.there = there;
+    ++last.times;
+    const unsigned needed = looks_needed(there);
+    const bool again_soon = there != archived_copy::unknown && last.times < needed;
+    last.pause =
+        again_soon ? shortest_pause : std::clamp(2 * last.pause, shortest_pause, longest_pause);
+    last.next = now + last.pause;
+    return {last.times >= needed, last.times == needed};
+}
+
+std::string refusal_text(const std::string& name, archived_copy there, bool has_restore_command) {
+    const std::string file = fmt::format(R"("{}")", name);
+    if (there == archived_copy::half || there == archived_copy::other) {
+        const std::string what =
+            there == archived_copy::half ? "only half of " : "another file called ";
+        return fmt::format(
+            "the archive has {}{} and refuses this server's. Remove it from the archive: nothing "
+            "is archived before that",
+            what, file);
+    }
+    if (there == archived_copy::same)
+        return fmt::format(
+            "archive_command fails on {}, and the archive has the same file. Nothing else is "
+            "archived before it succeeds. If it stores files in several places, one of them may be "
+            "down. If it still fails when all of them work, remove {} from the archive, and then "
+            "each later file that it refuses: this server archives them again",
+            file, file);
+    const std::string why = has_restore_command ? "restore_command does not bring the archive's"
+                                                : "restore_command is not set";
+    return fmt::format(
+        "archive_command fails on {}, and nothing is archived before it succeeds. Whether the "
+        "archive has a file of that name is not known: {}. If it has one, remove that from the "
+        "archive. This server archives its own again",
+        file, why);
+}
+
+std::string same_copy_text(const std::string& name) {
+    return fmt::format(
+        "the archive refuses \"{}\" and has the same file already: it counts as archived. If "
+        "archive_command stores files in several places, look whether each has it",
+        name);
 }
 
 }  // namespace repld

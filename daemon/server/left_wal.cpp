@@ -1,5 +1,7 @@
 #include "server/left_wal.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <variant>
 
 namespace repld {
@@ -24,15 +26,15 @@ task<std::optional<wal_position>> left_wal::find() {
         end_ = *end;
         co_return *end;
     }
-    if (end.error().code != errc::refused && log_ != nullptr)
-        log_->warning("could not tell where the WAL ends: " + end.error().message);
+    if (end.error().code != errc::refused)
+        log_.warning("could not tell where the WAL ends: " + end.error().message);
     co_return std::nullopt;
 }
 
 task<result<std::string>> left_wal::read(wal_position from) const {
     if (!end_ || from.timeline != end_->timeline || !(from < *end_))
         co_return error{errc::refused,
-                        "it has no WAL of a dead primary from " + to_string(from) + " on"};
+                        fmt::format("it has no WAL of a dead primary from {} on", to_string(from))};
     co_return co_await server_.written_wal(from, end_->end, wal_read_limit);
 }
 

@@ -14,8 +14,8 @@ namespace repld {
 
 class left_wal {
 public:
-    // `server` and `log` outlive this object; no log: null.
-    left_wal(postgres::local_server& server, logging::logger* log) : server_(server), log_(log) {}
+    // `server` and `log` outlive this object.
+    left_wal(postgres::local_server& server, logging::logger& log) : server_(server), log_(log) {}
 
     // After a fence: its end, where it can be told.
     task<std::optional<wal_position>> find();
@@ -26,7 +26,7 @@ public:
 
 private:
     postgres::local_server& server_;
-    logging::logger* log_;
+    logging::logger& log_;
     std::optional<wal_position> end_;
 };
 

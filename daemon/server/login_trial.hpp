@@ -4,14 +4,25 @@
 
 #include <cstdint>
 #include <functional>
+#include <string>
 #include <utility>
 
 #include "async/asio.hpp"
+#include "core/result.hpp"
 #include "postgres/server/server.hpp"
-#include "server/login_trouble.hpp"
-#include "server/server_context.hpp"
+#include "services/events.hpp"
 
 namespace repld {
+
+struct login_trouble {
+    std::string text{};  // empty: there is none
+    std::string hint{};
+    bool operator==(const login_trouble&) const = default;
+};
+
+// Explains a failed login over the local socket, as the owner of the data directory, unless
+// repld.yaml says otherwise.
+[[nodiscard]] login_trouble explain_login(const error& e);
 
 class login_trial {
 public:
@@ -23,8 +34,8 @@ public:
 
     // The references outlive this object.
     login_trial(const asio::any_io_executor& executor, postgres::local_server& server,
-                const server_host_context& context, std::function<moment()> now)
-        : server_(server), context_(context), now_(std::move(now)), timer_(executor) {}
+                event_service& events, std::function<moment()> now)
+        : server_(server), events_(events), now_(std::move(now)), timer_(executor) {}
 
     task<void> run();
     void stop();
@@ -36,7 +47,7 @@ private:
     void note_trouble(login_trouble found);
 
     postgres::local_server& server_;
-    const server_host_context& context_;
+    event_service& events_;
     std::function<moment()> now_;
     asio::steady_timer timer_;
     login_trouble trouble_{};

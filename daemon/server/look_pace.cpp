@@ -4,7 +4,6 @@
 #include <utility>
 
 namespace repld {
-
 namespace {
 
 // With the default interval of the heartbeats the process is awake then.
@@ -15,6 +14,9 @@ constexpr duration standby_look_max = std::chrono::milliseconds(400);
 // The daemon's own writes are a small part of it.
 constexpr std::uint64_t quiet_bytes = std::uint64_t{64} * 1024;
 
+// A stop or a start passes sooner.
+constexpr duration unknown_is_told_after = std::chrono::seconds(3);
+
 }  // namespace
 
 duration look_pace::next(const look_surroundings& now, duration heartbeat_interval) {
@@ -23,6 +25,22 @@ duration look_pace::next(const look_surroundings& now, duration heartbeat_interv
         before.valid() && now.received >= before && now.received.value - before.value < quiet_bytes;
     const bool quiet = now.leads || (now.follows && now.sees_files && still);
     return std::min(heartbeat_interval, quiet ? quiet_look_max : standby_look_max);
+}
+
+std::optional<note> unknown_notice::look(const server_observation& seen, boot_time now) {
+    if (seen.state != server_state::unknown) {
+        since_.reset();
+        told_.clear();
+        return std::nullopt;
+    }
+    if (!since_) since_ = now;
+    if (now - *since_ < unknown_is_told_after || seen.reason == told_) return std::nullopt;
+    told_ = seen.reason;
+    note n;
+    n.level = severity::warning;
+    n.name = "server_unknown";
+    n.text = "does not know whether its PostgreSQL is writable: " + seen.reason;
+    return n;
 }
 
 }  // namespace repld

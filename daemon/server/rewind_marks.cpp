@@ -1,10 +1,12 @@
 #include "server/rewind_marks.hpp"
 
+#include "async/disk_worker.hpp"
+#include "async/spawn.hpp"
 #include "platform/files.hpp"
 #include "postgres/rewind/rewind.hpp"
+#include "postgres/rewind/rewind_fetch.hpp"
 
 namespace repld {
-
 namespace {
 
 constexpr duration marks_limit = std::chrono::seconds(10);
@@ -12,6 +14,8 @@ constexpr duration marks_limit = std::chrono::seconds(10);
 std::filesystem::path rewound_mark(const std::filesystem::path& state_directory) {
     return state_directory / "rewound";
 }
+
+constexpr duration missing_wal_limit = std::chrono::seconds(10);
 
 }  // namespace
 
@@ -36,10 +40,9 @@ task<result<void>> rewind_marks::note_rewound(bool rewound) {
 }
 
 task<result<void>> rewind_marks::forget() {
-    std::function<result<void>()> clear = [state = state_directory_] {
-        return postgres::clear_rewind_marker(state);
-    };
-    if (auto cleared = co_await server_.on_disk(std::move(clear), marks_limit); !cleared)
+    if (auto cleared = co_await server_.on_disk(
+            async::job(postgres::clear_rewind_marker, state_directory_), marks_limit);
+        !cleared)
         co_return cleared;
     co_return co_await note_rewound(false);
 }
@@ -51,6 +54,22 @@ task<void> rewind_marks::server_is_up(std::function<bool()> is_changed) {
     may_be_rewound_ = false;
     if (seen->interrupted || !seen->rewound) co_return;
     if (!co_await note_rewound(false)) may_be_rewound_ = true;
+}
+
+task<void> missing_wal::learn() {
+    const std::uint64_t start = asked_in_ = start_;
+    const auto found = co_await postgres::missing_after_rewind(server_, missing_wal_limit);
+    // If the position is not known, the data are not given up.
+    if (found && start == start_) up_to_ = *found;
+}
+
+void missing_wal::learn_soon() {
+    if (asked_in_ != start_) async::spawn(executor_, learn());
+}
+
+void missing_wal::forget() {
+    ++start_;
+    up_to_.reset();
 }
 
 }  // namespace repld

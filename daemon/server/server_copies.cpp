@@ -1,5 +1,7 @@
 #include "server/server_copies.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "platform/boottime.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/rewind/rewind.hpp"
@@ -14,10 +16,15 @@ constexpr duration clone_stall_limit = std::chrono::minutes(15);
 constexpr duration copy_stop_limit = std::chrono::seconds(60);
 constexpr duration judge_replay_limit = std::chrono::seconds(5);
 constexpr duration sweep_again = std::chrono::seconds(2);
+constexpr duration interrupt_again = std::chrono::milliseconds(100);
 constexpr int sweeps_max = 30;
 
 error was_given_up() {
     return {errc::refused, "the copy was given up for another one"};
+}
+
+task<result<std::string>> no_more_seed() {
+    co_return was_given_up();
 }
 
 // Falls back also when the task is cancelled.
@@ -43,23 +50,32 @@ postgres::clone_options server_copies::options_for(const clone_wish& wish) {
     options.slot = wish.slot;
     options.upstream_conninfo = wish.upstream;
     options.keep_config_from = server_.settings().data_directory;
-    options.own_conninfo = own_conninfo_;
+    options.own_conninfo = context_.host.config.postgres->conninfo;
     options.local_conninfo = server_.settings().local_conninfo.value_or("");
     const postgres::mark_wish mark = server_.settings().membership();
     if (mark.mark == postgres::mark_wish::kind::keep) options.owner = mark.owner;
     options.tablespaces = wish.tablespaces;
     options.verify = wish.verify;
     options.command = wish.command;
-    options.history = context_.why_not_history;
-    if (wish.by_links) options.seed = context_.upgrade_seed;
+    options.history = [&cluster = context_.cluster](const wal_position& last) {
+        const cluster_state* const state = cluster.state();
+        if (state == nullptr || locate(*state, last).is == lineage::relation::on_branch)
+            return std::string();
+        return fmt::format("It ends at {}, which the cluster's history has left.", to_string(last));
+    };
+    if (wish.by_links)
+        options.seed = [this](std::uint64_t from) {
+            return aborted_ ? no_more_seed() : context_.upgrade_seed(from);
+        };
     options.limit = clone_stall_limit;
-    options.on_warning = [log = context_.log](const std::string& text) {
-        if (log != nullptr) log->warning(text);
+    options.on_warning = [&log = context_.events.log](const std::string& text) {
+        log.warning(text);
     };
     // The task that it belongs to may be over when the last report comes.
-    options.on_progress = [progress = copied_](std::uint64_t done, std::uint64_t total,
-                                               const std::string& text) {
+    options.on_progress = [progress = copied_, status = status_](
+                              std::uint64_t done, std::uint64_t total, const std::string& text) {
         *progress = {done, total, text};
+        if (const auto held = status.lock()) held->progress = text;
     };
     return options;
 }
@@ -71,17 +87,52 @@ result<void> server_copies::nobody_uses_its_place() const {
     return {};
 }
 
+result<operation_guard> server_copies::lock(operation::phase at) {
+    auto locked = context_.operations.acquire(operation::kind::clone, at);
+    if (!locked) return locked;
+    (*locked)->title =
+        fmt::format("clone of {}", context_.cluster.quoted_name(context_.cluster.id()));
+    status_ = *locked;
+    return locked;
+}
+
+// Repeated, because the next program may not have started yet. The copy then fails and removes its
+// files, as after any error.
+task<void> server_copies::interrupt_copy() {
+    asio::steady_timer pause(context_.host.loop);
+    while (under_way_ && aborted_ && !stopped_) {
+        auto kill = async::job(postgres::kill_clone_programs, server_.settings().data_directory);
+        static_cast<void>(co_await context_.host.disk.run(std::move(kill), copy_stop_limit));
+        pause.expires_after(interrupt_again);
+        co_await pause.async_wait(as_result);
+    }
+}
+
 // This is no task of the core, since the server is left alone: the node votes, follows and may be
 // elected meanwhile.
 task<result<void>> server_copies::make(clone_wish wish) {
     if (auto idle = nobody_uses_its_place(); !idle) co_return idle;
-    const raised_flag busy(under_way_);
+    const auto locked = lock(operation::phase::preparing);
+    if (!locked) co_return locked.error();
+    active_operation& status = **locked;
+    status.step = "copy";
+    status.interrupt = [this]() -> task<void> {
+        if (!std::exchange(aborted_, true)) context_.host.spawn(interrupt_copy());
+        co_return;
+    };
+    std::optional<raised_flag> busy(std::in_place, under_way_);
+    aborted_ = false;
     copy_.reset();
     copied_ = std::make_shared<copy_progress>();
     const timeline_id timeline = context_.last_timeline();
     auto made = co_await copy_with(wish);
+    if (aborted_) {
+        busy.reset();
+        co_await sweep();
+        co_return status.check_not_aborted();
+    }
     if (!made) co_return std::move(made).error();
-    if (!made->warning.empty() && context_.log != nullptr) context_.log->warning(made->warning);
+    if (!made->warning.empty()) context_.events.log.warning(made->warning);
     warning_ = made->warning;
     const server_copy state{timeline, platform::boot_now()};
     copy_.emplace(prepared_copy{std::move(*made), std::move(wish), state});
@@ -96,7 +147,7 @@ task<result<postgres::finished_copy>> server_copies::copy_with(clone_wish& wish)
         auto made = co_await postgres::copy_beside(wish.source, data, std::move(options));
         result<void> fits;
         if (made) fits = co_await judge_replay(made->seeded->head.old.end);
-        if (made && fits) co_return made;
+        if ((made && fits) || aborted_) co_return made;
         tell_no_links(made ? fits.error() : made.error());
         wish.by_links = false;
     }
@@ -107,11 +158,11 @@ task<result<postgres::finished_copy>> server_copies::copy_with(clone_wish& wish)
 // A server that is behind goes on while the copy is made.
 task<result<void>> server_copies::judge_replay(lsn end) {
     const auto behind = co_await server_.query_value(
-        "SELECT (pg_catalog.pg_last_wal_replay_lsn() < '" + to_string(end) + "')::text",
+        fmt::format("SELECT (pg_catalog.pg_last_wal_replay_lsn() < '{}')::text", to_string(end)),
         judge_replay_limit);
     if (!behind || *behind != "true") co_return result<void>{};
     error why{errc::refused, "it has not replayed all WAL of the old primary"};
-    why.detail = "That ended at " + to_string(end) + ".";
+    why.detail = fmt::format("That ended at {}.", to_string(end));
     co_return why;
 }
 
@@ -121,9 +172,8 @@ task<result<void>> server_copies::link_files() {
         co_await postgres::link_old_files(copy_->made.seeded, server_.settings().bin_directory,
                                           server_.settings().data_directory, std::move(disk));
     if (linked) {
-        if (context_.log != nullptr)
-            context_.log->info("goes on with its own files: " +
-                               std::to_string(copy_->made.seeded->links.size()) + " are linked");
+        context_.events.log.info(fmt::format("goes on with its own files: {} are linked",
+                                             copy_->made.seeded->links.size()));
         co_return linked;
     }
     // A clone may take hours: it is made beside the old server, which has to run again first.
@@ -134,9 +184,9 @@ task<result<void>> server_copies::link_files() {
 }
 
 void server_copies::tell_no_links(const error& why) {
-    if (context_.log == nullptr) return;
-    const std::string more = why.detail.empty() ? "" : " (" + why.detail + ")";
-    context_.log->warning("cannot go on with its own files, and is cloned: " + why.message + more);
+    const std::string more = why.detail.empty() ? "" : fmt::format(" ({})", why.detail);
+    context_.events.log.warning(
+        fmt::format("cannot go on with its own files, and is cloned: {}{}", why.message, more));
 }
 
 task<void> server_copies::sweep() {
@@ -149,9 +199,10 @@ task<void> server_copies::sweep() {
         asio::steady_timer pause(co_await asio::this_coro::executor, sweep_again);
         co_await pause.async_wait(as_result);
     }
-    if (!swept && context_.log)
-        context_.log->warning("could not remove what an earlier clone has left: " +
-                              swept.error().message + " " + swept.error().detail);
+    if (!swept)
+        context_.events.log.warning(
+            fmt::format("could not remove what an earlier clone has left: {} {}",
+                        swept.error().message, swept.error().detail));
 }
 
 bool server_copies::is_current() const {
@@ -168,23 +219,38 @@ task<result<void>> server_copies::drop() {
 task<void> server_copies::drop_outdated() {
     if (!copy_ || is_current()) co_return;
     const auto dropped = co_await drop();
-    if (!dropped && context_.log)
-        context_.log->warning("could not remove an outdated copy: " + dropped.error().message);
+    if (!dropped)
+        context_.events.log.warning("could not remove an outdated copy: " +
+                                    dropped.error().message);
 }
 
-task<result<void>> server_copies::use() {
-    const raised_flag busy(placing_);
+task<result<void>> server_copies::replace_data(bool stops_server) {
     if (!copy_) co_return was_given_up();
-    const auto stopped = co_await server_.stop(postgres::stop_mode::fast, copy_stop_limit);
-    if (!stopped) co_return stopped;
-    co_return co_await place();
+    const auto locked = lock(operation::phase::replacing);
+    if (!locked) co_return locked.error();
+    active_operation& status = **locked;
+    {
+        const raised_flag busy(placing_);
+        status.step = "stop server";
+        if (stops_server) {
+            const auto stopped = co_await server_.stop(postgres::stop_mode::fast, copy_stop_limit);
+            if (!stopped) co_return stopped;
+        }
+        if (!status.abort_requested) {
+            // The swap is one job on the disk worker, which nothing interrupts.
+            status.at = operation::phase::serving;
+            status.step = "swap";
+            co_return co_await swap_in();
+        }
+    }
+    static_cast<void>(co_await drop());
+    co_return status.check_not_aborted();
 }
 
-task<result<void>> server_copies::place() {
-    const raised_flag busy(placing_);
+task<result<void>> server_copies::swap_in() {
     // The clone keeps the configuration that it finds, and pg_rewind may have left the source's.
     std::function<result<void>()> own_files = [data = server_.settings().data_directory,
-                                               state = context_.state_directory] {
+                                               state = context_.host.config.paths.state] {
         std::error_code failed;
         if (!postgres::rewind_interrupted(state) ||
             !std::filesystem::exists(data / "PG_VERSION", failed))
@@ -192,8 +258,8 @@ task<result<void>> server_copies::place() {
         return postgres::restore_host_files(data, state);
     };
     const auto restored = co_await disk_.run(std::move(own_files), copy_stop_limit);
-    if (!restored && context_.log != nullptr)
-        context_.log->warning(
+    if (!restored)
+        context_.events.log.warning(
             "could not restore the configuration that was saved before the interrupted rewind: " +
             restored.error().message);
     if (!copy_) co_return was_given_up();
@@ -201,7 +267,7 @@ task<result<void>> server_copies::place() {
         const auto linked = co_await link_files();
         if (!linked) co_return linked;
     }
-    if (!copy_->made.programs.empty() && context_.enter_version) {
+    if (!copy_->made.programs.empty()) {
         const auto entered = co_await context_.enter_version();
         if (!entered) co_return entered;
     }

@@ -1,5 +1,6 @@
 // Clones of this host's server. The copy grows beside the data directory while PostgreSQL runs; the
-// core hears of it only when data are to be replaced (R25).
+// core hears of it only when data are to be replaced (R25). Copying and swapping hold the operation
+// lock, so `cluster status --operation` shows them and `cluster abort` cancels them.
 #pragma once
 
 #include <cstdint>
@@ -40,17 +41,18 @@ struct clone_wish {
 class server_copies {
 public:
     // The references outlive this object.
-    server_copies(postgres::local_server& server, const server_host_context& context,
-                  std::string own_conninfo)
-        : server_(server), context_(context), own_conninfo_(std::move(own_conninfo)) {}
+    server_copies(postgres::local_server& server, const server_host_context& context)
+        : server_(server), context_(context) {}
 
     // The progress of the present copy, or of the last one.
     [[nodiscard]] copy_progress progress() const { return *copied_; }
     [[nodiscard]] bool under_way() const { return under_way_; }
     // Makes a copy beside the running server. The next rejoin by a clone takes it, unless another
-    // node was promoted meanwhile. Errors: refused (one is being made or put in place), those of
-    // postgres::copy_beside().
+    // node was promoted meanwhile. Errors: refused (one is being made or put in place; aborted),
+    // those of postgres::copy_beside().
     task<result<void>> make(clone_wish wish);
+    // An operator has aborted the last make().
+    [[nodiscard]] bool was_aborted() const { return aborted_; }
     // It is there, of the cluster as it is now, and fresh.
     [[nodiscard]] bool is_current() const;
     // The options of the last copy, if it is there.
@@ -63,9 +65,9 @@ public:
     // here on, for as long as it takes to stop it and to rename folders. Precondition: make() has
     // succeeded. Errors: refused (another copy was begun since; its own files cannot be linked, and
     // the next make() clones), those of postgres::put_in_place().
-    task<result<void>> use();
+    task<result<void>> use() { return replace_data(true); }
     // The same without a running server. There may be no data directory yet.
-    task<result<void>> place();
+    task<result<void>> place() { return replace_data(false); }
     // Removes the files of a copy, finished or interrupted. Errors: refused (one is being made or
     // put in place), those of postgres::drop_copy().
     task<result<void>> drop();
@@ -81,6 +83,10 @@ public:
 
 private:
     [[nodiscard]] postgres::clone_options options_for(const clone_wish& wish);
+    [[nodiscard]] result<operation_guard> lock(operation::phase at);
+    task<void> interrupt_copy();
+    task<result<void>> replace_data(bool stops_server);
+    task<result<void>> swap_in();
     // `end`: of the old primary's WAL. A server that runs tells whether it has all of it.
     task<result<void>> judge_replay(lsn end);
     task<result<postgres::finished_copy>> copy_with(clone_wish& wish);
@@ -92,7 +98,6 @@ private:
 
     postgres::local_server& server_;
     const server_host_context& context_;
-    std::string own_conninfo_;
     struct prepared_copy {
         postgres::finished_copy made;
         clone_wish wish;
@@ -100,12 +105,14 @@ private:
     };
     // The daemon waits at its end for a copy that is being put in place: half of one is no server.
     async::disk_worker disk_{std::chrono::seconds(25)};
+    std::weak_ptr<active_operation> status_;
     std::optional<prepared_copy> copy_;
     std::shared_ptr<copy_progress> copied_ = std::make_shared<copy_progress>();
     std::shared_ptr<postgres::wal_reservation> kept_wal_;  // until the copy streams
     boot_time kept_since_{};
     std::string warning_;
     bool under_way_ = false;
+    bool aborted_ = false;
     bool placing_ = false;
     bool no_links_ = false;  // until a copy is in place
     bool linked_ = false;

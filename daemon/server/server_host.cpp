@@ -1,10 +1,20 @@
 #include "server/server_host.hpp"
 
+#include <spdlog/fmt/fmt.h>
+#include <sys/stat.h>
+
+#include <optional>
+
 #include "async/spawn.hpp"
+#include "core/event.hpp"
+#include "core/result.hpp"
 #include "platform/boottime.hpp"
+#include "platform/files.hpp"
+#include "platform/os_error.hpp"
 #include "postgres/client/conninfo.hpp"
+#include "postgres/client/silence.hpp"
+#include "postgres/format/settings_file.hpp"
 #include "postgres/server/start_gate.hpp"
-#include "server/server_notes.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
@@ -15,23 +25,97 @@ constexpr int looks_max = 3;
 constexpr duration exits_limit = std::chrono::seconds(30);
 constexpr duration between_called_looks = std::chrono::milliseconds(2);
 
+constexpr duration forget_slot_limit = std::chrono::seconds(5);
+
+// Identifies the data, to see whether they were replaced; nothing when the disk does not answer.
+// Looks at a folder inside: a data directory that is a mount point stays when its contents are
+// exchanged.
+task<std::optional<std::pair<dev_t, ino_t>>> data_folder(postgres::local_server& server) {
+    const auto seen = std::make_shared<std::pair<dev_t, ino_t>>();
+    std::function<result<void>()> look = [seen,
+                                          path = server.settings().data_directory / "global"] {
+        struct stat folder {};
+        if (::stat(path.c_str(), &folder) != 0)
+            return result<void>(error{errc::io, "there is no data directory"});
+        *seen = {folder.st_dev, folder.st_ino};
+        return result<void>();
+    };
+    const auto looked = co_await server.on_disk(std::move(look), look_limit);
+    if (!looked) co_return std::nullopt;
+    co_return *seen;
+}
+
+constexpr duration seal_limit = std::chrono::seconds(2);
+// A leader that waits for flushes or for a new rule sees them soon.
+constexpr duration quick_after_change = std::chrono::seconds(2);
+
+server_task_done failed(const error& e) {
+    return {0, false, e.detail.empty() ? e.message : fmt::format("{}: {}", e.message, e.detail),
+            std::nullopt, false};
+}
+
+server_task_done outcome(const result<void>& r) {
+    return r ? server_task_done{0, true, "", std::nullopt} : failed(r.error());
+}
+
+// A client cancelled the wait for a synchronous standby. PostgreSQL reported success, and promise
+// P2 does not cover that commit.
+note cancelled(const postgres::sync_wait& wait) {
+    note n;
+    n.level = severity::error;
+    n.name = "synchronous_wait_cancelled";
+    n.text = fmt::format(
+        "a commit of user \"{}\" in database \"{}\" was cancelled while it waited for synchronous "
+        "standbys: its client saw a warning and success, and a failover can lose it",
+        wait.user, wait.database);
+    n.evidence = {{"pid", std::to_string(wait.pid)}, {"application", wait.application}};
+    return n;
+}
+
+// A standby that an operator made with pg_basebackup had its source's name and slot.
+note was_copied(const postgres::observation& seen) {
+    const auto has = postgres::conninfo::parse(seen.primary_conninfo);
+    const auto name = has ? has->get("application_name") : std::nullopt;
+    note n;
+    n.level = severity::notice;
+    n.name = "standby_follow";
+    n.text = fmt::format(
+        "its PostgreSQL called itself \"{}\" with slot \"{}\", as a copy made by hand does; it has "
+        "its own name and slot now",
+        name.value_or("walreceiver"), seen.primary_slot_name);
+    return n;
+}
+
+server_task_done not_a_member(node_id node) {
+    return failed({errc::refused, fmt::format("node {} is not a member", node)});
+}
+
+// The application_name of each member when it streams.
+postgres::member_names names_in(const cluster_state* state) {
+    postgres::member_names names;
+    if (state != nullptr)
+        for (const member& m : state->members)
+            if (m.role == node_role::data) names[m.id] = m.name;
+    return names;
+}
+
 }  // namespace
 
-server_host::server_host(asio::any_io_executor executor, postgres::server_settings settings,
-                         std::string own_conninfo, server_host_context context)
-    : executor_(executor),
-      server_(executor, std::move(settings)),
+server_host::server_host(postgres::server_settings settings, server_host_context context)
+    : executor_(context.host.loop.get_executor()),
+      server_(executor_, std::move(settings)),
       context_(std::move(context)),
-      copies_(server_, context_, std::move(own_conninfo)),
-      tasks_(executor, server_, copies_, context_,
-             [this](const server_task& what) { return carry_out(what); }),
+      copies_(server_, context_),
+      tasks_(
+          executor_, [this](const server_task& what) { return carry_out(what); },
+          [this](duration limit) { return finish_disk_work(limit); }, context_.feed),
       renewal_(server_, copies_, context_, last_, tasks_.progress()),
-      left_wal_(server_, context_.log),
+      left_wal_(server_, context_.events.log),
       checkpoint_(server_),
-      sessions_(server_, context_),
-      missing_(executor, server_),
-      login_(executor, server_, context_, [this] { return login_moment(); }),
-      wake_(executor) {}
+      sessions_(server_, context_.events),
+      missing_(executor_, server_),
+      login_(executor_, server_, context_.events, [this] { return login_moment(); }),
+      wake_(executor_) {}
 
 void server_host::start() {
     server_.watch([this] { postmaster_died(); });
@@ -85,10 +169,10 @@ task<postgres::observation> server_host::look() {
     bool fresh = false;
     for (int tries = 0; tries < looks_max && !fresh; ++tries) {
         const std::uint64_t before = tasks_.changes();
-        server_.know_members(context_.member_names());
+        server_.know_members(names_in(context_.cluster.state()));
         seen = co_await server_.observe(look_limit);
         co_await server_.gate().update(seen.postmaster);
-        for (const auto& wait : seen.cancelled_waits) context_.tell(cancelled(wait));
+        for (const auto& wait : seen.cancelled_waits) context_.events.record(cancelled(wait));
         fresh = before == tasks_.changes();
     }
     seen.core.upstream = context_.whose_server(seen.primary_conninfo);
@@ -117,8 +201,9 @@ task<postgres::observation> server_host::look() {
     if (seen.by_files && login().text.empty()) login_.soon();
     copies_.release_wal(seen.core.streaming);
     // A host that is yet to join may have no data directory.
-    if (!in_hand && context_.is_member())
-        if (const auto told = unknown_.look(seen.core, platform::boot_now())) context_.tell(*told);
+    if (!in_hand && context_.cluster.is_member())
+        if (const auto told = unknown_.look(seen.core, platform::boot_now()))
+            context_.events.record(*told);
     server_observation told = seen.core;
     if (seen.by_files && seen.core.state == server_state::primary) {
         // The list of streaming standbys is not known, not empty: no synchronous standby is
@@ -139,12 +224,12 @@ task<postgres::observation> server_host::look() {
 bool server_host::streams_as_itself(const postgres::observation& seen) {
     // A task or a join may point it elsewhere for a while.
     if (tasks_.is_busy() || context_.in_hand()) return true;
-    const auto wanted = known_.parse(context_.upstream_conninfo(seen.core.upstream));
+    const auto wanted = known_.parse(context_.host.conninfo.upstream(seen.core.upstream));
     const auto has = known_.parse(seen.primary_conninfo);
     constexpr const char* name = "application_name";
     return !wanted || !has || !wanted->get(name) ||
            (has->get(name) == wanted->get(name) &&
-            seen.primary_slot_name == postgres::slot_name(context_.self));
+            seen.primary_slot_name == postgres::slot_name(context_.cluster.id()));
 }
 
 login_trial::moment server_host::login_moment() const {
@@ -152,6 +237,25 @@ login_trial::moment server_host::login_moment() const {
     const bool runs = state == server_state::primary || state == server_state::standby;
     return {runs && !tasks_.changes_server() && !context_.in_hand(), last_.by_files,
             tasks_.changes()};
+}
+
+duration server_host::poll_interval() {
+    const cluster_service& cluster = context_.cluster;
+    look_surroundings now;
+    now.leads = cluster.leads();
+    now.follows = last_.core.streaming && cluster.view().follows && cluster.state() != nullptr &&
+                  !cluster.state()->switchover;
+    now.sees_files = server_.sees_files();
+    now.received = last_.wal_end;
+    return pace_.next(now, cluster.interval());
+}
+
+task<result<void>> server_host::finish_disk_work(duration limit) {
+    if (!copies_.under_way()) {
+        const auto copied = co_await copies_.finish_disk_work(limit);
+        if (!copied) co_return copied;
+    }
+    co_return co_await server_.finish_disk_work(limit);
 }
 
 task<void> server_host::watch_loop() {
@@ -170,13 +274,13 @@ task<void> server_host::watch_loop() {
                              last_.core.state == server_state::starting ||
                              last_.core.state == server_state::orphaned;
         const bool quick = changes && !tasks_.looks_itself();
-        const duration pause = quick ? std::chrono::milliseconds(40) : context_.interval();
+        const duration pause = quick ? std::chrono::milliseconds(40) : poll_interval();
         if (called_ && !tasks_.looks_itself()) {
             wake_.expires_after(between_called_looks);
             co_await wake_.async_wait(as_result);
             continue;
         }
-        co_await context_.rest(wake_, pause);
+        co_await context_.host.beat.within(wake_, pause);
     }
 }
 
@@ -195,6 +299,265 @@ task<server_task_done> server_host::carry_out(const server_task& what) {
     if (!std::holds_alternative<fence_server>(what)) co_await server_.await_exits(exits_limit);
     task<server_task_done> begun = std::visit([this](const auto& t) { return one(t); }, what);
     co_return co_await std::move(begun);
+}
+
+// The tasks that give the server its role: frozen, started, promoted, pointed at an upstream.
+
+task<server_task_done> server_host::one(freeze_server t) {
+    if (last_.core.state == server_state::stopped) {
+        // The server does not run, so its settings file is changed for the next start.
+        const std::filesystem::path directory = server_.settings().data_directory;
+        std::function<result<void>()> empty = [directory]() -> result<void> {
+            const auto version = directory / "PG_VERSION";
+            std::error_code failed;
+            const bool there = std::filesystem::exists(version, failed);
+            if (failed)
+                return platform::os_error(
+                    fmt::format(R"(could not look for file "{}")", version.string()),
+                    failed.value());
+            if (!there) return {};
+            return postgres::write_auto_settings(directory, {{"primary_conninfo", std::string()}});
+        };
+        const auto emptied = co_await server_.on_disk(std::move(empty), std::chrono::seconds(2));
+        if (!emptied) co_return failed(emptied.error());
+        // Somebody may have started it meanwhile, with the file as it was.
+        const auto still = co_await server_.observe(look_limit);
+        if (still.core.state == server_state::stopped)
+            co_return server_task_done{0, true, "", std::nullopt};
+        error why{errc::refused, "PostgreSQL was started meanwhile"};
+        co_return failed(why);
+    }
+    const duration drain = t.drains ? drain_limit : duration::zero();
+    const auto position = co_await server_.freeze(std::chrono::seconds(2), drain);
+    if (!position) co_return failed(position.error());
+    co_return server_task_done{0, true, "", *position};
+}
+
+task<server_task_done> server_host::one(start_standby t) {
+    tasks_.progress().doing = server_activity::starting;
+    // It waits for WAL that nobody sends, or has to be started with other settings.
+    if (last_.core.state == server_state::starting || last_.core.state == server_state::standby) {
+        const auto stopped = co_await server_.stop(postgres::stop_mode::fast, start_limit);
+        if (!stopped) co_return failed(stopped.error());
+    }
+    const auto marks = co_await renewal_.marks().find();
+    if (!marks) co_return failed(marks.error());
+    if (marks->interrupted) {
+        // Half rewound: never started, only rewound again or cloned.
+        if (t.upstream == 0) {
+            error why{errc::refused,
+                      "a rewind was interrupted and no leader is known to finish it from"};
+            co_return failed(why);
+        }
+        tasks_.progress().doing = server_activity::rewinding;
+        rejoin_server again;
+        again.upstream = t.upstream;
+        const cluster_state* const state = context_.cluster.state();
+        again.allowed = state != nullptr ? state->settings.rejoin : rejoin_policy::follow;
+        const auto finished = co_await renewal_.renew(again);
+        if (!finished) co_return failed(finished.error());
+        tasks_.progress().doing = server_activity::starting;
+        const auto up = co_await start_from(t.upstream);
+        if (!up) co_return failed(up.error());
+        co_return server_task_done{0, true, *finished, std::nullopt};
+    }
+    if (marks->rewound) {
+        if (t.upstream == 0) {
+            error why{errc::refused,
+                      "it was rewound and needs WAL of the leader, and no leader is known"};
+            co_return failed(why);
+        }
+        co_return outcome(co_await start_from(t.upstream));
+    }
+    const auto started = co_await server_.start_as_standby(start_limit);
+    if (started) co_await look();
+    co_return outcome(started);
+}
+
+task<server_task_done> server_host::one(restart_server t) {
+    tasks_.progress().doing = server_activity::restarting;
+    const auto dead = co_await server_.fence(platform::boot_now(), "the postmaster died");
+    if (!dead) co_return failed(dead.error());
+    const auto started = co_await server_.start_as_primary(t.deadline - platform::boot_now());
+    if (started) co_await look();
+    co_return outcome(started);
+}
+
+task<server_task_done> server_host::one(promote_server t) {
+    tasks_.progress().doing = server_activity::promoting;
+    const timeline_id parent = last_.core.position ? last_.core.position->timeline : last_.timeline;
+    checkpoint_.promised(t.timeline);
+    const auto promoted = co_await server_.promote(t.timeline, t.deadline);
+    if (!promoted) co_return failed(promoted.error());
+    // pg_rewind of other nodes needs a checkpoint on the new timeline. It is written in the
+    // background: clients come first.
+    async::spawn(executor_, after_promotion());
+    co_return server_task_done{0, true, "", wal_position{parent, promoted->fork}};
+}
+
+task<void> server_host::after_promotion() {
+    asio::steady_timer pause(executor_, std::chrono::milliseconds(300));
+    co_await pause.async_wait(as_result);
+    // A base backup made by hand would inherit it.
+    if (last_.core.state == server_state::primary) {
+        const auto reset =
+            co_await server_.query_value("ALTER SYSTEM RESET primary_slot_name", forget_slot_limit);
+        if (!reset)
+            context_.events.log.warning("primary_slot_name is left on a primary: " +
+                                        reset.error().message);
+    }
+    const auto done = co_await checkpoint_.write();
+    if (!done)
+        context_.events.log.warning("could not write a checkpoint after the promotion: " +
+                                    done.error().message);
+}
+
+task<server_task_done> server_host::one(follow_upstream t) {
+    const std::string conninfo = context_.host.conninfo.upstream(t.upstream);
+    if (conninfo.empty()) co_return not_a_member(t.upstream);
+    const postgres::observation before = last_;
+    const node_id had = context_.whose_server(before.primary_conninfo);
+    std::string bounded = postgres::with_bounded_silence(conninfo);
+    const auto done =
+        co_await server_.follow(std::move(bounded), postgres::slot_name(context_.cluster.id()));
+    const bool is_member = had != 0 && had != UINT32_MAX;
+    if (done && is_member && before.core.upstream == UINT32_MAX)
+        context_.events.record(was_copied(before));
+    quick_until_ = platform::boot_now() + std::chrono::seconds(3);
+    co_return outcome(done);
+}
+
+// A server that comes back under the leader: by pg_rewind, by a clone, and started from the result.
+
+task<server_task_done> server_host::one(rejoin_server t) {
+    tasks_.progress().doing = t.afresh ? server_activity::cloning : server_activity::rewinding;
+    const auto before = co_await data_folder(server_);
+    const auto rejoined = co_await renewal_.renew(t);
+    if (!rejoined) {
+        // Read-only clients get the old server back, if its data may be started.
+        const auto marks = co_await renewal_.marks().find();
+        const bool interrupted = !marks || marks->interrupted;
+        if (!interrupted) {
+            const auto seen = co_await look();
+            if (seen.core.state == server_state::stopped && !missing_.up_to()) {
+                const auto up = co_await server_.start_as_standby(start_limit);
+                if (!up) context_.events.log.warning(up.error().message);
+            }
+        }
+        server_task_done refused = failed(rejoined.error());
+        // The data are untouched if no rewind has left its marker, and no clone has taken the place
+        // of the old folder.
+        const auto after = co_await data_folder(server_);
+        const bool in_place = !t.afresh || !before || before != after;
+        refused.untouched = (t.allowed != rejoin_policy::clone || !in_place) && !interrupted;
+        co_return refused;
+    }
+    tasks_.progress().doing = server_activity::starting;
+    const auto started = co_await start_from(t.upstream);
+    if (!started) co_return failed(started.error());
+    co_return server_task_done{0, true, *rejoined, std::nullopt};
+}
+
+task<result<void>> server_host::start_from(node_id upstream) {
+    // Named: g++ 12 destroys an unnamed aggregate twice in a co_await expression.
+    postgres::upstream_target from{
+        postgres::with_bounded_silence(context_.host.conninfo.upstream(upstream)),
+        postgres::slot_name(context_.cluster.id())};
+    missing_.forget();
+    const auto started = co_await server_.start_as_standby(start_limit, std::move(from));
+    if (!started) {
+        co_await missing_.learn();
+        co_return started;
+    }
+    missing_.forget();
+    // It lets clients in, so it is consistent: from now on it can be started alone.
+    if (auto gone = co_await renewal_.marks().note_rewound(false); !gone) co_return gone;
+    co_await look();
+    co_return started;
+}
+
+// The tasks of synchronous mode, commit hold and switchover.
+
+task<server_task_done> server_host::one(set_commit_rule t) {
+    quick_until_ = platform::boot_now() + quick_after_change;
+    if (last_.core.state == server_state::primary && !last_.promotion_under_way) {
+        // Left by a fence that was not carried out, it would turn this primary into a standby at
+        // the next crash of a backend (R32).
+        const std::filesystem::path signal =
+            std::filesystem::path(server_.settings().data_directory) / "standby.signal";
+        std::function<result<void>()> remove = [signal]() -> result<void> {
+            std::error_code ec;
+            if (!std::filesystem::exists(signal, ec)) return {};
+            return platform::remove_file_durably(signal);
+        };
+        const auto removed = co_await server_.on_disk(std::move(remove), seal_limit);
+        if (!removed) co_return failed(removed.error());
+    }
+    auto names = names_in(context_.cluster.state());
+    const auto effect = co_await server_.set_commit_rule(t.rule, std::move(names), t.deadline);
+    if (!effect) co_return failed(effect.error());
+    wal_position reached{last_.timeline, effect->position};
+    // A standby reports the end of the WAL that it has received.
+    if (!reached.end.valid() && last_.core.position) reached = *last_.core.position;
+    co_return server_task_done{0, true, "", reached, false};
+}
+
+task<server_task_done> server_host::one(catch_up t) {
+    tasks_.progress().doing = server_activity::fetching_wal;
+    const std::string source = context_.host.conninfo.upstream(t.source);
+    if (source.empty()) co_return not_a_member(t.source);
+    const auto reached = co_await server_.catch_up(source, t.target, t.deadline);
+    if (!reached) co_return failed(reached.error());
+    co_return server_task_done{0, true, "", *reached, false};
+}
+
+task<server_task_done> server_host::one(checkpoint_server t) {
+    const auto done = co_await server_.checkpoint(t.deadline - platform::boot_now());
+    if (!done) co_return failed(done.error());
+    // The last step before the stop, since clients wait from now on.
+    tasks_.progress().doing = server_activity::holding_clients;
+    co_await context_.hold_clients();
+    co_return server_task_done{0, true, "", std::nullopt, false};
+}
+
+task<server_task_done> server_host::one(stop_server t) {
+    tasks_.progress().doing = server_activity::stopping;
+    const auto report = co_await server_.stop_watched(t);
+    if (!report) co_return failed(report.error());
+    if (!report->stopped) {
+        const char* cause =
+            t.follows_progress ? "the shutdown does not finish: " : "--timeout has expired: ";
+        error why{errc::timed_out, cause + report->kept_by};
+        co_return failed(why);
+    }
+    co_return server_task_done{0, true, "", report->checkpoint, false};
+}
+
+task<server_task_done> server_host::one(seal_server) {
+    const auto sealed = co_await server_.seal(seal_limit);
+    if (!sealed) co_return failed(sealed.error());
+    co_return server_task_done{0, true, "", std::nullopt, false};
+}
+
+// Both halves of salvage (R35): the WAL that a dead primary left, and fetching it.
+
+task<server_task_done> server_host::one(fence_server t) {
+    tasks_.progress().doing = server_activity::fencing;
+    const auto fenced = co_await server_.fence(t.deadline, t.why, postgres::ended_when::exiting);
+    server_task_done done = outcome(fenced);
+    if (fenced) done.position = co_await left_wal_.find();
+    wake_.cancel();  // looks have waited for this
+    co_return done;
+}
+
+task<server_task_done> server_host::one(salvage_wal t) {
+    tasks_.progress().doing = server_activity::salvaging_wal;
+    postgres::wal_giver give = [this, source = t.source](wal_position from, duration limit) {
+        return context_.unsent_wal(source, from, limit);
+    };
+    const auto report = co_await server_.salvage(t.target, std::move(give), t.deadline);
+    if (!report) co_return failed(report.error());
+    co_return server_task_done{0, true, report->missing, report->position, false, report->bytes};
 }
 
 }  // namespace repld

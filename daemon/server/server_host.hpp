@@ -12,21 +12,20 @@
 #include "postgres/server/server.hpp"
 #include "server/left_wal.hpp"
 #include "server/login_trial.hpp"
-#include "server/missing_wal.hpp"
+#include "server/look_pace.hpp"
+#include "server/rewind_marks.hpp"
 #include "server/server_context.hpp"
 #include "server/server_copies.hpp"
 #include "server/server_renewal.hpp"
 #include "server/server_sessions.hpp"
 #include "server/task_lane.hpp"
 #include "server/timeline_checkpoint.hpp"
-#include "server/unknown_notice.hpp"
 
 namespace repld {
 
 class server_host {
 public:
-    server_host(asio::any_io_executor executor, postgres::server_settings settings,
-                std::string own_conninfo, server_host_context context);
+    server_host(postgres::server_settings settings, server_host_context context);
 
     // To be called before start().
     task<void> end_earlier_sessions() { return sessions_.end_earlier(); }
@@ -43,8 +42,10 @@ public:
     [[nodiscard]] const postgres::observation& last() const { return last_; }
     // Why a new session of repld would be refused now.
     [[nodiscard]] const login_trouble& login() const { return login_.trouble(); }
-    [[nodiscard]] const std::string& doing() const { return tasks_.progress().doing; }
-    [[nodiscard]] bool holds_clients() const { return doing() == holding; }
+    [[nodiscard]] const std::string& doing() const { return to_string(tasks_.progress().doing); }
+    [[nodiscard]] bool holds_clients() const {
+        return tasks_.progress().doing == server_activity::holding_clients;
+    }
     // The thing that the task waits for, if any.
     [[nodiscard]] const std::string& waits_for() const { return tasks_.progress().waits_for; }
     // Writes a checkpoint on a new primary. Other nodes need one on its timeline for pg_rewind.
@@ -63,26 +64,24 @@ public:
     task<result<std::string>> unsent_wal(wal_position from) { return left_wal_.read(from); }
 
 private:
-    static constexpr const char* holding = "waiting for poolers";
-
     task<void> watch_loop();
+    [[nodiscard]] duration poll_interval();
+    task<result<void>> finish_disk_work(duration limit);
     [[nodiscard]] task<server_task_done> carry_out(const server_task& what);
-    // server/server_host_role.cpp, server/server_host_rejoin.cpp
     task<server_task_done> one(freeze_server t);
     task<server_task_done> one(start_standby t);
     task<server_task_done> one(restart_server t);
     task<server_task_done> one(promote_server t);
     task<server_task_done> one(follow_upstream t);
     task<server_task_done> one(rejoin_server t);
-    // server/server_host_salvage.cpp
     task<server_task_done> one(fence_server t);
     task<server_task_done> one(salvage_wal t);
-    // server/server_host_rule.cpp: synchronous mode and switchover
     task<server_task_done> one(set_commit_rule t);
     task<server_task_done> one(catch_up t);
     task<server_task_done> one(checkpoint_server t);
     task<server_task_done> one(stop_server t);
     task<server_task_done> one(seal_server t);
+    task<void> after_promotion();
     // After a rewind or a clone: streams from the start.
     task<result<void>> start_from(node_id upstream);
     void postmaster_died();
@@ -101,6 +100,7 @@ private:
     missing_wal missing_;
     login_trial login_;
     unknown_notice unknown_;
+    look_pace pace_;
     asio::steady_timer wake_;
     std::vector<standby_seen> streamed_;  // from this primary, when it let repld in last
     postgres::observation last_;

@@ -1,5 +1,7 @@
 #include "server/server_renewal.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "platform/boottime.hpp"
 #include "postgres/rewind/rewind.hpp"
 
@@ -34,11 +36,11 @@ server_renewal::server_renewal(postgres::local_server& server, server_copies& co
       context_(context),
       last_(last),
       progress_(progress),
-      marks_(server, context.state_directory) {}
+      marks_(server, context.host.config.paths.state) {}
 
 task<result<std::string>> server_renewal::clone_again(std::string source, std::string why,
                                                       rejoin_server t) {
-    progress_.doing = "cloning";
+    progress_.doing = server_activity::cloning;
     // A server that was to be copied while it runs does not stand aside for hours.
     if (t.afresh && last_.postmaster != 0 && !copies_.is_current())
         co_return error{errc::refused, "the copy of this node is outdated",
@@ -55,16 +57,16 @@ task<result<std::string>> server_renewal::clone_again(std::string source, std::s
         }
         // An outdated copy is made again with the same options.
         clone_wish wish;
-        wish.command = context_.clone_command;
+        wish.command = context_.host.config.postgres->clone_command;
         if (const clone_wish* before = copies_.wish()) wish = *before;
         wish.source = source;
         wish.upstream.clear();
-        wish.slot = postgres::slot_name(context_.self);
+        wish.slot = postgres::slot_name(context_.cluster.id());
         auto made = co_await copies_.make(wish);
-        if (!made && !wish.command.empty()) {
-            if (context_.log)
-                context_.log->warning("copies from the primary, since the clone command failed: " +
-                                      made.error().message + " " + made.error().detail);
+        if (!made && !wish.command.empty() && !copies_.was_aborted()) {
+            context_.events.log.warning(
+                fmt::format("copies from the primary, since the clone command failed: {} {}",
+                            made.error().message, made.error().detail));
             wish.command.clear();
             made = co_await copies_.make(wish);
         }
@@ -73,7 +75,7 @@ task<result<std::string>> server_renewal::clone_again(std::string source, std::s
     const std::string from = copies_.wish()->command.empty() ? "" : " by the clone command";
     std::string lost;
     if (t.fork.valid() && t.own.end > t.fork) {
-        std::filesystem::path aside = context_.state_directory / "divergent";
+        std::filesystem::path aside = context_.host.config.paths.state / "divergent";
         const auto set_aside = co_await postgres::set_lost_wal_aside(
             server_, t.fork, t.own, std::move(aside), lost_wal_limit);
         lost = ", " + postgres::describe(set_aside);
@@ -84,21 +86,18 @@ task<result<std::string>> server_renewal::clone_again(std::string source, std::s
     if (auto gone = co_await marks_.forget(); !gone) co_return gone.error();
     if (copies_.linked())
         co_return std::string("goes on with its own files, after the upgrade of PostgreSQL");
-    co_return "was cloned again" + from + " (" + why + ")" + lost;
+    co_return fmt::format("was cloned again{} ({}){}", from, why, lost);
 }
 
 // The task is passed by value: this coroutine may outlive the one that holds it.
 task<result<std::string>> server_renewal::renew(rejoin_server t) {
-    const std::string source = context_.upstream_conninfo(t.upstream);
+    const std::string source = context_.host.conninfo.upstream(t.upstream);
     if (source.empty())
-        co_return error{errc::refused, "node " + std::to_string(t.upstream) + " is not a member"};
-    if (context_.archive_the_rest)
-        co_await context_.archive_the_rest(t.afresh || t.clone_only ? archive_before_clone
-                                                                    : archive_before_rewind);
+        co_return error{errc::refused, fmt::format("node {} is not a member", t.upstream)};
+    co_await context_.archive_the_rest(t.afresh || t.clone_only ? archive_before_clone
+                                                                : archive_before_rewind);
     if (t.afresh) co_return co_await clone_again(source, "a person asked for it", t);
-    // Files do not tell these settings. The rewind itself looks into the control file.
-    const bool seen = !last_.by_files && last_.in_recovery && last_.server_version != 0;
-    const bool rewindable = !seen || last_.wal_log_hints || last_.data_checksums;
+    const bool rewindable = postgres::settings_allow_rewind(last_);
     error why{errc::refused,
               "pg_rewind needs wal_log_hints = on or data checksums, and this server has neither",
               "",
@@ -113,8 +112,8 @@ task<result<std::string>> server_renewal::renew(rejoin_server t) {
         request.source_timeline = context_.last_timeline();
         request.own_timeline = t.own.timeline;
         request.fork = t.fork;
-        request.aside_directory = context_.state_directory / "divergent";
-        request.state_directory = context_.state_directory;
+        request.aside_directory = context_.host.config.paths.state / "divergent";
+        request.state_directory = context_.host.config.paths.state;
         request.limit = rewind_step_limit;
         request.waits_for = [this](const std::string& what) { progress_.waits_for = what; };
         auto report = co_await postgres::rewind(server_, std::move(request));
@@ -131,7 +130,7 @@ task<result<std::string>> server_renewal::renew(rejoin_server t) {
             if (auto gone = co_await marks_.note_rewound(false); !gone) co_return gone.error();
     }
     if (!may_clone) co_return why;
-    if (context_.log) context_.log->warning("cannot rewind, clones instead: " + why.message);
+    context_.events.log.warning("cannot rewind, clones instead: " + why.message);
     co_return co_await clone_again(source, why.message, t);
 }
 

@@ -1,5 +1,7 @@
 #include "server/server_sessions.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "platform/boottime.hpp"
 #include "postgres/client/connection.hpp"
 
@@ -19,8 +21,8 @@ constexpr duration namesakes_told_again = std::chrono::minutes(10);
 // has no sessions.
 task<bool> server_sessions::try_to_end(duration limit) {
     const auto ended = co_await server_.end_earlier_sessions(limit);
-    if (ended && *ended > 0 && context_.log)
-        context_.log->info("ended " + std::to_string(*ended) + " sessions of an earlier daemon");
+    if (ended && *ended > 0)
+        events_.log.info(fmt::format("ended {} sessions of an earlier daemon", *ended));
     if (ended) co_return true;
     const bool lets_in_later =
         ended.error().code == errc::postgres && !postgres::is_not_up(ended.error());
@@ -29,8 +31,8 @@ task<bool> server_sessions::try_to_end(duration limit) {
 
 task<void> server_sessions::end_earlier() {
     may_linger_ = !co_await try_to_end(sessions_limit);
-    if (may_linger_ && context_.log)
-        context_.log->warning(
+    if (may_linger_)
+        events_.log.warning(
             "could not end the sessions of an earlier daemon in time; tries once more");
 }
 
@@ -48,12 +50,12 @@ task<void> server_sessions::end_namesakes(postgres::observation seen) {
         note n;
         n.level = severity::error;
         n.name = "namesake";
-        n.text =
-            "a server at " + *ended + " streams under the name of node " +
-            std::to_string(standby.id) +
-            ", and its copy of a commit would count as that node's; ends its connections. Give "
-            "it another application_name in primary_conninfo";
-        context_.tell(n);
+        n.text = fmt::format(
+            "a server at {} streams under the name of node {}, and its copy of a commit would "
+            "count as that node's; ends its connections. Give it another application_name in "
+            "primary_conninfo",
+            *ended, standby.id);
+        events_.record(n);
     }
 }
 

@@ -3,15 +3,15 @@
 
 #include "async/asio.hpp"
 #include "postgres/server/server.hpp"
-#include "server/server_context.hpp"
+#include "services/events.hpp"
 
 namespace repld {
 
 class server_sessions {
 public:
     // The references outlive this object.
-    server_sessions(postgres::local_server& server, const server_host_context& context)
-        : server_(server), context_(context) {}
+    server_sessions(postgres::local_server& server, event_service& events)
+        : server_(server), events_(events) {}
 
     // R31: a statement of the daemon before this one may lie unread in a session.
     task<void> end_earlier();
@@ -24,7 +24,7 @@ private:
     [[nodiscard]] task<bool> try_to_end(duration limit);
 
     postgres::local_server& server_;
-    const server_host_context& context_;
+    event_service& events_;
     bool may_linger_ = false;
     boot_time namesakes_told_{};
 };

@@ -1,5 +1,6 @@
 #include "server/task_lane.hpp"
 
+#include <array>
 #include <optional>
 #include <variant>
 
@@ -11,6 +12,21 @@ constexpr duration left_on_disk_limit = std::chrono::seconds(5);
 constexpr duration task_end_limit = std::chrono::seconds(5);
 
 }  // namespace
+
+const std::string& to_string(server_activity activity) {
+    static const std::array<std::string, 11> texts{"",
+                                                   "starting",
+                                                   "restarting",
+                                                   "promoting",
+                                                   "fencing",
+                                                   "rewinding",
+                                                   "cloning",
+                                                   "fetching WAL",
+                                                   "salvaging WAL",
+                                                   "waiting for poolers",
+                                                   "stopping for a switchover"};
+    return texts.at(static_cast<std::size_t>(activity));
+}
 
 bool takes_it_down(const server_task& what) {
     return std::holds_alternative<fence_server>(what) ||
@@ -34,13 +50,12 @@ struct task_lane::running_task {
     bool done = false;
 };
 
-task_lane::task_lane(asio::any_io_executor executor, postgres::local_server& server,
-                     server_copies& copies, const server_host_context& context, work how)
+task_lane::task_lane(asio::any_io_executor executor, work how, disk_drain drain,
+                     std::function<void(event)> feed)
     : executor_(std::move(executor)),
-      server_(server),
-      copies_(copies),
-      context_(context),
-      work_(std::move(how)) {}
+      work_(std::move(how)),
+      drain_(std::move(drain)),
+      feed_(std::move(feed)) {}
 
 bool task_lane::is_busy() const {
     return current_ && !current_->done;
@@ -60,21 +75,21 @@ void task_lane::run(std::uint64_t id, const server_task& what) {
     if (before && !before->done) before->cancel.emit(asio::cancellation_type::terminal);
     current_ = std::make_shared<running_task>(executor_);
     auto own = current_;
-    asio::co_spawn(executor_, carry_out(id, what, std::move(before), own),
-                   asio::bind_cancellation_slot(
-                       own->cancel.slot(), [this, own, id](std::exception_ptr failure) {
-                           const bool replaced = current_ != own;
-                           if (!own->done) ++changes_;
-                           const bool unfinished = !own->done;
-                           own->done = true;
-                           own->finished.cancel();
-                           if (!replaced) progress_.doing.clear();
-                           // A task that was replaced or ended with the daemon owes nothing; any
-                           // other must have an outcome, or the core would wait for it for ever.
-                           if (failure && unfinished && !replaced && !stopped_)
-                               context_.feed(server_task_done{
-                                   id, false, "an internal error ended it", std::nullopt});
-                       }));
+    asio::co_spawn(
+        executor_, carry_out(id, what, std::move(before), own),
+        asio::bind_cancellation_slot(
+            own->cancel.slot(), [this, own, id](std::exception_ptr failure) {
+                const bool replaced = current_ != own;
+                if (!own->done) ++changes_;
+                const bool unfinished = !own->done;
+                own->done = true;
+                own->finished.cancel();
+                if (!replaced) progress_.doing = server_activity::none;
+                // A task that was replaced or ended with the daemon owes nothing; any
+                // other must have an outcome, or the core would wait for it for ever.
+                if (failure && unfinished && !replaced && !stopped_)
+                    feed_(server_task_done{id, false, "an internal error ended it", std::nullopt});
+            }));
 }
 
 task<void> task_lane::carry_out(std::uint64_t id, server_task what,
@@ -101,18 +116,14 @@ task<void> task_lane::carry_out(std::uint64_t id, server_task what,
     own->finished.cancel();
     if (current_ == own) progress_ = {};
     done.task = id;
-    if (!stopped_) context_.feed(std::move(done));
+    if (!stopped_) feed_(std::move(done));
 }
 
 // Disk work goes on after its task was ended. If the files of a start were written after those of a
 // freeze, a node that has promised would follow the old leader again (R14).
 task<bool> task_lane::finish_disk_work() {
     if (!left_on_disk_) co_return true;
-    if (!copies_.under_way()) {
-        const auto copied = co_await copies_.finish_disk_work(left_on_disk_limit);
-        if (!copied) co_return false;
-    }
-    const auto written = co_await server_.finish_disk_work(left_on_disk_limit);
+    const auto written = co_await drain_(left_on_disk_limit);
     if (!written) co_return false;
     left_on_disk_ = false;
     co_return true;

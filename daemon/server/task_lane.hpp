@@ -8,10 +8,8 @@
 
 #include "async/asio.hpp"
 #include "core/event.hpp"
+#include "core/result.hpp"
 #include "core/server.hpp"
-#include "postgres/server/server.hpp"
-#include "server/server_context.hpp"
-#include "server/server_copies.hpp"
 
 namespace repld {
 
@@ -21,18 +19,35 @@ namespace repld {
 // would only take its time.
 [[nodiscard]] bool looks_itself(const server_task& what);
 
-// The task under way, for people.
+enum class server_activity {
+    none,
+    starting,
+    restarting,
+    promoting,
+    fencing,
+    rewinding,
+    cloning,
+    fetching_wal,
+    salvaging_wal,
+    holding_clients,
+    stopping
+};
+// For display; empty for `none`.
+[[nodiscard]] const std::string& to_string(server_activity activity);
+
+// The task under way.
 struct task_progress {
-    std::string doing{};
+    server_activity doing = server_activity::none;
     std::string waits_for{};  // empty: nothing in particular
 };
 
 class task_lane {
 public:
     using work = std::function<task<server_task_done>(const server_task&)>;
-    // The references outlive this object.
-    task_lane(asio::any_io_executor executor, postgres::local_server& server, server_copies& copies,
-              const server_host_context& context, work how);
+    // Waits for the disk work that ended tasks have left.
+    using disk_drain = std::function<task<result<void>>(duration limit)>;
+    task_lane(asio::any_io_executor executor, work how, disk_drain drain,
+              std::function<void(event)> feed);
 
     // Ends the task before it, and feeds server_task_done when this one has an outcome.
     void run(std::uint64_t id, const server_task& what);
@@ -56,10 +71,9 @@ private:
     task<bool> finish_disk_work();
 
     asio::any_io_executor executor_;
-    postgres::local_server& server_;
-    server_copies& copies_;
-    const server_host_context& context_;
     work work_;
+    disk_drain drain_;
+    std::function<void(event)> feed_;
     std::shared_ptr<running_task> current_;
     task_progress progress_;
     std::uint64_t changes_ = 0;

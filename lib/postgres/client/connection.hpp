@@ -20,7 +20,7 @@
 
 namespace repld::postgres {
 
-struct connection_state;  // connection_state.hpp, for this folder only
+struct connection_state;
 
 class connection {
 public:

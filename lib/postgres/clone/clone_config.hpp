@@ -13,7 +13,7 @@
 namespace repld::postgres {
 
 // Relative paths of the files to keep: everything that the configuration refers to
-// (clone_paths.hpp). Also files that it may refer to later: *.conf, certificates, keys, passfiles
+// (see below). Also files that it may refer to later: *.conf, certificates, keys, passfiles
 // and the files of repld at the top level, and directories named conf.d or *.conf.d. Errors: io.
 [[nodiscard]] result<std::vector<std::filesystem::path>> local_files(
     const std::filesystem::path& data_directory);

@@ -1,7 +1,9 @@
 #include "postgres/clone/staging.hpp"
 
+#include <signal.h>
 #include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <cerrno>
 #include <optional>
@@ -15,6 +17,7 @@
 #include "postgres/clone/clone_swap.hpp"
 #include "postgres/format/data_mode.hpp"
 #include "postgres/server/postmaster.hpp"
+#include "process/proc_table.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -198,6 +201,14 @@ result<void> sweep_clone_place(const fs::path& data_directory) {
     if (lies_there(command_file(clone_place(data_directory))))
         return resume_clone_swap(data_directory);
     return clear_clone_place(data_directory);
+}
+
+result<void> kill_clone_programs(const fs::path& data_directory) {
+    const auto working = process::processes_with_cwd(clone_place(data_directory));
+    if (!working) return working.error();
+    for (const process::process_info& each : *working)
+        if (each.parent == ::getpid()) ::kill(-each.pid, SIGKILL);
+    return {};
 }
 
 result<void> remove_copied_leftovers(const fs::path& copy) {

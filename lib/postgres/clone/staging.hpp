@@ -37,6 +37,9 @@ namespace repld::postgres {
 // The same, but the files that a command has restored stay for its next attempt.
 [[nodiscard]] result<void> sweep_clone_place(const std::filesystem::path& data_directory);
 
+// Kills the programs that this process has started in the staging directory, with their groups.
+[[nodiscard]] result<void> kill_clone_programs(const std::filesystem::path& data_directory);
+
 // Removes repld's directories that came with the copy from a source on a mount point.
 [[nodiscard]] result<void> remove_copied_leftovers(const std::filesystem::path& copy);
 // Moves pg_wal to `to`, which is staged_wal(), if a restore command has made it a plain directory.

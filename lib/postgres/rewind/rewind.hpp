@@ -55,4 +55,11 @@ struct rewind_report {
 // Call this after a clone has replaced the data directory.
 [[nodiscard]] result<void> clear_rewind_marker(const std::filesystem::path& state_directory);
 
+// False if the server was seen to have neither wal_log_hints nor data checksums. Files do not show
+// these settings; rewind() itself checks the control file.
+[[nodiscard]] inline bool settings_allow_rewind(const observation& seen) {
+    const bool known = !seen.by_files && seen.in_recovery && seen.server_version != 0;
+    return !known || seen.wal_log_hints || seen.data_checksums;
+}
+
 }  // namespace repld::postgres

@@ -1,4 +1,4 @@
-// Proofs that a server lives, hangs or is dead, and the cost of each. Pure; server_signs.cpp
+// Proofs that a server lives, hangs or is dead, and the cost of each. Pure; server_outside.cpp
 // gathers the signs.
 //
 // | sign | proves | cost |

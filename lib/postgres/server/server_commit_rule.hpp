@@ -25,14 +25,14 @@ public:
     // Restores the names that the owner has set.
     task<result<rule_effect>> give_back(boot_time deadline);
 
-    // server_rule_owner.cpp. `in_effect`: the value that sessions see.
+    // `in_effect`: the value that sessions see.
     task<bool> is_own_list(std::string in_effect, duration limit);
     void note_lists_soon(std::string_view in_effect);
 
 private:
-    struct rule_change;  // server_rule_change.hpp
+    struct rule_change;
 
-    // The entry for a rule in postgresql.auto.conf; nothing: no entry (server_rule_owner.cpp).
+    // The entry for a rule in postgresql.auto.conf; nothing: no entry.
     task<result<std::optional<std::string>>> entry_for(commit_rule rule, std::string setting,
                                                        boot_time deadline);
 

@@ -1,4 +1,4 @@
-#include "server/copy_inquiry.hpp"
+#include "server/archived_copy.hpp"
 
 #include "catch.hpp"
 

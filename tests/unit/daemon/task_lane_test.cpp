@@ -5,6 +5,7 @@
 #include <chrono>
 
 #include "catch.hpp"
+#include "postgres/server/server.hpp"
 #include "server/task_lane.hpp"
 
 using namespace repld;
@@ -33,9 +34,6 @@ TEST_CASE("no looks are taken beside a fence or a promotion, which clients wait 
 TEST_CASE("a freeze waits for what the replaced task has left to the disk") {
     asio::io_context loop;
     postgres::local_server server(loop.get_executor(), {});
-    server_host_context context;
-    context.feed = [](const event&) {};
-    server_copies copies(server, context, "");
     std::atomic<bool> begun = false;
     std::atomic<bool> written = false;
     bool early = false;
@@ -55,7 +53,8 @@ TEST_CASE("a freeze waits for what the replaced task has left to the disk") {
         static_cast<void>(co_await server.on_disk(std::move(slow), 10s));
         co_return server_task_done{0, false, "", std::nullopt, false};
     };
-    task_lane lane(loop.get_executor(), server, copies, context, work);
+    const auto drain = [&server](duration limit) { return server.finish_disk_work(limit); };
+    task_lane lane(loop.get_executor(), work, drain, [](const event&) {});
     lane.run(1, follow_upstream{2});
     // Work that has not begun is dropped with its task.
     REQUIRE(run_until(loop, [&] { return begun.load(); }));

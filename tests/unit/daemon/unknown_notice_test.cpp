@@ -1,4 +1,4 @@
-#include "server/unknown_notice.hpp"
+#include "server/look_pace.hpp"
 
 #include "catch.hpp"
 
