@@ -4,14 +4,13 @@
 #include "operations/upgrade/new_home.hpp"
 #include "postgres/format/programs.hpp"
 #include "server/foreign_timeline.hpp"
-#include "server/look_pace.hpp"
 #include "server/own_server.hpp"
 #include "status/guarantees.hpp"
 
 namespace repld {
 
 server_host_context local_node::server_context(const node_hooks& hooks) {
-    server_host_context context;
+    server_host_context context{services.cluster, services.events, services.host, operations};
     context.feed = [this](event e) {
         task_outcomes.see(e, platform::boot_now());
         if (auto* observed = std::get_if<server_seen>(&e)) {
@@ -20,57 +19,21 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
         }
         core.feed(std::move(e));
     };
-    context.tell = [this](const note& n) { tell(n); };
-    context.upstream_conninfo = [this](node_id of) { return conninfo.upstream(of); };
-    context.member_names = [this] {
-        postgres::member_names names;
-        if (const cluster_state* s = state())
-            for (const member& m : s->members)
-                if (m.role == node_role::data) names[m.id] = m.name;
-        return names;
-    };
     context.whose_server = [this](const std::string& text) {
         return conninfo.owner_of(text, joining.from());
     };
-    context.policy = [this] { return state() ? state()->settings.rejoin : rejoin_policy::follow; };
     context.unsent_wal = [this](node_id source, wal_position from, duration limit) {
         return ask_for_wal(source, from, limit);
     };
     context.upgrade_seed = [this](std::uint64_t from) { return ask_for_seed(from); };
     context.hold_clients = hooks.hold_clients;
-    context.is_member = [this] { return is_member(); };
-    context.leader = [this] { return leader(); };
-    context.interval = [this, pace = look_pace()]() mutable {
-        const postgres::observation& seen = server->last();
-        look_surroundings now;
-        now.leads = leads();
-        now.follows = seen.core.streaming && core.core().view().follows && state() != nullptr &&
-                      !state()->switchover;
-        now.sees_files = server->server().sees_files();
-        now.received = seen.wal_end;
-        return pace.next(now, interval());
-    };
-    context.rest = [this](asio::steady_timer& timer, duration at_most) {
-        return beat.within(timer, at_most);
-    };
-    context.last_timeline = [this] { return state() ? state()->last_timeline() : timeline_id{0}; };
-    context.in_hand = [this] { return joining.under_way() || operations.owns_server(); };
     context.cannot_follow = hooks.cannot_follow;
-    context.why_not_history = [this](const wal_position& last) -> std::string {
-        if (state() == nullptr || locate(*state(), last).is == lineage::relation::on_branch)
-            return {};
-        return "It ends at " + to_string(last) + ", which the cluster's history has left.";
-    };
     context.enter_version = [this]() -> task<result<void>> {
         const bool upgraded = state() != nullptr && state()->upgraded;
         if (!upgraded) co_return result<void>();
         co_return co_await move_standby(*this, state()->upgraded->version);
     };
     context.archive_the_rest = [this](duration limit) { return archive->finish(limit); };
-    context.clone_command = config.postgres->clone_command;
-    context.state_directory = config.paths.state;
-    context.self = config.node.id;
-    context.log = &log;
     return context;
 }
 
@@ -84,32 +47,8 @@ void local_node::make_server(const node_hooks& hooks) {
         co_return co_await dead_end_in_archive(server->server(), std::move(command), own, *state(),
                                                config.paths.state);
     };
-    server.emplace(loop.get_executor(), std::move(settings), config.postgres->conninfo,
-                   server_context(hooks));
-    archive_keeper::surroundings around;
-    around.leads = [this] {
-        return leads() && core.core().view().writable && state() != nullptr &&
-               !state()->switchover && server->last().core.state == server_state::primary &&
-               server->last().timeline == state()->last_timeline();
-    };
-    around.idle = [this] {
-        return server->doing().empty() && !joining.under_way() && !operations.owns_server();
-    };
-    around.data = [this] { return core.core().durable().system_identifier; };
-    around.maker = [this](timeline_id timeline) {
-        if (state() == nullptr) return timeline_maker::cluster;
-        const node_view v = core.core().view();
-        const bool of_leader =
-            v.has_quorum && v.leader == state()->leader && !core.core().durable().went_back;
-        return maker_of(*state(), timeline, of_leader);
-    };
-    around.last = [this] { return server->last(); };
-    around.rest = [this](asio::steady_timer& timer, duration time) {
-        return beat.next(timer, time);
-    };
-    around.tell = [this](const note& n) { tell(n); };
-    around.state_directory = config.paths.state;
-    archive.emplace(loop.get_executor(), server->server(), std::move(around));
+    server.emplace(std::move(settings), server_context(hooks));
+    archive.emplace(services.cluster, *services.server, services.events, services.host);
 }
 
 postgres::mark_wish local_node::mark_wish() const {

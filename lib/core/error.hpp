@@ -41,6 +41,7 @@ struct [[nodiscard]] error {
     std::string detail{};
     std::string hint{};
     error_kind kind = error_kind::other;
+    std::string sqlstate{};  // with errc::postgres; not sent to peers or clients
 };
 
 // "ERROR: message\nDETAIL: ...\nHINT: ...", without a trailing newline; absent parts are left out.

@@ -88,11 +88,13 @@ task<std::optional<error>> shut_out_by(std::string leader, std::string source_te
              schema::hba_lines(theirs->get("user").value_or("repld"),
                                theirs->get("dbname").value_or("repld"), {own_host}))
             lines += "\n  " + line;
-    co_return error{errc::refused, "could not connect to the primary \"" + leader + "\"",
-                    reached.error().message + " " + reached.error().detail,
-                    "Its listen_addresses must include the address of its conninfo, and its "
-                    "pg_hba.conf needs:" +
-                        lines};
+    error refusal{errc::refused, "could not connect to the primary \"" + leader + "\"",
+                  reached.error().message + " " + reached.error().detail,
+                  "Its listen_addresses must include the address of its conninfo, and its "
+                  "pg_hba.conf needs:" +
+                      lines};
+    refusal.sqlstate = reached.error().sqlstate;
+    co_return refusal;
 }
 
 // Data that a failover left behind are rewound as soon as this node is a member. Those that a

@@ -211,7 +211,7 @@ task<json> rejoin_failed(node_parts& here, std::string text) {
 
 json rejoin_report(const node_parts& here) {
     const std::string doing = here.server->doing();
-    if (doing == "cloning" && here.server->copies().under_way()) return copy_report(here);
+    if (!doing.empty() && here.server->copies().under_way()) return copy_report(here);
     return {
         {"step", doing.empty() ? "waiting" : doing},
         {"text", doing.empty() ? "waits until it streams from " + here.quoted_name(here.leader())
