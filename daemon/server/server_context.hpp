@@ -40,7 +40,7 @@ struct server_host_context {
 
     // A join or an upgrade is stopping, replacing or starting the server. Processes without a
     // postmaster then belong to that and must not be killed.
-    [[nodiscard]] bool in_hand() const { return host.joining() || host.upgrading(); }
+    [[nodiscard]] bool operation_owns_server() const { return host.joining() || host.upgrading(); }
     [[nodiscard]] timeline_id last_timeline() const {
         return cluster.state() != nullptr ? cluster.state()->last_timeline() : 0;
     }

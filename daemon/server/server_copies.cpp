@@ -14,7 +14,7 @@ namespace {
 // Longer than the checkpoint that the source writes before it sends anything.
 constexpr duration clone_stall_limit = std::chrono::minutes(15);
 constexpr duration copy_stop_limit = std::chrono::seconds(60);
-constexpr duration judge_replay_limit = std::chrono::seconds(5);
+constexpr duration check_replayed_limit = std::chrono::seconds(5);
 constexpr duration sweep_again = std::chrono::seconds(2);
 constexpr duration interrupt_again = std::chrono::milliseconds(100);
 constexpr int sweeps_max = 30;
@@ -80,7 +80,7 @@ postgres::clone_options server_copies::options_for(const clone_wish& wish) {
     return options;
 }
 
-result<void> server_copies::nobody_uses_its_place() const {
+result<void> server_copies::check_staging_free() const {
     if (under_way_) return error{errc::refused, "this node is being copied already", copied_->text};
     if (placing_)
         return error{errc::refused, "a copy is being put in the place of this node's data"};
@@ -111,7 +111,7 @@ task<void> server_copies::interrupt_copy() {
 // This is no task of the core, since the server is left alone: the node votes, follows and may be
 // elected meanwhile.
 task<result<void>> server_copies::make(clone_wish wish) {
-    if (auto idle = nobody_uses_its_place(); !idle) co_return idle;
+    if (auto idle = check_staging_free(); !idle) co_return idle;
     const auto locked = lock(operation::phase::preparing);
     if (!locked) co_return locked.error();
     active_operation& status = **locked;
@@ -146,9 +146,9 @@ task<result<postgres::finished_copy>> server_copies::copy_with(clone_wish& wish)
         postgres::clone_options options = options_for(wish);
         auto made = co_await postgres::copy_beside(wish.source, data, std::move(options));
         result<void> fits;
-        if (made) fits = co_await judge_replay(made->seeded->head.old.end);
+        if (made) fits = co_await check_replayed(made->seeded->head.old.end);
         if ((made && fits) || aborted_) co_return made;
-        tell_no_links(made ? fits.error() : made.error());
+        log_fallback_to_clone(made ? fits.error() : made.error());
         wish.by_links = false;
     }
     postgres::clone_options options = options_for(wish);
@@ -156,10 +156,10 @@ task<result<postgres::finished_copy>> server_copies::copy_with(clone_wish& wish)
 }
 
 // A server that is behind goes on while the copy is made.
-task<result<void>> server_copies::judge_replay(lsn end) {
+task<result<void>> server_copies::check_replayed(lsn end) {
     const auto behind = co_await server_.query_value(
         fmt::format("SELECT (pg_catalog.pg_last_wal_replay_lsn() < '{}')::text", to_string(end)),
-        judge_replay_limit);
+        check_replayed_limit);
     if (!behind || *behind != "true") co_return result<void>{};
     error why{errc::refused, "it has not replayed all WAL of the old primary"};
     why.detail = fmt::format("That ended at {}.", to_string(end));
@@ -177,13 +177,13 @@ task<result<void>> server_copies::link_files() {
         co_return linked;
     }
     // A clone may take hours: it is made beside the old server, which has to run again first.
-    tell_no_links(linked.error());
+    log_fallback_to_clone(linked.error());
     no_links_ = true;
     copy_.reset();
     co_return linked;
 }
 
-void server_copies::tell_no_links(const error& why) {
+void server_copies::log_fallback_to_clone(const error& why) {
     const std::string more = why.detail.empty() ? "" : fmt::format(" ({})", why.detail);
     context_.events.log.warning(
         fmt::format("cannot go on with its own files, and is cloned: {}{}", why.message, more));
@@ -191,7 +191,7 @@ void server_copies::tell_no_links(const error& why) {
 
 task<void> server_copies::sweep() {
     result<void> swept;
-    for (int tries = 0; tries < sweeps_max && !stopped_ && !copy_ && nobody_uses_its_place();
+    for (int tries = 0; tries < sweeps_max && !stopped_ && !copy_ && check_staging_free();
          ++tries) {
         postgres::disk_runner disk = options_for({}).disk;
         swept = co_await postgres::sweep_copy(server_.settings().data_directory, std::move(disk));
@@ -210,7 +210,7 @@ bool server_copies::is_current() const {
 }
 
 task<result<void>> server_copies::drop() {
-    if (auto idle = nobody_uses_its_place(); !idle) co_return idle;
+    if (auto idle = check_staging_free(); !idle) co_return idle;
     copy_.reset();
     postgres::disk_runner disk = options_for({}).disk;
     co_return co_await postgres::drop_copy(server_.settings().data_directory, std::move(disk));

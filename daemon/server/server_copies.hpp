@@ -88,13 +88,13 @@ private:
     task<result<void>> replace_data(bool stops_server);
     task<result<void>> swap_in();
     // `end`: of the old primary's WAL. A server that runs tells whether it has all of it.
-    task<result<void>> judge_replay(lsn end);
+    task<result<void>> check_replayed(lsn end);
     task<result<postgres::finished_copy>> copy_with(clone_wish& wish);
     // Precondition: no server runs. After an error there is no copy, and the next one is a clone.
     task<result<void>> link_files();
-    void tell_no_links(const error& why);
+    void log_fallback_to_clone(const error& why);
     // There is one place for a copy. Errors: refused.
-    [[nodiscard]] result<void> nobody_uses_its_place() const;
+    [[nodiscard]] result<void> check_staging_free() const;
 
     postgres::local_server& server_;
     const server_host_context& context_;

@@ -21,16 +21,16 @@ namespace repld {
 
 namespace {
 
-constexpr int looks_max = 3;
+constexpr int observations_max = 3;
 constexpr duration exits_limit = std::chrono::seconds(30);
-constexpr duration between_called_looks = std::chrono::milliseconds(2);
+constexpr duration between_requested_polls = std::chrono::milliseconds(2);
 
 constexpr duration forget_slot_limit = std::chrono::seconds(5);
 
 // Identifies the data, to see whether they were replaced; nothing when the disk does not answer.
 // Looks at a folder inside: a data directory that is a mount point stays when its contents are
 // exchanged.
-task<std::optional<std::pair<dev_t, ino_t>>> data_folder(postgres::local_server& server) {
+task<std::optional<std::pair<dev_t, ino_t>>> data_identity(postgres::local_server& server) {
     const auto seen = std::make_shared<std::pair<dev_t, ino_t>>();
     std::function<result<void>()> look = [seen,
                                           path = server.settings().data_directory / "global"] {
@@ -109,7 +109,7 @@ server_host::server_host(postgres::server_settings settings, server_host_context
       tasks_(
           executor_, [this](const server_task& what) { return carry_out(what); },
           [this](duration limit) { return finish_disk_work(limit); }, context_.feed),
-      renewal_(server_, copies_, context_, last_, tasks_.progress()),
+      rejoin_(server_, copies_, context_, last_, tasks_.progress()),
       left_wal_(server_, context_.events.log),
       checkpoint_(server_),
       sessions_(server_, context_.events),
@@ -145,7 +145,7 @@ void server_host::observe_soon() {
 void server_host::postmaster_died() {
     if (stopped_) return;
     tasks_.note_death();
-    if (context_.in_hand()) return;
+    if (context_.operation_owns_server()) return;
     // Nobody waits for a standby. It may have been stopped in order, to be started again soon.
     if (was_standby_) {
         quick_until_ = platform::boot_now() + std::chrono::seconds(1);
@@ -167,7 +167,7 @@ task<postgres::observation> server_host::look() {
     // is repeated.
     postgres::observation seen;
     bool fresh = false;
-    for (int tries = 0; tries < looks_max && !fresh; ++tries) {
+    for (int tries = 0; tries < observations_max && !fresh; ++tries) {
         const std::uint64_t before = tasks_.changes();
         server_.know_members(names_in(context_.cluster.state()));
         seen = co_await server_.observe(look_limit);
@@ -185,8 +185,8 @@ task<postgres::observation> server_host::look() {
     if (seen.core.start_deferred && seen.core.state == server_state::stopped)
         seen.core.reason = obstacle;
     seen.core.cannot_follow = context_.cannot_follow();
-    const bool in_hand = context_.in_hand();
-    if (seen.core.state == server_state::orphaned && in_hand) {
+    const bool operation_owns_server = context_.operation_owns_server();
+    if (seen.core.state == server_state::orphaned && operation_owns_server) {
         seen.core.state = server_state::unknown;
         seen.core.reason = "it is being stopped or started by a join";
     }
@@ -201,7 +201,7 @@ task<postgres::observation> server_host::look() {
     if (seen.by_files && login().text.empty()) login_.soon();
     copies_.release_wal(seen.core.streaming);
     // A host that is yet to join may have no data directory.
-    if (!in_hand && context_.cluster.is_member())
+    if (!operation_owns_server && context_.cluster.is_member())
         if (const auto told = unknown_.look(seen.core, platform::boot_now()))
             context_.events.record(*told);
     server_observation told = seen.core;
@@ -216,14 +216,15 @@ task<postgres::observation> server_host::look() {
     told.shut_down_by_person = was_standby_ && seen.shut_down && !tasks_.changes_server();
     // A node that was removed while it was away still believes to be a member. It would start the
     // server that the join has just stopped.
-    if (told.state == server_state::stopped && in_hand) told.state = server_state::unknown;
+    if (told.state == server_state::stopped && operation_owns_server)
+        told.state = server_state::unknown;
     if (!stopped_) context_.feed(server_seen{std::move(told)});
     co_return seen;
 }
 
 bool server_host::streams_as_itself(const postgres::observation& seen) {
     // A task or a join may point it elsewhere for a while.
-    if (tasks_.is_busy() || context_.in_hand()) return true;
+    if (tasks_.is_busy() || context_.operation_owns_server()) return true;
     const auto wanted = known_.parse(context_.host.conninfo.upstream(seen.core.upstream));
     const auto has = known_.parse(seen.primary_conninfo);
     constexpr const char* name = "application_name";
@@ -232,16 +233,16 @@ bool server_host::streams_as_itself(const postgres::observation& seen) {
             seen.primary_slot_name == postgres::slot_name(context_.cluster.id()));
 }
 
-login_trial::moment server_host::login_moment() const {
+login_probe::moment server_host::login_moment() const {
     const server_state state = last_.core.state;
     const bool runs = state == server_state::primary || state == server_state::standby;
-    return {runs && !tasks_.changes_server() && !context_.in_hand(), last_.by_files,
+    return {runs && !tasks_.changes_server() && !context_.operation_owns_server(), last_.by_files,
             tasks_.changes()};
 }
 
 duration server_host::poll_interval() {
     const cluster_service& cluster = context_.cluster;
-    look_surroundings now;
+    polling_facts now;
     now.leads = cluster.leads();
     now.follows = last_.core.streaming && cluster.view().follows && cluster.state() != nullptr &&
                   !cluster.state()->switchover;
@@ -260,7 +261,7 @@ task<result<void>> server_host::finish_disk_work(duration limit) {
 
 task<void> server_host::watch_loop() {
     async::spawn(executor_, server_.learn_versions());
-    const std::function<bool()> in_hand = [this] { return tasks_.is_busy(); };
+    const std::function<bool()> has_task = [this] { return tasks_.is_busy(); };
     while (!stopped_) {
         called_ = false;
         const auto seen = co_await look();
@@ -268,15 +269,15 @@ task<void> server_host::watch_loop() {
                                                 seen.core.state == server_state::standby);
         if (answers) co_await sessions_.end_lingering();
         if (seen.core.state == server_state::standby)
-            co_await renewal_.marks().server_is_up(in_hand);
-        if (seen.core.commits_wait) co_await sessions_.end_namesakes(seen);
+            co_await rejoin_.marks().server_is_up(has_task);
+        if (seen.core.commits_wait) co_await sessions_.terminate_duplicate_walsenders(seen);
         const bool changes = platform::boot_now() < quick_until_ ||
                              last_.core.state == server_state::starting ||
                              last_.core.state == server_state::orphaned;
         const bool quick = changes && !tasks_.looks_itself();
         const duration pause = quick ? std::chrono::milliseconds(40) : poll_interval();
         if (called_ && !tasks_.looks_itself()) {
-            wake_.expires_after(between_called_looks);
+            wake_.expires_after(between_requested_polls);
             co_await wake_.async_wait(as_result);
             continue;
         }
@@ -340,7 +341,7 @@ task<server_task_done> server_host::one(start_standby t) {
         const auto stopped = co_await server_.stop(postgres::stop_mode::fast, start_limit);
         if (!stopped) co_return failed(stopped.error());
     }
-    const auto marks = co_await renewal_.marks().find();
+    const auto marks = co_await rejoin_.marks().find();
     if (!marks) co_return failed(marks.error());
     if (marks->interrupted) {
         // Half rewound: never started, only rewound again or cloned.
@@ -354,7 +355,7 @@ task<server_task_done> server_host::one(start_standby t) {
         again.upstream = t.upstream;
         const cluster_state* const state = context_.cluster.state();
         again.allowed = state != nullptr ? state->settings.rejoin : rejoin_policy::follow;
-        const auto finished = co_await renewal_.renew(again);
+        const auto finished = co_await rejoin_.run(again);
         if (!finished) co_return failed(finished.error());
         tasks_.progress().doing = server_activity::starting;
         const auto up = co_await start_from(t.upstream);
@@ -431,11 +432,11 @@ task<server_task_done> server_host::one(follow_upstream t) {
 
 task<server_task_done> server_host::one(rejoin_server t) {
     tasks_.progress().doing = t.afresh ? server_activity::cloning : server_activity::rewinding;
-    const auto before = co_await data_folder(server_);
-    const auto rejoined = co_await renewal_.renew(t);
+    const auto before = co_await data_identity(server_);
+    const auto rejoined = co_await rejoin_.run(t);
     if (!rejoined) {
         // Read-only clients get the old server back, if its data may be started.
-        const auto marks = co_await renewal_.marks().find();
+        const auto marks = co_await rejoin_.marks().find();
         const bool interrupted = !marks || marks->interrupted;
         if (!interrupted) {
             const auto seen = co_await look();
@@ -447,7 +448,7 @@ task<server_task_done> server_host::one(rejoin_server t) {
         server_task_done refused = failed(rejoined.error());
         // The data are untouched if no rewind has left its marker, and no clone has taken the place
         // of the old folder.
-        const auto after = co_await data_folder(server_);
+        const auto after = co_await data_identity(server_);
         const bool in_place = !t.afresh || !before || before != after;
         refused.untouched = (t.allowed != rejoin_policy::clone || !in_place) && !interrupted;
         co_return refused;
@@ -471,7 +472,7 @@ task<result<void>> server_host::start_from(node_id upstream) {
     }
     missing_.forget();
     // It lets clients in, so it is consistent: from now on it can be started alone.
-    if (auto gone = co_await renewal_.marks().note_rewound(false); !gone) co_return gone;
+    if (auto gone = co_await rejoin_.marks().note_rewound(false); !gone) co_return gone;
     co_await look();
     co_return started;
 }

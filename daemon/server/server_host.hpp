@@ -11,12 +11,12 @@
 #include "postgres/client/conninfo.hpp"
 #include "postgres/server/server.hpp"
 #include "server/left_wal.hpp"
-#include "server/login_trial.hpp"
-#include "server/look_pace.hpp"
+#include "server/login_probe.hpp"
+#include "server/polling.hpp"
 #include "server/rewind_marks.hpp"
 #include "server/server_context.hpp"
 #include "server/server_copies.hpp"
-#include "server/server_renewal.hpp"
+#include "server/server_rejoin.hpp"
 #include "server/server_sessions.hpp"
 #include "server/task_lane.hpp"
 #include "server/timeline_checkpoint.hpp"
@@ -54,8 +54,8 @@ public:
     [[nodiscard]] server_copies& copies() { return copies_; }
     [[nodiscard]] const server_copies& copies() const { return copies_; }
     [[nodiscard]] postgres::local_server& server() { return server_; }
-    [[nodiscard]] const std::optional<server_renewal::loss>& gave_up() const {
-        return renewal_.gave_up();
+    [[nodiscard]] const std::optional<server_rejoin::loss>& gave_up() const {
+        return rejoin_.gave_up();
     }
     // Looks now. Returns the observation and feeds it to the core.
     task<postgres::observation> look();
@@ -85,7 +85,7 @@ private:
     // After a rewind or a clone: streams from the start.
     task<result<void>> start_from(node_id upstream);
     void postmaster_died();
-    [[nodiscard]] login_trial::moment login_moment() const;
+    [[nodiscard]] login_probe::moment login_moment() const;
     [[nodiscard]] bool streams_as_itself(const postgres::observation& seen);
 
     asio::any_io_executor executor_;
@@ -93,14 +93,14 @@ private:
     server_host_context context_;
     server_copies copies_;
     task_lane tasks_;
-    server_renewal renewal_;
+    server_rejoin rejoin_;
     left_wal left_wal_;
     timeline_checkpoint checkpoint_;
     server_sessions sessions_;
     missing_wal missing_;
-    login_trial login_;
+    login_probe login_;
     unknown_notice unknown_;
-    look_pace pace_;
+    polling_pace pace_;
     asio::steady_timer wake_;
     std::vector<standby_seen> streamed_;  // from this primary, when it let repld in last
     postgres::observation last_;

@@ -12,8 +12,8 @@ namespace {
 // A daemon that takes a lease over has little time. If the server hangs for longer, the lease is
 // lost anyway.
 constexpr duration sessions_limit = std::chrono::seconds(1);
-constexpr duration namesakes_limit = std::chrono::seconds(1);
-constexpr duration namesakes_told_again = std::chrono::minutes(10);
+constexpr duration duplicates_limit = std::chrono::seconds(1);
+constexpr duration duplicates_report_interval = std::chrono::minutes(10);
 
 }  // namespace
 
@@ -40,13 +40,15 @@ task<void> server_sessions::end_lingering() {
     if (may_linger_) may_linger_ = !co_await try_to_end(sessions_limit);
 }
 
-task<void> server_sessions::end_namesakes(postgres::observation seen) {
+task<void> server_sessions::terminate_duplicate_walsenders(postgres::observation seen) {
     for (const standby_seen& standby : seen.core.standbys) {
         if (standby.connections < 2) continue;
-        const auto ended = co_await server_.end_namesakes(standby.id, namesakes_limit);
+        const auto ended =
+            co_await server_.terminate_duplicate_walsenders(standby.id, duplicates_limit);
         const boot_time now = platform::boot_now();
-        if (!ended || ended->empty() || now - namesakes_told_ < namesakes_told_again) continue;
-        namesakes_told_ = now;
+        if (!ended || ended->empty() || now - duplicates_reported_ < duplicates_report_interval)
+            continue;
+        duplicates_reported_ = now;
         note n;
         n.level = severity::error;
         n.name = "namesake";

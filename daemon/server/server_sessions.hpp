@@ -18,7 +18,7 @@ public:
     // Once more, where they may linger. Precondition: the server answers.
     task<void> end_lingering();
     // Commits that wait for a member must not pass because its copy has them.
-    task<void> end_namesakes(postgres::observation seen);
+    task<void> terminate_duplicate_walsenders(postgres::observation seen);
 
 private:
     [[nodiscard]] task<bool> try_to_end(duration limit);
@@ -26,7 +26,7 @@ private:
     postgres::local_server& server_;
     event_service& events_;
     bool may_linger_ = false;
-    boot_time namesakes_told_{};
+    boot_time duplicates_reported_{};
 };
 
 }  // namespace repld

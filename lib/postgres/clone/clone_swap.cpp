@@ -5,6 +5,7 @@
 #include <array>
 #include <optional>
 #include <sstream>
+#include <system_error>
 
 #include "operation/machine.hpp"
 #include "platform/files.hpp"
@@ -73,6 +74,8 @@ result<void> set_aside_and_disable(const clone_swap& swap) {
 result<void> undo_swap(const clone_swap& swap) {
     if (!is_staged(swap.plan) || !has_server_files(swap.plan.live))
         if (auto back = roll_back(swap.plan); !back) return back;
+    std::error_code kept;
+    fs::remove(swap.plan.old, kept);  // if it was created, and nothing had moved yet
     return swap.shares_files ? unlock_old_data(swap.plan.live) : result<void>();
 }
 

@@ -209,7 +209,8 @@ public:
     // R21, on a primary: ends connections of other servers that use this member's name while the
     // member itself streams. Returns their addresses, for people; empty: there were none. Errors:
     // those of a statement.
-    [[nodiscard]] task<result<std::string>> end_namesakes(node_id id, duration limit);
+    [[nodiscard]] task<result<std::string>> terminate_duplicate_walsenders(node_id id,
+                                                                           duration limit);
 
     // It lives in another data directory from now on, with other service commands. Precondition:
     // stopped.

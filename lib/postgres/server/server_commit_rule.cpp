@@ -636,8 +636,7 @@ task<result<rule_effect>> rule_keeper::rule_change::give_back() {
 
 // R21: another server that uses the name of a member, for example after its configuration was
 // copied. PostgreSQL counts its confirmations as the member's.
-
-task<result<std::string>> local_server::end_namesakes(node_id id, duration limit) {
+task<result<std::string>> local_server::terminate_duplicate_walsenders(node_id id, duration limit) {
     const auto held = state_;
     const auto named = held->members.find(id);
     if (named == held->members.end()) co_return std::string();

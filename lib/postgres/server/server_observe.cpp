@@ -127,8 +127,9 @@ task<observation> local_server::state::without_postmaster(duration limit) {
 }
 
 // The postmaster lives and did not answer the statement.
-bool local_server::state::tells_itself(const error& failure, const postmaster_process& alive,
-                                       observation& seen) {
+bool local_server::state::classify_connect_error(const error& failure,
+                                                 const postmaster_process& alive,
+                                                 observation& seen) {
     const auto status = alive.file.status;
     const bool early = status == postmaster_status::starting && failure.code != errc::timed_out;
     seen.postmaster = alive.file.pid;
@@ -152,12 +153,12 @@ bool local_server::state::tells_itself(const error& failure, const postmaster_pr
 
 // In one piece of work, since each wakes another thread and then this one. Errors: those of
 // find_postmaster(); timed_out.
-task<result<folder_view>> local_server::state::look_into_folder(duration limit) {
-    std::function<result<folder_view>()> read =
-        [directory = settings.data_directory]() -> result<folder_view> {
+task<result<datadir_view>> local_server::state::read_datadir(duration limit) {
+    std::function<result<datadir_view>()> read =
+        [directory = settings.data_directory]() -> result<datadir_view> {
         auto alive = find_postmaster(directory);
         if (!alive) return std::move(alive).error();
-        return folder_view{std::move(*alive), signals_in(directory), read_mark(directory)};
+        return datadir_view{std::move(*alive), signals_in(directory), read_mark(directory)};
     };
     co_return co_await looking.run(std::move(read), limit);
 }
@@ -168,7 +169,7 @@ task<observation> local_server::state::look(duration limit) {
     // Before the look at the files, so that later changes are reported.
     co_await file_events.arm(limit / 4);
     bool mark_is_read = false;
-    observation seen = co_await look_at_server(deadline, mark_is_read);
+    observation seen = co_await observe_server(deadline, mark_is_read);
     const duration left = mark_is_read ? duration::zero() : until(deadline);
     co_await mark.look(seen, epoch, promoting.pid != 0, left);
     seen_following = {};
@@ -183,7 +184,7 @@ task<observation> local_server::state::without_answer(postmaster_process alive, 
     const process_life life = last_postmaster;
     // The postmaster may have died meanwhile.
     if (!lives(life)) co_return co_await without_postmaster(last_look);
-    if (!tells_itself(failure, alive, seen)) {
+    if (!classify_connect_error(failure, alive, seen)) {
         seen = co_await outside.look(alive, failure, deadline);
         if (!lives(life)) co_return co_await without_postmaster(last_look);
         co_await inside.add_ancestors(seen.core, last_look);
@@ -205,7 +206,7 @@ task<bool> local_server::state::has_advanced(server_work work) {
     co_return unanswered_work.advanced(work, std::move(*sample));
 }
 
-task<observation> local_server::state::look_at_server(boot_time deadline, bool& mark_is_read) {
+task<observation> local_server::state::observe_server(boot_time deadline, bool& mark_is_read) {
     const duration whole = until(deadline);
     const auto for_folder = [deadline] { return std::max(until(deadline), folder_least); };
     // A server in which repld has a session is asked first. The data directory then tells all the
@@ -238,12 +239,12 @@ task<observation> local_server::state::look_at_server(boot_time deadline, bool& 
     last_wal_end = seen.wal_end;
     unanswered_work = {};
     // However late the answer was, the server lives.
-    auto folder = co_await look_into_folder(whole);
-    if (!folder) co_return silent_folder(folder.error());
-    mark.learn(std::move(folder->mark));
+    auto datadir = co_await read_datadir(whole);
+    if (!datadir) co_return silent_folder(datadir.error());
+    mark.learn(std::move(datadir->mark));
     mark_is_read = true;
-    if (!folder->postmaster) co_return co_await without_postmaster(for_folder());
-    const process_life life{folder->postmaster->file.pid, folder->postmaster->start_ticks};
+    if (!datadir->postmaster) co_return co_await without_postmaster(for_folder());
+    const process_life life{datadir->postmaster->file.pid, datadir->postmaster->start_ticks};
     last_postmaster = life;
     death.arm(life);
     seen.postmaster = life.pid;
@@ -260,12 +261,12 @@ task<observation> local_server::state::look_at_server(boot_time deadline, bool& 
         seen.core.standbys = members_seen(seen.senders, members);
         co_await waits.find(seen, life, deadline);
     } else {
-        if (promoting.pid != 0 && promoting == life) folder->signals = {true, false};
-        co_await judge_standby(seen, folder->signals, deadline);
+        if (promoting.pid != 0 && promoting == life) datadir->signals = {true, false};
+        co_await judge_standby(seen, datadir->signals, deadline);
     }
     co_await inside.add_ancestors(seen.core, until(deadline));
     // If the postmaster is stopped, the kept connection still works, but no new one is accepted.
-    if (folder->postmaster->held) {
+    if (datadir->postmaster->held) {
         seen.core = {};
         seen.core.reason = "the postmaster is stopped by a signal or a debugger";
         seen.core.position_unknown = "PostgreSQL does not let anybody in";
@@ -320,7 +321,7 @@ task<void> local_server::state::end_rest(const observation& seen, boot_time dead
         inside.startup_wait() != "RecoveryRetrieveRetryInterval")
         co_return;
     const std::pair place{inside.startup(), seen.received_timeline};
-    if (std::exchange(roused, place) == place) co_return;
+    if (std::exchange(woken, place) == place) co_return;
     static_cast<void>(co_await signal(SIGHUP, until(deadline)));
 }
 

@@ -36,7 +36,7 @@ struct signal_files {
 };
 
 // The data directory beside the server's answer.
-struct folder_view {
+struct datadir_view {
     std::optional<postmaster_process> postmaster{};
     signal_files signals{};
     result<std::optional<member_mark>> mark;
@@ -76,7 +76,7 @@ struct local_server::state : server_base {
     std::pair<process_life, boot_time> seen_following{};
     bool may_summarize = false;  // the server that is being promoted has a version that can
     process_life spare_ready{};  // spare file of standby.signal checked in this life
-    std::pair<pid_t, timeline_id> roused{};  // recovery whose rest at that timeline's end was ended
+    std::pair<pid_t, timeline_id> woken{};  // recovery whose rest at that timeline's end was ended
     member_names members{};
     conninfo_memory upstreams{};
     std::vector<sender_facts> last_senders{};  // at the last answer
@@ -92,16 +92,17 @@ struct local_server::state : server_base {
     // Looking (server_observe.cpp).
     task<observation> look(duration limit);
     // `mark_is_read`: set if the mark was read, after the server's answer.
-    task<observation> look_at_server(boot_time deadline, bool& mark_is_read);
+    task<observation> observe_server(boot_time deadline, bool& mark_is_read);
     // No answer to the statement, though the postmaster lives.
     task<observation> without_answer(postmaster_process alive, error failure, boot_time deadline);
     task<observation> without_postmaster(duration limit);
     task<bool> has_advanced(server_work work);
-    task<result<folder_view>> look_into_folder(duration limit);
+    task<result<datadir_view>> read_datadir(duration limit);
     task<void> judge_standby(observation& seen, signal_files files, boot_time deadline);
     task<void> end_rest(const observation& seen, boot_time deadline);
     // Judges the server by the way in which it does not answer. False: that says nothing.
-    bool tells_itself(const error& failure, const postmaster_process& alive, observation& seen);
+    bool classify_connect_error(const error& failure, const postmaster_process& alive,
+                                observation& seen);
 
     // Signal files (server_files.hpp), off the event loop.
     task<result<void>> raise_standby_signal(duration limit);

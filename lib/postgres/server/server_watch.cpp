@@ -24,8 +24,8 @@ constexpr std::uint32_t own_events = IN_MOVE_SELF | IN_DELETE_SELF;
 constexpr std::size_t buffer_size = 8192;
 
 // Only these files in a data directory count: logs may be written there as well.
-constexpr std::array<std::string_view, 4> telling_files{"standby.signal", "recovery.signal",
-                                                        "promote", "postmaster.pid"};
+constexpr std::array<std::string_view, 4> role_files{"standby.signal", "recovery.signal", "promote",
+                                                     "postmaster.pid"};
 constexpr duration watch_again = std::chrono::seconds(5);
 
 using stop_timer = std::shared_ptr<asio::steady_timer>;
@@ -54,9 +54,9 @@ result<platform::unique_fd> open_directory_watch(const std::filesystem::path& di
 
 struct directory_watch::state {
     state(const asio::any_io_executor& executor, int fd, reports r)
-        : descriptor(executor, fd), tell(std::move(r)) {}
+        : descriptor(executor, fd), callbacks(std::move(r)) {}
     asio::posix::stream_descriptor descriptor;
-    reports tell;
+    reports callbacks;
     bool ended = false;
 
     // False when no more events will come.
@@ -76,17 +76,17 @@ bool directory_watch::state::read_events() {
             at += static_cast<ssize_t>(sizeof e + e.len);
             if ((e.mask & (own_events | IN_IGNORED | IN_UNMOUNT)) != 0) return false;
             if ((e.mask & IN_Q_OVERFLOW) != 0)
-                tell.changed("");
+                callbacks.changed("");
             else if (e.len > 0)
-                tell.changed(std::string(name, ::strnlen(name, e.len)));
+                callbacks.changed(std::string(name, ::strnlen(name, e.len)));
         }
         if (ended) return true;
     }
 }
 
 directory_watch::directory_watch(const asio::any_io_executor& executor, platform::unique_fd watched,
-                                 reports tell)
-    : state_(std::make_shared<state>(executor, watched.release(), std::move(tell))) {
+                                 reports callbacks)
+    : state_(std::make_shared<state>(executor, watched.release(), std::move(callbacks))) {
     asio::co_spawn(executor, run(state_), asio::detached);
 }
 
@@ -103,7 +103,7 @@ task<void> directory_watch::run(std::shared_ptr<state> s) {
         if (s->ended || failed) co_return;
         if (s->read_events()) continue;
         // Copied first: the listener may create another watch.
-        const auto gone = s->tell.gone;
+        const auto gone = s->callbacks.gone;
         gone();
         co_return;
     }
@@ -155,23 +155,23 @@ task<void> files_watch::arm(duration limit) {
         server_.note(note_level::debug, opened.error().message);
         co_return;
     }
-    directory_watch::reports tell;
-    tell.changed = [this, held_by = server_.weak_from_this()](const std::string& name) {
+    directory_watch::reports callbacks;
+    callbacks.changed = [this, held_by = server_.weak_from_this()](const std::string& name) {
         const auto held = held_by.lock();
-        const bool telling = name.empty() || std::find(telling_files.begin(), telling_files.end(),
-                                                       name) != telling_files.end();
-        if (held && telling && on_change) on_change();
+        const bool relevant = name.empty() || std::find(role_files.begin(), role_files.end(),
+                                                        name) != role_files.end();
+        if (held && relevant && on_change) on_change();
     };
     // A clone renames the directory away. The next look begins to watch its replacement.
-    tell.gone = [this, held_by = server_.weak_from_this()] {
+    callbacks.gone = [this, held_by = server_.weak_from_this()] {
         const auto held = held_by.lock();
         if (!held) return;
         watch_.reset();
         retry_at_ = {};
         if (on_change) on_change();
     };
-    watch_ =
-        std::make_unique<directory_watch>(server_.executor, std::move(**opened), std::move(tell));
+    watch_ = std::make_unique<directory_watch>(server_.executor, std::move(**opened),
+                                               std::move(callbacks));
 }
 
 }  // namespace repld::postgres

@@ -1,5 +1,5 @@
 // The message for people when repld cannot log in to its own server.
-#include "server/login_trial.hpp"
+#include "server/login_probe.hpp"
 
 #include "catch.hpp"
 

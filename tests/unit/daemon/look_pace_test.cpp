@@ -1,4 +1,4 @@
-#include "server/look_pace.hpp"
+#include "server/polling.hpp"
 
 #include "catch.hpp"
 
@@ -9,14 +9,14 @@ namespace {
 
 constexpr std::uint64_t megabyte = 1024 * 1024;
 
-look_surroundings quiet_standby() {
+polling_facts quiet_standby() {
     return {false, true, true, lsn{100 * megabyte}};
 }
 
 }  // namespace
 
 TEST_CASE("a quiet standby is looked at with the heartbeats") {
-    look_pace pace;
+    polling_pace pace;
     CHECK(pace.next(quiet_standby(), 1s) == 400ms);  // nothing to compare with yet
     CHECK(pace.next(quiet_standby(), 1s) == 1s);
     CHECK(pace.next(quiet_standby(), 10s) == 1s);
@@ -24,9 +24,9 @@ TEST_CASE("a quiet standby is looked at with the heartbeats") {
 }
 
 TEST_CASE("a standby is looked at more often while anything happens") {
-    look_pace pace;
+    polling_pace pace;
     static_cast<void>(pace.next(quiet_standby(), 1s));
-    look_surroundings now = quiet_standby();
+    polling_facts now = quiet_standby();
     SECTION("it does not stream from a leader with a lease") {
         now.follows = false;
     }
@@ -43,7 +43,7 @@ TEST_CASE("a standby is looked at more often while anything happens") {
 }
 
 TEST_CASE("a primary is looked at each second") {
-    look_pace pace;
+    polling_pace pace;
     CHECK(pace.next({true, false, false, {}}, 1s) == 1s);
     CHECK(pace.next({true, false, false, {}}, 5s) == 1s);
 }

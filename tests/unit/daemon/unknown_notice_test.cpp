@@ -1,4 +1,4 @@
-#include "server/look_pace.hpp"
+#include "server/polling.hpp"
 
 #include "catch.hpp"
 

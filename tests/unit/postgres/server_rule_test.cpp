@@ -319,13 +319,13 @@ TEST_CASE("members that stream are part of a look") {
         return seen.size() == 1 && seen[0].id == 2 && seen[0].connections == 2;
     }));
     // The member is the one with the slot: without it the name is ambiguous.
-    CHECK(must(group.loop().run(a->server().end_namesakes(2, 5s))).empty());
+    CHECK(must(group.loop().run(a->server().terminate_duplicate_walsenders(2, 5s))).empty());
     must(group.loop().run(a->server().ensure_slots({"repld_2"}, {})));
     b->sql("ALTER SYSTEM SET primary_slot_name = 'repld_2'");
     b->sql("SELECT pg_reload_conf()");
     REQUIRE(a->wait_for("SELECT count(*) FROM pg_replication_slots WHERE active", "1"));
     REQUIRE(a->wait_for("SELECT count(*) FROM pg_stat_replication", "2"));
     const std::string member = a->sql("SELECT active_pid FROM pg_replication_slots WHERE active");
-    CHECK(must(group.loop().run(a->server().end_namesakes(2, 5s))) == "this host");
+    CHECK(must(group.loop().run(a->server().terminate_duplicate_walsenders(2, 5s))) == "this host");
     CHECK(a->sql("SELECT active_pid FROM pg_replication_slots WHERE active") == member);
 }

@@ -339,3 +339,38 @@ TEST_CASE("nothing of a clone is removed while its journal cannot be read") {
     CHECK(swept.error().hint.find("main.repld-clone-swap") != std::string::npos);
     CHECK(files_of(h.swap.staged) == h.new_files);
 }
+
+TEST_CASE("a killed clone inside a directory that cannot be renamed is undone or finished") {
+    constexpr uid_t nobody = 65534;
+    // Root may write to every directory. Both actions run in a child.
+    const auto unprivileged = [](const action& act) -> action {
+        return [act](const datadir_swap& swap) {
+            if (::geteuid() == 0 && ::setuid(nobody) != 0) ::_exit(1);
+            return act(swap);
+        };
+    };
+    const action run = unprivileged([](const datadir_swap& s) {
+        return run_clone_swap({s, true});
+    });
+    const action sweep =
+        unprivileged([](const datadir_swap& s) { return sweep_clone_place(s.live); });
+    bool crashed = true;
+    for (int point = 0; crashed; ++point) {
+        CAPTURE(point);
+        const host h(data_layout::mount_point, wal_layout::inside, space_layout::same_version);
+        if (::geteuid() == 0) {
+            REQUIRE(::chown(h.root.c_str(), nobody, nobody) == 0);
+            for (const auto& entry : fs::recursive_directory_iterator(h.root))
+                REQUIRE(::lchown(entry.path().c_str(), nobody, nobody) == 0);
+        }
+        fs::permissions(h.swap.live.parent_path(), fs::perms::owner_read | fs::perms::owner_exec);
+        crashed = crashes_at(point, run, h.swap);
+        const bool installed = files_of(h.swap.live) == h.new_files;
+        crashes_at(-1, sweep, h.swap);
+        fs::permissions(h.swap.live.parent_path(), fs::perms::owner_all);
+        REQUIRE(files_of(h.swap.live) == (installed ? h.new_files : h.old_files));
+        REQUIRE(lies_there(h.swap.old) == installed);
+        REQUIRE_FALSE(lies_there(h.swap.staged));
+        REQUIRE_FALSE(lies_there(h.swap.staged.string() + "-swap"));
+    }
+}

@@ -24,7 +24,7 @@ struct login_trouble {
 // repld.yaml says otherwise.
 [[nodiscard]] login_trouble explain_login(const error& e);
 
-class login_trial {
+class login_probe {
 public:
     struct moment {
         bool up = false;            // the server runs, and nobody stops or starts it
@@ -33,7 +33,7 @@ public:
     };
 
     // The references outlive this object.
-    login_trial(const asio::any_io_executor& executor, postgres::local_server& server,
+    login_probe(const asio::any_io_executor& executor, postgres::local_server& server,
                 event_service& events, std::function<moment()> now)
         : server_(server), events_(events), now_(std::move(now)), timer_(executor) {}
 
@@ -44,7 +44,7 @@ public:
     [[nodiscard]] const login_trouble& trouble() const { return trouble_; }
 
 private:
-    void note_trouble(login_trouble found);
+    void report(login_trouble found);
 
     postgres::local_server& server_;
     event_service& events_;

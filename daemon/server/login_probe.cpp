@@ -1,4 +1,4 @@
-#include "server/login_trial.hpp"
+#include "server/login_probe.hpp"
 
 #include <spdlog/fmt/fmt.h>
 
@@ -39,12 +39,12 @@ login_trouble explain_login(const error& e) {
     return {std::move(text), login_remedy(e)};
 }
 
-void login_trial::stop() {
+void login_probe::stop() {
     stopped_ = true;
     timer_.cancel();
 }
 
-task<void> login_trial::run() {
+task<void> login_probe::run() {
     bool failed_before = false;
     while (!stopped_) {
         const moment before = now_();
@@ -59,16 +59,16 @@ task<void> login_trial::run() {
         // A single failure does no harm. It is reported if the next login fails too, or if the last
         // look at the server had no session either.
         if (fails && (failed_before || after.by_files))
-            note_trouble(explain_login(in.error()));
+            report(explain_login(in.error()));
         else if (before.up && counts && in)
-            note_trouble({});
+            report({});
         failed_before = fails;
         timer_.expires_after(fails || !before.up ? login_again : login_interval);
         co_await timer_.async_wait(as_result);
     }
 }
 
-void login_trial::note_trouble(login_trouble found) {
+void login_probe::report(login_trouble found) {
     const bool same = found.text.empty() == trouble_.text.empty();
     trouble_ = std::move(found);
     if (same) return;

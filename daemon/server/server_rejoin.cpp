@@ -1,4 +1,4 @@
-#include "server/server_renewal.hpp"
+#include "server/server_rejoin.hpp"
 
 #include <spdlog/fmt/fmt.h>
 
@@ -28,9 +28,9 @@ std::string why_clone(const server_observation& seen) {
 
 }  // namespace
 
-server_renewal::server_renewal(postgres::local_server& server, server_copies& copies,
-                               const server_host_context& context,
-                               const postgres::observation& last, task_progress& progress)
+server_rejoin::server_rejoin(postgres::local_server& server, server_copies& copies,
+                             const server_host_context& context, const postgres::observation& last,
+                             task_progress& progress)
     : server_(server),
       copies_(copies),
       context_(context),
@@ -38,8 +38,8 @@ server_renewal::server_renewal(postgres::local_server& server, server_copies& co
       progress_(progress),
       marks_(server, context.host.config.paths.state) {}
 
-task<result<std::string>> server_renewal::clone_again(std::string source, std::string why,
-                                                      rejoin_server t) {
+task<result<std::string>> server_rejoin::clone_again(std::string source, std::string why,
+                                                     rejoin_server t) {
     progress_.doing = server_activity::cloning;
     // A server that was to be copied while it runs does not stand aside for hours.
     if (t.afresh && last_.postmaster != 0 && !copies_.is_current())
@@ -90,7 +90,7 @@ task<result<std::string>> server_renewal::clone_again(std::string source, std::s
 }
 
 // The task is passed by value: this coroutine may outlive the one that holds it.
-task<result<std::string>> server_renewal::renew(rejoin_server t) {
+task<result<std::string>> server_rejoin::run(rejoin_server t) {
     const std::string source = context_.host.conninfo.upstream(t.upstream);
     if (source.empty())
         co_return error{errc::refused, fmt::format("node {} is not a member", t.upstream)};

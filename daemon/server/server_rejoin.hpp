@@ -17,15 +17,15 @@
 
 namespace repld {
 
-class server_renewal {
+class server_rejoin {
 public:
     // The references outlive this object. `last`: the last look at the server.
-    server_renewal(postgres::local_server& server, server_copies& copies,
-                   const server_host_context& context, const postgres::observation& last,
-                   task_progress& progress);
+    server_rejoin(postgres::local_server& server, server_copies& copies,
+                  const server_host_context& context, const postgres::observation& last,
+                  task_progress& progress);
 
     // The server is stopped afterwards. The result names the steps and the losses.
-    task<result<std::string>> renew(rejoin_server t);
+    task<result<std::string>> run(rejoin_server t);
     [[nodiscard]] rewind_marks& marks() { return marks_; }
     // The WAL that was lost in the last rewind or clone; nothing: none since the start.
     struct loss {

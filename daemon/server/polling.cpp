@@ -1,4 +1,4 @@
-#include "server/look_pace.hpp"
+#include "server/polling.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -19,7 +19,7 @@ constexpr duration unknown_is_told_after = std::chrono::seconds(3);
 
 }  // namespace
 
-duration look_pace::next(const look_surroundings& now, duration heartbeat_interval) {
+duration polling_pace::next(const polling_facts& now, duration heartbeat_interval) {
     const lsn before = std::exchange(received_, now.received);
     const bool still =
         before.valid() && now.received >= before && now.received.value - before.value < quiet_bytes;

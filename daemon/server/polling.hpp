@@ -11,7 +11,7 @@
 
 namespace repld {
 
-struct look_surroundings {
+struct polling_facts {
     bool leads = false;
     // A standby that streams from the leader, which renews its lease; no switchover is under way.
     bool follows = false;
@@ -19,10 +19,10 @@ struct look_surroundings {
     lsn received{};
 };
 
-class look_pace {
+class polling_pace {
 public:
     // After each look. Never longer than `heartbeat_interval`.
-    [[nodiscard]] duration next(const look_surroundings& now, duration heartbeat_interval);
+    [[nodiscard]] duration next(const polling_facts& now, duration heartbeat_interval);
 
 private:
     lsn received_{};  // at the look before
