@@ -12,7 +12,7 @@
 #include "postgres/server/replay_conflicts.hpp"
 #include "postgres/server/server_reload_errors.hpp"
 #include "schema/cluster_objects.hpp"
-#include "server/login_trial.hpp"
+#include "server/login_probe.hpp"
 #include "services/gather.hpp"
 #include "services/host.hpp"
 #include "services/server.hpp"
