@@ -2,9 +2,12 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
+
 #include "async/disk_worker.hpp"
 #include "postgres/format/settings_file.hpp"
 #include "postgres/server/server_base.hpp"
+#include "postgres/server/server_rule.hpp"
 #include "postgres/server/server_state.hpp"
 #include "process/proc_table.hpp"
 
@@ -75,6 +78,82 @@ task<result<void>> local_server::finish_disk_work(duration limit) {
         if (!reached) co_return reached;
     }
     co_return result<void>{};
+}
+
+task<result<rule_effect>> local_server::set_commit_rule(commit_rule rule, member_names names,
+                                                        boot_time deadline) {
+    const auto held = state_;
+    auto setting = rule_setting(rule, names);
+    if (!setting) co_return std::move(setting).error();
+    if (!held->is_shut_out())
+        co_return co_await held->rule.set(std::move(rule), std::move(*setting), std::move(names),
+                                          deadline);
+    auto changed = co_await held->rule.set_by_file(std::move(rule), std::move(*setting), deadline);
+    if (!changed) co_return std::move(changed).error();
+    const observation seen = co_await held->look(until(deadline));
+    rule_effect effect;
+    effect.earlier_ended = platform::boot_now();
+    if (seen.core.state == server_state::primary) effect.position = seen.wal_end;
+    co_return effect;
+}
+
+// R21: another server that uses the name of a member, for example after its configuration was
+// copied. PostgreSQL counts its confirmations as the member's.
+task<result<std::string>> local_server::terminate_duplicate_walsenders(node_id id, duration limit) {
+    const auto held = state_;
+    const auto named = held->members.find(id);
+    if (named == held->members.end()) co_return std::string();
+    // The member itself streams through its own slot, which only one connection can use.
+    const std::string slot = quote_literal(slot_name(id));
+    std::string statement = fmt::format(
+        "SELECT string_agg(coalesce(host(e.client_addr), 'this host'), ', ') FILTER (WHERE e.done) "
+        "AS places FROM (SELECT r.client_addr, pg_terminate_backend(r.pid) AS done FROM "
+        "pg_stat_replication r WHERE lower(r.application_name) = lower({}) AND NOT EXISTS (SELECT "
+        "FROM pg_replication_slots s WHERE s.active_pid = r.pid) AND EXISTS (SELECT FROM "
+        "pg_replication_slots s WHERE s.active AND s.slot_name = {})) e",
+        quote_literal(named->second), slot);
+    auto ended = co_await held->statement_until(std::move(statement), platform::boot_now() + limit);
+    if (!ended) co_return std::move(ended).error();
+    co_return ended->text(0, "places");
+}
+
+task<result<stop_report>> local_server::stop_watched(stop_server order) {
+    const auto held = state_;
+    shutdown_deadline deadline(*held, until(order.deadline), held->describe_senders(),
+                               order.successor);
+    if (!order.follows_progress) deadline.fix();
+    auto report = co_await held->stopping.run(deadline);
+    if (report && report->stopped)
+        held->note(note_level::debug, "the shutdown checkpoint is written");
+    co_return report;
+}
+
+task<result<void>> local_server::seal(duration limit) {
+    const auto held = state_;
+    co_return co_await held->stopping.seal(platform::boot_now() + limit);
+}
+
+task<result<unsigned>> local_server::end_earlier_sessions(duration limit) {
+    const auto held = state_;
+    const boot_time deadline = platform::boot_now() + limit;
+    constexpr duration sessions_poll_interval = std::chrono::milliseconds(2);
+    unsigned ended = 0;
+    for (;;) {
+        auto rows = co_await held->statement_until(
+            "SELECT count(pg_terminate_backend(pid)) AS number FROM "
+            "pg_stat_get_activity(NULL) WHERE usesysid = (SELECT usesysid FROM "
+            "pg_stat_get_activity(pg_backend_pid())) AND application_name = 'repld'"
+            " AND pid <> pg_backend_pid()",
+            deadline);
+        if (!rows) co_return std::move(rows).error();
+        const auto left = static_cast<unsigned>(rows->number(0, "number").value_or(0));
+        if (left == 0) co_return ended;
+        ended = std::max(ended, left);
+        if (until(deadline) < sessions_poll_interval)
+            co_return time_is_up("end the sessions of an earlier repld",
+                                 fmt::format("{} of them live.", left));
+        co_await pause_for(sessions_poll_interval);
+    }
 }
 
 task<result<void>> local_server::checkpoint(duration limit) {

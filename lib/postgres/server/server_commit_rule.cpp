@@ -26,7 +26,6 @@
 #include "postgres/server/server_reload.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/server_rule_view.hpp"
-#include "postgres/server/server_state.hpp"
 #include "process/pidfd.hpp"
 
 namespace repld::postgres {
@@ -530,23 +529,6 @@ task<result<rule_effect>> rule_keeper::give_back(boot_time deadline) {
     co_return co_await now.give_back();
 }
 
-task<result<rule_effect>> local_server::set_commit_rule(commit_rule rule, member_names names,
-                                                        boot_time deadline) {
-    const auto held = state_;
-    auto setting = rule_setting(rule, names);
-    if (!setting) co_return std::move(setting).error();
-    if (!held->is_shut_out())
-        co_return co_await held->rule.set(std::move(rule), std::move(*setting), std::move(names),
-                                          deadline);
-    auto changed = co_await held->rule.set_by_file(std::move(rule), std::move(*setting), deadline);
-    if (!changed) co_return std::move(changed).error();
-    const observation seen = co_await held->look(until(deadline));
-    rule_effect effect;
-    effect.earlier_ended = platform::boot_now();
-    if (seen.core.state == server_state::primary) effect.position = seen.wal_end;
-    co_return effect;
-}
-
 // In asynchronous mode synchronous_standby_names belongs to the owner. A hold replaces it for a
 // while. Afterwards repld's entry in postgresql.auto.conf is removed.
 
@@ -632,26 +614,6 @@ task<result<rule_effect>> rule_keeper::rule_change::give_back() {
     // to change.
     if (effect && is_own_rule(of.proven_.setting)) of.owners_list_ = of.proven_.setting;
     co_return effect;
-}
-
-// R21: another server that uses the name of a member, for example after its configuration was
-// copied. PostgreSQL counts its confirmations as the member's.
-task<result<std::string>> local_server::terminate_duplicate_walsenders(node_id id, duration limit) {
-    const auto held = state_;
-    const auto named = held->members.find(id);
-    if (named == held->members.end()) co_return std::string();
-    // The member itself streams through its own slot, which only one connection can use.
-    const std::string slot = quote_literal(slot_name(id));
-    std::string statement = fmt::format(
-        "SELECT string_agg(coalesce(host(e.client_addr), 'this host'), ', ') FILTER (WHERE e.done) "
-        "AS places FROM (SELECT r.client_addr, pg_terminate_backend(r.pid) AS done FROM "
-        "pg_stat_replication r WHERE lower(r.application_name) = lower({}) AND NOT EXISTS (SELECT "
-        "FROM pg_replication_slots s WHERE s.active_pid = r.pid) AND EXISTS (SELECT FROM "
-        "pg_replication_slots s WHERE s.active AND s.slot_name = {})) e",
-        quote_literal(named->second), slot);
-    auto ended = co_await held->statement_until(std::move(statement), platform::boot_now() + limit);
-    if (!ended) co_return std::move(ended).error();
-    co_return ended->text(0, "places");
 }
 
 }  // namespace repld::postgres

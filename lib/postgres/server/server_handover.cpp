@@ -1,5 +1,7 @@
 // A planned handover stops the old primary's server under watch, and seals it (R38). A new daemon
 // ends the sessions of the old one.
+#include "postgres/server/server_handover.hpp"
+
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
@@ -9,7 +11,6 @@
 #include "async/spawn.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/server/server_files.hpp"
-#include "postgres/server/server_state.hpp"
 #include "postgres/server/server_title.hpp"
 #include "process/proc_table.hpp"
 
@@ -172,44 +173,6 @@ task<result<void>> watched_stop::seal(boot_time deadline) {
         async::spawn(server_.executor, end_the_rest(deadline));
     }
     co_return sealed;
-}
-
-task<result<stop_report>> local_server::stop_watched(stop_server order) {
-    const auto held = state_;
-    shutdown_deadline deadline(*held, until(order.deadline), held->describe_senders(),
-                               order.successor);
-    if (!order.follows_progress) deadline.fix();
-    auto report = co_await held->stopping.run(deadline);
-    if (report && report->stopped)
-        held->note(note_level::debug, "the shutdown checkpoint is written");
-    co_return report;
-}
-
-task<result<void>> local_server::seal(duration limit) {
-    const auto held = state_;
-    co_return co_await held->stopping.seal(platform::boot_now() + limit);
-}
-
-task<result<unsigned>> local_server::end_earlier_sessions(duration limit) {
-    const auto held = state_;
-    const boot_time deadline = platform::boot_now() + limit;
-    unsigned ended = 0;
-    for (;;) {
-        auto rows = co_await held->statement_until(
-            "SELECT count(pg_terminate_backend(pid)) AS number FROM "
-            "pg_stat_get_activity(NULL) WHERE usesysid = (SELECT usesysid FROM "
-            "pg_stat_get_activity(pg_backend_pid())) AND application_name = 'repld'"
-            " AND pid <> pg_backend_pid()",
-            deadline);
-        if (!rows) co_return std::move(rows).error();
-        const auto left = static_cast<unsigned>(rows->number(0, "number").value_or(0));
-        if (left == 0) co_return ended;
-        ended = std::max(ended, left);
-        if (until(deadline) < stop_look_again)
-            co_return time_is_up("end the sessions of an earlier repld",
-                                 fmt::format("{} of them live.", left));
-        co_await pause_for(stop_look_again);
-    }
 }
 
 }  // namespace repld::postgres
