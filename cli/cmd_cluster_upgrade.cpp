@@ -1,8 +1,10 @@
 // `replctl cluster upgrade`: another major version of PostgreSQL.
+#include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
 #include <memory>
 
+#include "api/upgrade.hpp"
 #include "commands.hpp"
 #include "confirm.hpp"
 #include "outcome_view.hpp"
@@ -11,57 +13,45 @@
 namespace repld::cli {
 namespace {
 
-constexpr std::int64_t upgrade_seconds_max = 24LL * 3600;
-
-struct upgrade_options {
-    int to = 0;
-    std::string programs;
-    bool force = false;
-    bool dry_run = false;
-    bool measure = false;
-    bool drop_old = false;
+struct upgrade_options : api::upgrade_request {
     bool yes = false;
 };
 
 // Shows the steps of a dry run, then asks for confirmation.
 exit_code run_drop_old(session& s, const upgrade_options& options) {
-    request question{"cluster upgrade", effect::changes};
-    question.args = {{"drop_old", true}, {"dry_run", true}, {"wait_seconds", upgrade_seconds_max}};
     progress_display display(isatty(STDERR_FILENO) == 1);
     if (!options.dry_run && !options.yes) {
-        auto [code, answer] = ask(s, question, {changing_limit, silence_limit}, &display);
+        api::upgrade_request preview = options;
+        preview.dry_run = true;
+        auto [code, answer, result] =
+            ask(s, preview, effect::changes, {changing_limit, silence_limit}, &display);
         if (!answer) return code;
-        if (array_of(answer->result, "steps").empty()) {
-            show_outcome(s, answer->result);
+        if (!answer->steps || answer->steps->empty()) {
+            show_outcome(s, result);
             return code;
         }
-        std::string text = "This " + text_of(answer->result, "text") + ":";
-        for (const auto& line : array_of(answer->result, "steps")) text += "\n - " + text_of(line);
-        if (const auto sure = confirm(s, text, text_of(answer->result, "node")); !sure) {
+        std::string text = fmt::format("This {}:", printable(answer->text));
+        for (const std::string& step : *answer->steps)
+            text += fmt::format("\n - {}", printable(step));
+        if (const auto sure = confirm(s, text, printable(answer->node)); !sure) {
             s.out.fail(sure.error());
             return exit_code_of(sure.error().code);
         }
     }
-    question.args["dry_run"] = options.dry_run;
-    return ask_and_show(s, question, {changing_limit, silence_limit}, &display);
+    return ask_and_show(s, to_request(options, effect::changes), {changing_limit, silence_limit},
+                        &display);
 }
 
-exit_code run_upgrade(session& s, const upgrade_options& options) {
-    request question{"cluster upgrade", effect::changes};
-    question.args = {{"to", options.to},
-                     {"force", options.force},
-                     {"dry_run", options.dry_run},
-                     {"wait_seconds", upgrade_seconds_max}};
-    if (!options.programs.empty()) question.args["programs"] = options.programs;
-    if (options.measure) question.args["measure"] = true;
+exit_code run_upgrade(session& s, const api::upgrade_request& request) {
     progress_display display(isatty(STDERR_FILENO) == 1);
-    auto [code, answer] = ask(s, question, {changing_limit, silence_limit}, &display);
+    auto [code, answer, result] =
+        ask(s, request, effect::changes, {changing_limit, silence_limit}, &display);
     if (!answer) return code;
     if (s.out.format == output_format::as_json)
-        s.out.print(pretty(answer->result));
-    else if (!show_checks(s, answer->result, options.dry_run) &&
-             (s.out.format == output_format::as_table || !options.dry_run))
-        show_outcome(s, answer->result);
+        s.out.print(pretty(result));
+    else if (!show_checks(s, result, request.dry_run) &&
+             (s.out.format == output_format::as_table || !request.dry_run))
+        show_outcome(s, result);
     return code;
 }
 

@@ -1,117 +1,144 @@
 #include "operations/upgrade/old_data.hpp"
 
-#include <memory>
+#include <spdlog/fmt/fmt.h>
 
-#include "async/disk_worker.hpp"
-#include "checks/server_facts.hpp"
 #include "config/upgraded_values.hpp"
 #include "postgres/upgrade/old_data.hpp"
-#include "runtime/node_parts.hpp"
+#include "postgres/upgrade/upgrade_seed.hpp"
+#include "protocol/base64.hpp"
 #include "services/gather.hpp"
 
 namespace repld {
 
-command_handler api_old_data;
-
 namespace {
 
-constexpr duration list_limit = std::chrono::seconds(10);
-constexpr duration remove_limit = std::chrono::hours(1);
+using old_data_reply = api::reply<api::old_data_response>;
 
-using old_folders = std::vector<postgres::old_data>;
+constexpr duration seed_read_limit = std::chrono::seconds(10);
 
-task<json> ask_host(node_parts& here, node_id of, bool remove) {
-    const json args = {{"remove", remove}};
-    if (of == here.id()) {
-        command_call call;
-        call.args = args;
-        co_return co_await api_old_data(here, std::move(call));
-    }
-    json request = {{"command", "upgrade old-data"}, {"args", args}};
-    const duration limit = remove ? remove_limit : list_limit;
-    auto told = co_await here.mesh.call(of, std::move(request), limit, {});
-    if (!told) co_return refuse(told.error());
-    co_return std::move(*told);
+duration limit_of(const api::old_data_request& request) {
+    return request.remove ? duration(std::chrono::hours(1)) : std::chrono::seconds(10);
 }
 
-std::string list_of(const json& folders) {
-    std::string text;
-    for (const json& each : folders)
-        if (each.is_string())
-            text += (text.empty() ? "\"" : ", \"") + each.get<std::string>() + "\"";
-    return text;
+postgres::mark_owner own_mark(const cluster_service& cluster) {
+    const durable_state& d = cluster.durable();
+    return {d.cluster, d.data_identifier(), cluster.id(), d.identity};
+}
+
+task<old_data_reply> ask_for_old_data(const upgrade_context& node, node_id id,
+                                      api::old_data_request request) {
+    if (id == node.cluster.id()) co_return co_await handle_old_data(node, request);
+    co_return co_await node.peers.call(id, request, limit_of(request));
+}
+
+struct seed_part {
+    postgres::seed_head head{};
+    std::string bytes{};
+};
+
+// Blocks on the disk.
+result<seed_part> read_seed_part(const config::host_config& c, const postgres::mark_owner& owner,
+                                 const upgraded_data& wanted, std::uint64_t offset) {
+    const auto all = postgres::find_old_data(config::data_directories(c), wanted.version, owner);
+    if (!all) return all.error();
+    for (const postgres::old_data& each : *all) {
+        const auto head = postgres::read_seed_head(each.folder);
+        if (!head || head->system_identifier != wanted.system_identifier) continue;
+        auto bytes = postgres::read_seed(each.folder, offset);
+        if (!bytes) return bytes.error();
+        return seed_part{*head, std::move(*bytes)};
+    }
+    return error{errc::refused, "the primary has no copy of the files that pg_upgrade made"};
+}
+
+bool retains_wal_for(const server_service& server, node_id standby, lsn from) {
+    for (const postgres::slot_facts& slot : server.last().slots)
+        if (slot.name == postgres::slot_name(standby))
+            return slot.restart.valid() && slot.restart <= from && slot.wal_status != "lost";
+    return false;
 }
 
 }  // namespace
 
-// {"remove"} -> {"folders": [...]} of this host.
-task<json> api_old_data(node_parts& here, command_call call) {
-    json none = {{"folders", json::array()}};
-    if (!here.server) co_return answer(std::move(none));
-    const durable_state& d = here.core.core().durable();
-    const int version = here.server->last().server_version / 10000;
-    if (version == 0 || here.upgrade.under_way())
-        co_return refuse({errc::refused, "its PostgreSQL does not serve at present", "",
-                          "Try again when it does."});
-    const postgres::mark_owner owner{d.cluster, d.data_identifier(), here.id(), d.identity};
-    const bool remove = call.args.value("remove", false);
-    // Not one that others wait for: this may take minutes.
-    const auto worker = std::make_shared<async::disk_worker>(duration::zero());
-    std::function<result<old_folders>()> work = [c = here.config, version, owner,
-                                                 remove]() -> result<old_folders> {
-        auto found = postgres::find_old_data(config::data_directories(c), version, owner);
-        if (!found || !remove) return found;
-        for (const postgres::old_data& each : *found)
-            if (auto gone = postgres::remove_old_data(each); !gone) return std::move(gone).error();
-        return found;
+task<result<api::old_data_response>> handle_old_data(const upgrade_context& node,
+                                                     api::old_data_request request) {
+    if (node.server == nullptr) co_return api::old_data_response();
+    const int version = node.server->last().server_version / 10000;
+    if (version == 0 || node.operations.find(operation::kind::upgrade) != nullptr)
+        co_return error{errc::refused, "its PostgreSQL does not serve at present", "",
+                        "Try again when it does."};
+    std::function<result<api::old_data_response>()> job =
+        [c = node.host.config, version, owner = own_mark(node.cluster),
+         request]() -> result<api::old_data_response> {
+        const auto all = postgres::find_old_data(config::data_directories(c), version, owner);
+        if (!all) return all.error();
+        api::old_data_response response;
+        for (const postgres::old_data& each : *all) {
+            if (request.remove)
+                if (auto gone = postgres::remove_old_data(each); !gone) return gone.error();
+            response.directories.push_back(each.folder.string());
+        }
+        return response;
     };
-    const auto found = co_await worker->run(std::move(work), remove ? remove_limit : list_limit);
-    if (!found) co_return refuse(found.error());
-    json folders = json::array();
-    for (const postgres::old_data& each : *found) folders.push_back(each.folder.string());
-    co_return answer({{"folders", std::move(folders)}});
+    // A worker of its own, because this may take minutes.
+    async::disk_worker worker(duration::zero());
+    co_return co_await worker.run(std::move(job), limit_of(request));
 }
 
-task<json> drop_old_data(node_parts& here, command_call call) {
-    const bool dry_run = call.args.value("dry_run", false);
-    if (here.upgrade.under_way())
-        co_return refuse({errc::refused, "an upgrade of PostgreSQL is under way",
-                          "It may have to go back to them.", "Wait for its end."});
-    if (!here.state()->upgraded)
-        co_return refuse({errc::refused, "PostgreSQL was not upgraded by repld",
-                          "There are no data of an earlier version that it knows."});
-    std::vector<task<json>> all;
+task<api::reply<api::upgrade_response>> drop_old_data(const upgrade_context& node, bool dry_run) {
+    if (node.operations.find(operation::kind::upgrade) != nullptr)
+        co_return error{errc::refused, "an upgrade of PostgreSQL is under way",
+                        "It may have to go back to them.", "Wait for its end."};
+    const cluster_state state = *node.cluster.state();
+    if (!state.upgraded)
+        co_return error{errc::refused, "PostgreSQL was not upgraded by repld",
+                        "There are no data of an earlier version that it knows."};
+    std::vector<task<old_data_reply>> calls;
     std::vector<std::string> names;
-    for (const member& m : here.state()->members) {
+    for (const member& m : state.members) {
         if (m.role != node_role::data) continue;
         names.push_back(m.name);
-        all.push_back(ask_host(here, m.id, !dry_run));
+        calls.push_back(ask_for_old_data(node, m.id, {.remove = !dry_run}));
     }
-    const auto told = co_await all_of(std::move(all));
-    json steps = json::array();
-    json silent = json::array();
-    for (std::size_t i = 0; i < told.size(); ++i) {
-        const std::string name = "\"" + names[i] + "\"";
-        if (told[i].contains("result")) {
-            const std::string folders = list_of(told[i]["result"]["folders"]);
-            if (!folders.empty()) steps.push_back(name + ": " + folders);
-            continue;
-        }
-        const json none = json::object();
-        const json& why = told[i].contains("error") ? told[i]["error"] : none;
-        silent.push_back("not everything was removed on " + name + ": " + text_in(why, "message"));
+    const auto replies = co_await all_of(std::move(calls));
+    std::vector<std::string> steps;
+    std::vector<std::string> failures;
+    for (std::size_t i = 0; i < replies.size(); ++i) {
+        if (!replies[i])
+            failures.push_back(fmt::format(R"(not everything was removed on "{}": {})", names[i],
+                                           replies[i].error().message));
+        else if (!replies[i]->directories.empty())
+            steps.push_back(fmt::format(R"("{}": "{}")", names[i],
+                                        fmt::join(replies[i]->directories, R"(", ")")));
     }
-    const std::string version = std::to_string(here.state()->upgraded->version);
-    std::string text = steps.empty() ? "there are no data of before PostgreSQL " + version
-                                     : (dry_run ? "would remove" : "removed") +
-                                           std::string(" the data of before PostgreSQL ") + version;
-    json result = {{"dry_run", dry_run},
-                   {"node", here.config.node.name},
-                   {"steps", std::move(steps)},
-                   {"text", std::move(text)}};
-    json reply = answer(std::move(result), silent.empty() ? 0 : exit_code_of(errc::unreachable));
-    reply["notices"] = std::move(silent);
-    co_return reply;
+    const char* verb = steps.empty() ? "there are no"
+                       : dry_run     ? "would remove the"
+                                     : "removed the";
+    api::upgrade_response response{
+        fmt::format("{} data of before PostgreSQL {}", verb, state.upgraded->version), dry_run,
+        std::move(steps), node.host.config.node.name};
+    const int code = failures.empty() ? 0 : api::exit_code_of(errc::unreachable);
+    co_return api::reply<api::upgrade_response>(std::move(response), std::move(failures), code);
+}
+
+task<result<api::upgrade_seed_response>> serve_seed(const upgrade_context& node,
+                                                    api::upgrade_seed_request request,
+                                                    request_context context) {
+    const auto upgraded = node.cluster.state()->upgraded;
+    if (node.server == nullptr || !node.cluster.leads() || !upgraded)
+        co_return error{errc::refused, "this node is not the primary that was upgraded"};
+    std::function<result<seed_part>()> job = [c = node.host.config, owner = own_mark(node.cluster),
+                                              wanted = *upgraded, request] {
+        return read_seed_part(c, owner, wanted, request.offset);
+    };
+    const auto part = co_await node.host.disk.run(std::move(job), seed_read_limit);
+    if (!part) co_return part.error();
+    if (request.offset == 0) co_await node.server->observe();
+    if (part->head.timeline != node.cluster.state()->last_timeline())
+        co_return error{errc::refused, "the cluster has had another primary since the upgrade"};
+    if (request.offset == 0 && !retains_wal_for(*node.server, context.from, part->head.redo))
+        co_return error{errc::refused, "the primary has not kept all WAL since the upgrade"};
+    co_return api::upgrade_seed_response{protocol::to_base64(part->bytes)};
 }
 
 }  // namespace repld

@@ -1,14 +1,22 @@
-// `cluster upgrade --drop-old`: the data that a major upgrade (R40) has left on every host.
+// The data directories that a major upgrade (R40) has set aside. The primary's also holds the seed
+// from which standbys build their new data. `cluster upgrade --drop-old` removes them.
 #pragma once
 
-#include "commands/table.hpp"
+#include "api/upgrade.hpp"
+#include "operations/upgrade/upgrade_context.hpp"
 
 namespace repld {
 
-class node_parts;
+// Lists or removes those of this host.
+[[nodiscard]] task<result<api::old_data_response>> handle_old_data(const upgrade_context& node,
+                                                                   api::old_data_request request);
 
-// Lists them, and removes them unless `dry_run` is set. Refused while an upgrade is under way,
-// which may still go back to them, and where PostgreSQL has never been upgraded.
-[[nodiscard]] task<json> drop_old_data(node_parts& here, command_call call);
+// Does so on every data node. Refused during an upgrade, which may still return to them.
+[[nodiscard]] task<api::reply<api::upgrade_response>> drop_old_data(const upgrade_context& node,
+                                                                    bool dry_run);
+
+[[nodiscard]] task<result<api::upgrade_seed_response>> serve_seed(const upgrade_context& node,
+                                                                  api::upgrade_seed_request request,
+                                                                  request_context context);
 
 }  // namespace repld

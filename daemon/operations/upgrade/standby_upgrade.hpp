@@ -1,21 +1,20 @@
-// After a major upgrade (R40) a standby with older data gets the new ones from the primary, by
-// links to its own files or by a clone. The standbys do so one after the other, without a command,
-// even if a daemon dies meanwhile.
+// After a major upgrade (R40), a standby that still has the old data gets the new data from the
+// primary, by linking its own files or by a clone. The standbys do so one after the other and
+// without a command. Their state is on disk, so a restarted daemon simply continues.
 #pragma once
 
 #include <cstdint>
 
-#include "async/asio.hpp"
-#include "core/time.hpp"
-#include "core/types.hpp"
+#include "operations/upgrade/upgrade_context.hpp"
 
 namespace repld {
 
-class node_parts;
+struct rejoin_context;
 
 class standby_upgrade {
 public:
-    explicit standby_upgrade(node_parts& here);
+    standby_upgrade(const upgrade_context& node, const rejoin_context& rejoin)
+        : node_(node), rejoin_(rejoin), timer_(node.host.loop) {}
     task<void> run();
     void stop() { timer_.cancel(); }
 
@@ -25,9 +24,10 @@ private:
     [[nodiscard]] bool is_my_turn() const;
     task<void> clone();
 
-    node_parts& here_;
+    const upgrade_context& node_;
+    const rejoin_context& rejoin_;
     asio::steady_timer timer_;
-    std::uint64_t settled_ = 0;  // the identifier that the own data have, as seen last
+    std::uint64_t up_to_date_with_ = 0;  // the cluster's system identifier, once the data has it
     boot_time due_since_{};
     boot_time not_before_{};
     unsigned failures_ = 0;

@@ -1,17 +1,46 @@
-// The checks before a major upgrade. They are pure, and judge the answers of the daemons. All are
-// made and reported, as those of a switchover are.
+// The checks before a major upgrade. All of them run and are reported, as for a switchover. Pure.
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
-#include <nlohmann/json.hpp>
-
+#include "api/upgrade.hpp"
 #include "core/cluster_state.hpp"
-#include "operations/switchover/switchover_checks.hpp"
+#include "core/result.hpp"
 
 namespace repld {
+
+// The primary that is to be upgraded. fields() lists what one query reports as JSON.
+struct old_server_facts {
+    int version = 0;  // major
+    std::vector<std::string> databases{};
+    std::uint64_t bytes = 0;
+    int prepared_transactions = 0;
+    std::vector<std::string> logical_slots{};
+    std::vector<std::string> physical_slots{};  // other than repld's
+    std::vector<std::string> subscriptions{};
+    bool archives = false;
+    // Collected from each database.
+    api::extension_versions extensions{};
+    std::set<std::string> column_options{};
+    std::vector<std::string> unsynchronized_tables{};
+
+    void fields(auto& field) {
+        field.required("version", version);
+        field.required("databases", databases);
+        field.required("bytes", bytes);
+        field.required("prepared", prepared_transactions);
+        field.required("logical_slots", logical_slots);
+        field.required("physical_slots", physical_slots);
+        field.required("subscriptions", subscriptions);
+        field.required("archives", archives);
+    }
+};
+
+// The answer of each member that was asked.
+using host_answers = std::map<node_id, result<api::upgrade_host_facts>>;
 
 struct upgrade_view {
     const cluster_state* state = nullptr;
@@ -19,16 +48,13 @@ struct upgrade_view {
     int to = 0;  // major version
     bool writable = false;
     std::size_t voters_reached = 0;
-    nlohmann::json old;                      // ask_old_server()
-    std::string old_silent;                  // why that is not known
-    std::map<node_id, nlohmann::json> told;  // upgrade_facts() of each member that answered
-    std::map<node_id, std::string> silent;   // the others, and why
+    result<old_server_facts> old = old_server_facts();
+    host_answers hosts;
 };
 
-[[nodiscard]] std::vector<finding> check_major_upgrade(const upgrade_view& view);
-
-// Judges the answers to the rehearsal, which are in `told` and `silent`.
-[[nodiscard]] std::vector<finding> check_rehearsal(const upgrade_view& view);
+[[nodiscard]] std::vector<api::finding> check_major_upgrade(const upgrade_view& view);
+[[nodiscard]] std::vector<api::finding> check_rehearsals(const upgrade_view& view,
+                                                         const host_answers& rehearsals);
 
 // The standby with the most room for a copy, on which the upgrade can be tried. 0: none has enough.
 [[nodiscard]] node_id choose_trial_host(const upgrade_view& view);

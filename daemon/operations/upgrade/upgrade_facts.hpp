@@ -1,38 +1,28 @@
-// The facts that the checks before a major upgrade need: of each host, and of the old server.
+// Collects the facts for the checks before a major upgrade: of this host, and of the old server.
 #pragma once
 
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include <nlohmann/json.hpp>
-
-#include "async/asio.hpp"
-#include "core/result.hpp"
+#include "operations/upgrade/upgrade_checks.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class local_node;
+// Precondition: this is a data node.
+[[nodiscard]] task<api::upgrade_host_facts> collect_upgrade_facts(
+    const node_services& node, api::upgrade_facts_request request);
 
-// {"version", "programs" (a directory that a person named), "extensions", "extension_versions"} ->
-// {"programs"} or {"no_programs", "hint"}; "layout": why the data cannot be replaced here,
-// "layout_hint"; "new_data": where they will lie, if in another place; "configuration",
-// "new_configuration";
-// "unknown_settings" (left out), "owner_settings" (with their places, for the owner to take out),
-// "missing_extensions", "older_extensions", "missing_libraries", "free_bytes". A witness says
-// nothing.
-[[nodiscard]] task<nlohmann::json> upgrade_facts(local_node& here, nlohmann::json args);
+// Verifies and logs a directory of programs that the request names. Call this before any program in
+// it runs. Errors: refused, timed_out.
+[[nodiscard]] task<result<void>> admit_named_programs(const node_services& node,
+                                                      api::upgrade_target target);
 
-// Logs a request that names a directory of programs ("programs", "by", "from_witness"), and checks
-// that directory. Call this before any program in it runs. Errors: refused, timed_out.
-[[nodiscard]] task<result<void>> admit_named_programs(local_node& here, nlohmann::json args);
-
-// The names in shared_preload_libraries that are looked for in the folder of the version. Pure.
+// The names in shared_preload_libraries that PostgreSQL looks for in its own library directory.
 [[nodiscard]] std::vector<std::string> libraries_in(std::string_view setting);
 
-// {"version", "bytes", "extensions", "extension_versions" (name: [versions]), "column_options" (see
-// column_options.hpp), "prepared", "logical_slots", "archives", "subscriptions", "unsynchronized"}
-// of the own primary. Errors: those of its connections.
-[[nodiscard]] task<result<nlohmann::json>> ask_old_server(local_node& here);
+// Errors: those of its connections.
+[[nodiscard]] task<result<old_server_facts>> query_old_server(const host_service& host);
 
 }  // namespace repld

@@ -1,130 +1,243 @@
 #include "operations/upgrade/upgrade_trial.hpp"
 
-#include <memory>
-#include <optional>
+#include <spdlog/fmt/fmt.h>
 
-#include "async/spawn.hpp"
-#include "checks/server_facts.hpp"
+#include <utility>
+
+#include "checks/json_access.hpp"
+#include "operations/upgrade/new_home.hpp"
+#include "operations/upgrade/upgrade_context.hpp"
 #include "operations/upgrade/upgrade_facts.hpp"
 #include "platform/boottime.hpp"
-#include "runtime/node_parts.hpp"
+#include "postgres/format/programs.hpp"
 
 namespace repld {
 
 namespace {
 
+// The schema of a very large cluster is rehearsed only in part.
+constexpr duration rehearsal_limit = std::chrono::minutes(30);
+constexpr duration trial_limit = std::chrono::hours(23);
 constexpr duration measure_limit = std::chrono::hours(24);
 constexpr duration measure_report_interval = std::chrono::seconds(5);
-constexpr duration end_measure_limit = std::chrono::seconds(30);
+constexpr duration trial_setup_limit = std::chrono::seconds(10);
+constexpr duration cancel_limit = std::chrono::seconds(20);
+constexpr duration cancel_interval = std::chrono::milliseconds(200);
+constexpr duration remote_cancel_limit = std::chrono::seconds(30);
+constexpr const char* already_busy = "an upgrade is tried on this node already";
 
-// Shared with the request, which may outlive its watcher.
-struct trial_under_way {
-    std::string step = "tries the upgrade on a copy";
-    std::optional<result<json>> reply{};
+class busy_scope {
+public:
+    explicit busy_scope(bool& flag) : flag_(flag) { flag_ = true; }
+    ~busy_scope() { flag_ = false; }
+    busy_scope(const busy_scope&) = delete;
+    busy_scope& operator=(const busy_scope&) = delete;
+
+private:
+    bool& flag_;
 };
-using shared_trial = std::shared_ptr<trial_under_way>;
 
-std::int64_t in_ms(duration d) {
-    return d / std::chrono::milliseconds(1);
+std::string one_line(const std::optional<error>& why) {
+    if (!why) return {};
+    return why->detail.empty() ? why->message : fmt::format("{}: {}", why->message, why->detail);
 }
 
-task<void> ask_for_trial(node_parts& here, node_id of, json args, shared_trial trial) {
-    json request = {{"command", "upgrade trial"}, {"args", std::move(args)}};
-    net::progress_sink note = [trial](const json& report) {
+// Shared with the call, which may outlive the coroutine that waits for it.
+struct remote_trial {
+    std::string step = "tries the upgrade on a copy";
+    std::optional<api::reply<api::upgrade_trial>> reply{};
+};
+
+task<void> call_for_trial(node_services node, node_id standby, api::upgrade_trial_request request,
+                          std::shared_ptr<remote_trial> trial) {
+    net::progress_sink on_progress = [trial](const json& report) {
         if (std::string step = text_in(report, "text"); !step.empty())
             trial->step = std::move(step);
     };
-    auto reply = co_await here.mesh.call(of, std::move(request), measure_limit, std::move(note));
+    auto reply = co_await node.peers.call(standby, request, measure_limit, std::move(on_progress));
     trial->reply.emplace(std::move(reply));
-    here.changes.notify();
+    node.cluster.changes.notify();
 }
 
-upgrade_measure not_measured(const std::string& why) {
-    upgrade_measure m;
-    m.told = {"measure", finding::verdict::warning,
-              "how long writes would stop was not measured: " + why};
-    return m;
+upgrade_trials::measurement not_measured(std::string_view why) {
+    return {{"measure", api::finding::verdict::warning,
+             fmt::format("how long writes would stop was not measured: {}", why)}};
 }
 
-upgrade_measure measure_of(const std::string& name, const json& outcome) {
-    upgrade_measure m;
-    m.told.check = "measure";
-    if (const std::string failed = text_in(outcome, "failed"); !failed.empty()) {
-        m.told.is = finding::verdict::refused;
-        m.told.text = "the upgrade fails on a copy of \"" + name + "\": " + failed;
-        m.told.hint = text_in(outcome, "hint");
-        return m;
+upgrade_trials::measurement measured_on(const std::string& name,
+                                        const api::reply<api::upgrade_trial>& reply) {
+    if (!reply.answered) return not_measured(to_string(reply.error()));
+    if (!reply) {
+        const error& why = reply.error();
+        return not_measured(why.detail.empty() ? why.message
+                                               : fmt::format("{}. {}", why.message, why.detail));
     }
-    const auto part = [&outcome](const char* key) {
-        return std::to_string(static_cast<std::int64_t>(number_in(outcome, key).value_or(0))) +
-               " ms";
-    };
-    m.told.text = "writes would stop for about " + part("interrupted_ms") +
-                  ", measured on a copy of \"" + name + "\": stop " + part("stop_ms") +
-                  ", pg_upgrade " + part("upgrade_ms") + ", start " + part("start_ms");
-    m.figures = outcome;
-    m.figures["node"] = name;
-    return m;
+    api::upgrade_trial figures = *reply;
+    if (!figures.failure.empty())
+        return {{"measure", api::finding::verdict::refused,
+                 fmt::format(R"(the upgrade fails on a copy of "{}": {})", name, figures.failure),
+                 figures.hint}};
+    figures.node = name;
+    return {{"measure", api::finding::verdict::good,
+             fmt::format("writes would stop for about {} ms, measured on a copy of \"{}\": stop {} "
+                         "ms, pg_upgrade {} ms, start {} ms",
+                         figures.interrupted.value_or(std::chrono::milliseconds()).count(), name,
+                         figures.stop.count(), figures.upgrade.count(), figures.start.count())},
+            figures};
 }
 
 }  // namespace
 
-// {"version", "programs"} -> the figures, or {"failed", "hint"} of pg_upgrade. {"end": true} calls
-// off the trial that is under way.
-task<json> api_upgrade_trial(node_parts& here, command_call call) {
-    if (call.args.value("end", false)) {
-        co_await here.trial.call_off();
-        co_return answer(json::object());
-    }
-    if (call.from != here.leader())
-        co_return refuse({errc::refused, "only the primary's node may try an upgrade here"});
-    const auto admitted = co_await admit_named_programs(here, call.args);
-    if (!admitted) co_return refuse(admitted.error());
-    const int to = call.args.at("version").get<int>();
-    const auto tried = co_await here.trial.run(to, call.args.value("programs", std::string()),
-                                               std::move(call.progress));
-    if (!tried) co_return refuse(tried.error());
-    if (tried->failed)
-        co_return answer({{"failed", to_string(*tried->failed)}, {"hint", tried->failed->hint}});
-    co_return answer({{"interrupted_ms", in_ms(tried->interruption())},
-                      {"stop_ms", in_ms(tried->stop)},
-                      {"upgrade_ms", in_ms(tried->upgrade)},
-                      {"start_ms", in_ms(tried->start)}});
+async::disk_worker& upgrade_trials::worker() {
+    if (!worker_) worker_ = std::make_unique<async::disk_worker>(duration::zero());
+    return *worker_;
 }
 
-task<upgrade_measure> measure_upgrade(node_parts& here, upgrade_view view, json args,
-                                      net::progress_sink progress) {
-    const node_id chosen = choose_trial_host(view);
-    const member* host = here.state()->find(chosen);
+postgres::disk_runner upgrade_trials::disk() {
+    return [this](std::function<result<void>()> job, duration limit) {
+        return worker().run(std::move(job), limit);
+    };
+}
+
+task<result<postgres::trial_place>> upgrade_trials::place() {
+    return worker().run<postgres::trial_place>(
+        [data = node_.host.config.postgres->data_directory, sockets = node_.host.config.paths.run] {
+            return postgres::trial_place_of(data, sockets);
+        },
+        trial_setup_limit);
+}
+
+task<result<postgres::trial_request>> upgrade_trials::prepare(api::upgrade_target target) {
+    postgres::trial_request r;
+    auto found = co_await place();
+    if (!found) co_return found.error();
+    r.place = std::move(*found);
+    r.data_directory = node_.host.config.postgres->data_directory;
+    r.old_programs = node_.server->instance().settings().bin_directory;
+    r.to = target.version;
+    auto places = postgres::program_places(target.programs, r.old_programs, r.to);
+    auto programs = co_await postgres::find_programs(std::move(places), r.to, trial_setup_limit);
+    if (!programs) co_return programs.error();
+    r.new_programs = std::move(*programs);
+    r.session = node_.host.conninfo.own_session();
+    r.source = node_.host.conninfo.upstream(node_.cluster.id());
+    r.disk = disk();
+    r.limit = trial_limit;
+    r.from = node_.server->last().server_version / 10000;
+    r.logs = upgrade_logs(node_.host, "measure");
+    co_return r;
+}
+
+task<result<api::upgrade_host_facts>> upgrade_trials::rehearse(api::upgrade_target target) {
+    const auto admitted = co_await admit_named_programs(node_, target);
+    if (!admitted) co_return admitted.error();
+    if (busy_) co_return error{errc::refused, already_busy};
+    const busy_scope busy(busy_);
+    // The finding shows only the message of an error.
+    const auto flattened = [](const error& why) { return error{why.code, one_line(why)}; };
+    auto trial = co_await prepare(target);
+    if (!trial) co_return flattened(trial.error());
+    const auto home = co_await find_home(node_.host, target.version);
+    if (!home) co_return flattened(home.error());
+    trial->limit = rehearsal_limit;
+    postgres::rehearsal_request request{std::move(*trial),  home->before,
+                                        home->now,          home->from,
+                                        home->is_another(), node_.cluster.leads()};
+    const auto outcome = co_await postgres::rehearse_upgrade(std::move(request));
+    if (!outcome) co_return flattened(outcome.error());
+    co_return api::upgrade_host_facts{.rehearsed = true,
+                                      .left_behind = outcome->left_behind,
+                                      .start_failure = one_line(outcome->start_failure),
+                                      .schema_failure = one_line(outcome->schema_failure),
+                                      .schema_untested = one_line(outcome->schema_untested)};
+}
+
+task<result<api::upgrade_trial>> upgrade_trials::run(api::upgrade_trial_request request,
+                                                     request_context context) {
+    if (request.cancel) {
+        co_await cancel();
+        co_return api::upgrade_trial();
+    }
+    if (context.from != node_.cluster.leader())
+        co_return error{errc::refused, "only the primary's node may try an upgrade here"};
+    const auto admitted = co_await admit_named_programs(node_, request.target);
+    if (!admitted) co_return admitted.error();
+    if (node_.server == nullptr || node_.server->last().core.state != server_state::standby)
+        co_return error{errc::refused, "this node has no standby to copy"};
+    if (busy_) co_return error{errc::refused, already_busy};
+    const busy_scope busy(busy_);
+    cancelled_ = false;
+    auto trial = co_await prepare(request.target);
+    if (!trial) co_return trial.error();
+    trial->on_step = [context](const std::string& step) { context.report("measure", step); };
+    node_.events.log.info(fmt::format(R"(tries the upgrade to PostgreSQL {} on a copy in "{}")",
+                                      trial->to, trial->place.root.string()));
+    const auto tried = co_await postgres::try_upgrade(std::move(*trial));
+    if (cancelled_) co_return error{errc::refused, "a person has called it off"};
+    if (!tried) co_return tried.error();
+    if (tried->failed) co_return api::upgrade_trial{to_string(*tried->failed), tried->failed->hint};
+    const auto ms = [](duration d) {
+        return std::chrono::duration_cast<std::chrono::milliseconds>(d);
+    };
+    co_return api::upgrade_trial{.interrupted = ms(tried->interruption()),
+                                 .stop = ms(tried->stop),
+                                 .upgrade = ms(tried->upgrade),
+                                 .start = ms(tried->start)};
+}
+
+// It gives up when one of its programs fails. It may be between two of them, so this repeats.
+task<void> upgrade_trials::cancel() {
+    if (!busy_) co_return;
+    cancelled_ = true;
+    const auto found = co_await place();
+    if (!found) co_return;
+    const boot_time deadline = platform::boot_now() + cancel_limit;
+    while (busy_ && platform::boot_now() < deadline) {
+        std::function<result<std::size_t>()> kill = [where = *found] {
+            return postgres::end_trial_programs(where);
+        };
+        co_await node_.host.disk.run(std::move(kill), trial_setup_limit);
+        co_await node_.cluster.changes.next(platform::boot_now() + cancel_interval);
+    }
+}
+
+task<void> upgrade_trials::sweep() {
+    const busy_scope busy(busy_);
+    const auto found = co_await place();
+    result<void> swept;
+    if (!found) swept = found.error();
+    if (found) swept = co_await postgres::end_trial(*found, disk());
+    if (!swept)
+        node_.events.log.warning(
+            fmt::format("could not remove the copy on which an upgrade was tried: {}",
+                        to_string(swept.error())));
+}
+
+task<upgrade_trials::measurement> upgrade_trials::measure(node_id standby,
+                                                          api::upgrade_target target,
+                                                          request_context context) {
+    const member* host = node_.cluster.find(standby);
     if (host == nullptr) co_return not_measured("no standby has room for a copy beside its data");
-    if (here.trial.asked != 0) co_return not_measured("that is done already for somebody else");
+    if (measuring_on_ != 0) co_return not_measured("that is done already for somebody else");
     const std::string name = host->name;
-    const auto trial = std::make_shared<trial_under_way>();
-    here.trial.asked = chosen;
-    async::spawn(here.loop.get_executor(), ask_for_trial(here, chosen, std::move(args), trial));
-    boot_time told{};
-    while (!trial->reply) {
-        if (progress && platform::boot_now() - told >= measure_report_interval) {
-            told = platform::boot_now();
-            progress({{"step", "measure"}, {"text", "\"" + name + "\" " + trial->step}});
-        }
-        co_await here.changes.next(platform::boot_now() + measure_report_interval);
+    const auto trial = std::make_shared<remote_trial>();
+    measuring_on_ = standby;
+    node_.host.spawn(call_for_trial(node_, standby, {std::move(target)}, trial));
+    const auto finished = [&trial] { return trial->reply.has_value(); };
+    while (!finished()) {
+        context.report("measure", fmt::format(R"("{}" {})", name, trial->step));
+        co_await node_.cluster.changes.until(finished,
+                                             platform::boot_now() + measure_report_interval);
     }
-    here.trial.asked = 0;
-    if (!*trial->reply) co_return not_measured(to_string(trial->reply->error()));
-    const json& reply = **trial->reply;
-    if (reply.contains("result")) co_return measure_of(name, reply["result"]);
-    const json& why = member_of(reply, "error");
-    const std::string detail = text_in(why, "detail");
-    co_return not_measured(text_in(why, "message") + (detail.empty() ? "" : ". " + detail));
+    measuring_on_ = 0;
+    co_return measured_on(name, *trial->reply);
 }
 
-task<bool> end_measure(node_parts& here) {
-    if (here.trial.asked == 0) co_return false;
-    json request = {{"command", "upgrade trial"}, {"args", {{"end", true}}}};
-    const auto ended =
-        co_await here.mesh.call(here.trial.asked, std::move(request), end_measure_limit, {});
-    co_return ended.has_value();
+task<bool> upgrade_trials::cancel_measurement() {
+    if (measuring_on_ == 0) co_return false;
+    const api::upgrade_trial_request request{.cancel = true};
+    const auto reply = co_await node_.peers.call(measuring_on_, request, remote_cancel_limit);
+    co_return reply.answered;
 }
 
 }  // namespace repld

@@ -1,6 +1,7 @@
 #include "postgres/upgrade/upgrade_data.hpp"
 
 #include <signal.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -11,7 +12,7 @@
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/clone/clone_config.hpp"
-#include "postgres/datadir/clone_place.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/data_mode.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/server/postmaster.hpp"
@@ -30,21 +31,13 @@ constexpr int places_max = 1000;
 constexpr std::string_view own_hba = "local all all trust\n";
 constexpr std::string_view placeholder = "1\t0/0\trepld: reserved\n";
 
-result<void> remove_folder(const fs::path& folder) {
-    std::error_code failed;
-    fs::remove_all(folder, failed);
-    if (failed) return platform::path_error("remove directory", folder, failed);
-    return {};
+// Not the name of a clone's staging directory, which is removed at startup.
+fs::path staged_wal(const fs::path& target) {
+    if (stays_in_place(target)) return target / "repld-clone.upgrade";
+    return target.string() + ".repld-upgrade";
 }
 
-result<void> move_folder(const fs::path& from, const fs::path& to) {
-    std::error_code failed;
-    fs::rename(from, to, failed);
-    if (failed) return platform::path_error("rename", from, failed);
-    return platform::sync_directory(to.parent_path());
-}
-
-// They are copied while nobody can write to the cluster.
+// Files that are not PostgreSQL's are copied while nobody can write to the cluster.
 constexpr std::uintmax_t other_bytes_max = std::uintmax_t{16} << 20U;
 constexpr std::size_t other_files_max = 1000;
 
@@ -95,7 +88,7 @@ result<void> carry_other_files(const fs::path& old, const fs::path& place,
         std::uintmax_t bytes = 0;
         const bool whole = list_small_tree(it->path(), tree, bytes);
         if (!whole && left_behind != nullptr) left_behind->push_back(name);
-        if (auto gone = remove_folder(place / name); !gone) return gone;
+        if (auto gone = remove_tree(place / name); !gone) return gone;
         for (const fs::path& from : tree) {
             const fs::path to = place / from.lexically_relative(old);
             const auto type = fs::symlink_status(from, failed).type();
@@ -119,12 +112,34 @@ fs::path upgrade_place(const fs::path& data_directory) {
 
 fs::path free_old_place(const fs::path& data_directory, int version) {
     const std::string first =
-        real_directory(data_directory).string() + ".repld-old-pg" + std::to_string(version);
+        fmt::format("{}.repld-old-pg{}", real_directory(data_directory).string(), version);
     fs::path place = first;
     std::error_code failed;
     for (int n = 2; n < places_max && fs::exists(fs::symlink_status(place, failed)); ++n)
-        place = first + "-" + std::to_string(n);
+        place = fmt::format("{}-{}", first, n);
     return place;
+}
+
+result<std::optional<linked_dir>> plan_upgrade_wal(const fs::path& data_directory) {
+    auto wal = plan_linked_wal(data_directory);
+    if (wal && wal->has_value()) (*wal)->staged = staged_wal((*wal)->target);
+    return wal;
+}
+
+result<void> fix_wal_link(const fs::path& data_directory) {
+    const fs::path link = data_directory / "pg_wal";
+    std::error_code failed;
+    const fs::path text = fs::read_symlink(link, failed);
+    if (failed || text.is_absolute()) return {};
+    const fs::path target = fs::canonical(link, failed);
+    if (failed) return platform::path_error("follow link", link, failed);
+    return point_link(link, target);
+}
+
+result<void> write_start_options(const fs::path& data_directory, const std::string& options) {
+    if (options.empty()) return {};
+    return platform::write_file_durably(data_directory / options_name, options,
+                                        file_mode_in(data_directory));
 }
 
 std::string start_options(const fs::path& data_directory) {
@@ -136,42 +151,44 @@ result<void> carry_configuration(const fs::path& old, const fs::path& place,
                                  std::vector<std::string>* left_behind) {
     if (auto carried = carry_other_files(old, place, left_behind); !carried) return carried;
     const fs::path saved = place.string() + "-config";
-    if (auto gone = remove_folder(saved); !gone) return gone;
+    if (auto gone = remove_tree(saved); !gone) return gone;
     auto done = save_local_files(old, saved);
     if (done) done = restore_local_files(saved, place);
-    const auto gone = remove_folder(saved);
+    const auto gone = remove_tree(saved);
     if (done) done = gone;
     if (!done) return done;
     return platform::write_file_durably(place / upgrade_hba, own_hba, S_IRUSR | S_IWUSR);
 }
 
-result<std::size_t> kill_processes_in(const fs::path& folder) {
+result<std::size_t> kill_processes_in(const fs::path& directory) {
     std::error_code failed;
-    if (!fs::exists(folder, failed)) return std::size_t{0};
-    const auto working = all_server_processes(folder);
+    if (!fs::exists(directory, failed)) return std::size_t{0};
+    const auto working = all_server_processes(directory);
     if (!working) return working.error();
     for (const server_process& each : *working) ::kill(each.pid, SIGKILL);
     return working->size();
 }
 
-result<void> set_old_data_aside(const fs::path& data_directory, const fs::path& old) {
-    return move_folder(real_directory(data_directory), old);
+result<void> set_old_data_aside(const datadir_swap& swap) {
+    // set_old_aside() would take whatever is there for the old data.
+    if (swap_has_begun(swap))
+        return platform::path_error("rename", swap.live,
+                                    std::make_error_code(std::errc::file_exists));
+    return set_old_aside(swap);
 }
 
-result<void> return_old_data(const fs::path& data_directory, const fs::path& old,
-                             const std::string& options) {
-    std::error_code failed;
-    if (fs::exists(old, failed))
-        if (auto moved = move_folder(old, real_directory(data_directory)); !moved) return moved;
-    if (auto unlocked = unlock_old_data(data_directory); !unlocked) return unlocked;
-    static_cast<void>(drop_seed(data_directory));  // one that stays keeps no server down
-    if (options.empty()) return {};
-    return platform::write_file_durably(data_directory / options_name, options,
-                                        file_mode_in(data_directory));
+result<void> return_old_data(datadir_swap swap) {
+    // Whatever is at the real destination is not the new data: a clone may have repaired this node
+    // in the meantime. It must not be moved to `staged`, which is removed next.
+    swap.destination = swap.staged;
+    if (auto moved = roll_back(swap); !moved) return moved;
+    if (auto unlocked = unlock_old_data(swap.live); !unlocked) return unlocked;
+    static_cast<void>(drop_seed(swap.live));  // a seed that stays does no harm
+    return {};
 }
 
 result<void> drop_new_data(const fs::path& old, const fs::path& place, int version) {
-    const std::string prefix = "PG_" + std::to_string(version) + "_";
+    const std::string prefix = fmt::format("PG_{}_", version);
     std::error_code failed;
     for (fs::directory_iterator space(old / "pg_tblspc", failed), end; !failed && space != end;
          space.increment(failed)) {
@@ -179,10 +196,13 @@ result<void> drop_new_data(const fs::path& old, const fs::path& place, int versi
         for (fs::directory_iterator it(space->path(), unreadable); !unreadable && it != end;
              it.increment(unreadable))
             if (it->path().filename().string().starts_with(prefix))
-                if (auto gone = remove_folder(it->path()); !gone) return gone;
+                if (auto gone = remove_tree(it->path()); !gone) return gone;
     }
-    if (auto gone = drop_fresh_wal(old); !gone) return gone;
-    return remove_folder(place);
+    // If the link dangles, its disk is away with everything that was staged there.
+    if (fs::is_symlink(old / "pg_wal", failed))
+        if (const fs::path target = fs::canonical(old / "pg_wal", failed); !failed)
+            if (auto gone = remove_tree(staged_wal(target)); !gone) return gone;
+    return remove_tree(place);
 }
 
 result<void> make_new_data_ready(const fs::path& place, timeline_id timeline,
@@ -198,22 +218,14 @@ result<void> make_new_data_ready(const fs::path& place, timeline_id timeline,
     for (const char* name :
          {"delete_old_cluster.sh", "update_extensions.sql", upgrade_hba, options_name})
         if (auto gone = platform::remove_file_durably(place / name); !gone) return gone;
-    if (!options.empty()) {
-        auto put = platform::write_file_durably(place / options_name, options, file_mode_in(place));
-        if (!put) return put;
-    }
+    if (auto put = write_start_options(place, options); !put) return put;
     return mark_as_primary(place, owner);
 }
 
-result<void> put_new_data_in_place(const fs::path& place, const fs::path& old,
-                                   const fs::path& data_directory, const wal_elsewhere& wal) {
-    std::error_code failed;
-    if (fs::exists(place, failed)) {
-        if (auto moved = bring_wal(wal, old, place, data_directory); !moved) return moved;
-        if (auto moved = move_folder(place, real_directory(data_directory)); !moved) return moved;
-    }
-    // In a mount point an empty folder is left. Until now it said that the old WAL is aside.
-    return wal.fresh.empty() ? result<void>() : remove_folder(wal.fresh);
+result<void> install_new_data(const datadir_swap& swap) {
+    if (is_staged(swap))
+        if (auto installed = install(swap); !installed) return installed;
+    return finish_swap(swap);
 }
 
 }  // namespace repld::postgres

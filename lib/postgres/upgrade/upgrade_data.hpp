@@ -1,16 +1,17 @@
-// The files of a major upgrade: the place of the new data, and the steps that make either directory
-// ready to serve. Every function blocks on the disk. Precondition of each function that moves or
-// changes data: no server runs on them.
+// The files of a major upgrade: where the new data is staged, and what it takes besides the swap
+// (datadir/swap.hpp) to make either directory ready to serve. Every function blocks on the disk.
+// Precondition of each function that moves or changes data: no server runs on it.
 #pragma once
 
 #include <filesystem>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "core/result.hpp"
 #include "core/types.hpp"
+#include "postgres/datadir/swap.hpp"
 #include "postgres/format/member_mark.hpp"
-#include "postgres/upgrade/upgrade_wal.hpp"
 
 namespace repld::postgres {
 
@@ -24,8 +25,17 @@ inline constexpr const char* upgrade_hba = "repld-upgrade.hba";
 [[nodiscard]] std::filesystem::path free_old_place(const std::filesystem::path& data_directory,
                                                    int version);
 
+// The same for a pg_wal that is a link. Errors: those of plan_linked_wal().
+[[nodiscard]] result<std::optional<linked_dir>> plan_upgrade_wal(
+    const std::filesystem::path& data_directory);
+// Makes a relative link to pg_wal absolute, before the data directory moves. Errors: io.
+[[nodiscard]] result<void> fix_wal_link(const std::filesystem::path& data_directory);
+
 // The text of postmaster.opts, which pg_upgrade's own starts write over; empty: there is none.
 [[nodiscard]] std::string start_options(const std::filesystem::path& data_directory);
+// Does nothing if `options` is empty. Errors: io.
+[[nodiscard]] result<void> write_start_options(const std::filesystem::path& data_directory,
+                                               const std::string& options);
 
 // Copies the configuration to the new data directory, and with it everything else that is not
 // PostgreSQL's own: certificates, user lists, scripts. Entries that are large or unreadable are not
@@ -34,22 +44,19 @@ inline constexpr const char* upgrade_hba = "repld-upgrade.hba";
                                                const std::filesystem::path& place,
                                                std::vector<std::string>* left_behind = nullptr);
 
-// Sends SIGKILL to all processes in the folder: a pg_upgrade that has outlived its daemon, and its
-// servers. Returns their number; call it until there are none. Errors: io.
-[[nodiscard]] result<std::size_t> kill_processes_in(const std::filesystem::path& folder);
+// Sends SIGKILL to all processes in the directory: a pg_upgrade that has outlived its daemon, and
+// its servers. Returns their number; call it until there are none. Errors: io.
+[[nodiscard]] result<std::size_t> kill_processes_in(const std::filesystem::path& directory);
 
-// Moves the old data aside. Checks of this node's server then find none, while pg_upgrade starts
-// and stops a server on the old data. Errors: io.
-[[nodiscard]] result<void> set_old_data_aside(const std::filesystem::path& data_directory,
-                                              const std::filesystem::path& old);
-// Moves the old data back, so that their server can start. A second call does nothing.
-// Precondition: no server has run on linked new data. Errors: io.
-[[nodiscard]] result<void> return_old_data(const std::filesystem::path& data_directory,
-                                           const std::filesystem::path& old,
-                                           const std::string& options);
+// The daemon then finds no server in the data directory, while pg_upgrade starts and stops one on
+// the old data. Errors: io.
+[[nodiscard]] result<void> set_old_data_aside(const datadir_swap& swap);
+// Moves the old data back, so that its server can start. Idempotent; needs no free space.
+// Precondition: the new data has never been installed. Errors: io.
+[[nodiscard]] result<void> return_old_data(datadir_swap swap);
 
-// Removes the new data beside `old`: their directory, their WAL elsewhere, and their folders in
-// tablespaces. Errors: io.
+// Removes the new data beside `old`: their directory, their WAL elsewhere, and their subdirectories
+// in tablespaces. Errors: io.
 [[nodiscard]] result<void> drop_new_data(const std::filesystem::path& old,
                                          const std::filesystem::path& place, int version);
 
@@ -59,11 +66,7 @@ inline constexpr const char* upgrade_hba = "repld-upgrade.hba";
                                                timeline_id timeline, const std::string& options,
                                                const mark_owner& owner);
 
-// Moves the new data to `data_directory`. A second call does nothing, or goes on after an
-// interruption. `wal`: of the old data, from before the upgrade. Errors: io.
-[[nodiscard]] result<void> put_new_data_in_place(const std::filesystem::path& place,
-                                                 const std::filesystem::path& old,
-                                                 const std::filesystem::path& data_directory,
-                                                 const wal_elsewhere& wal = {});
+// Idempotent, and continues after a crash. Errors: io.
+[[nodiscard]] result<void> install_new_data(const datadir_swap& swap);
 
 }  // namespace repld::postgres

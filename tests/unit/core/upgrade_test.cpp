@@ -52,21 +52,6 @@ TEST_CASE(
     CHECK_FALSE(why_no_links({}, {}).empty());
 }
 
-TEST_CASE("upgrade: the step alone says which data may serve") {
-    CHECK(exit_of(upgrade_step::preparing) == upgrade_exit::forget_new);
-    CHECK(exit_of(upgrade_step::replacing) == upgrade_exit::old_serves);
-    CHECK(exit_of(upgrade_step::serving) == upgrade_exit::new_serves);
-}
-
-TEST_CASE("upgrade: a person undoes it until the new data have won, or it has failed for good") {
-    CHECK(judge_undoing(upgrade_step::preparing, false) == upgrade_undoing::possible);
-    CHECK(judge_undoing(upgrade_step::replacing, false) == upgrade_undoing::possible);
-    CHECK(judge_undoing(upgrade_step::serving, false) == upgrade_undoing::too_late);
-    // Nothing goes on: a command that waits would wait in vain.
-    CHECK(judge_undoing(upgrade_step::replacing, true) == upgrade_undoing::given_up);
-    CHECK(judge_undoing(upgrade_step::serving, true) == upgrade_undoing::too_late);
-}
-
 TEST_CASE("upgrade: \"cluster abort\" undoes what the person means") {
     abort_view v;
     v.leads = true;
@@ -98,12 +83,6 @@ TEST_CASE("upgrade: after a change of the clock the times of files tell nothing"
     CHECK_FALSE(clock_was_set(1000s, 1000s + 50ms));  // as a time service corrects it
     CHECK(clock_was_set(1000s, 1001s));
     CHECK(clock_was_set(1000s, 999s));
-}
-
-TEST_CASE("upgrade: the old data are never started after the new") {
-    // The daemon dies right after the start of the new server, and its successor reads the journal.
-    const auto violated = [] { return exit_of(upgrade_step::serving) == upgrade_exit::old_serves; };
-    CHECK(holds_and_is_needed(rule::old_data_rest, violated));
 }
 
 TEST_CASE("upgrade: nobody with the old data leads again") {

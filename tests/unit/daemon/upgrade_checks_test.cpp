@@ -10,7 +10,7 @@ using namespace repld;
 
 namespace {
 
-using grade = finding::verdict;
+using grade = api::finding::verdict;
 
 cluster_state two_and_a_witness() {
     cluster_state s;
@@ -28,25 +28,28 @@ cluster_state two_and_a_witness() {
 // Everything in order, from 15 to 17.
 struct view_of : upgrade_view {
     cluster_state known = two_and_a_witness();
+    std::map<node_id, json> answers;  // as on the wire
     view_of() {
         primary = 1;
         to = 17;
         writable = true;
         voters_reached = 3;
-        old = {{"version", 15}, {"bytes", 1000}, {"prepared", 0}, {"archives", false}};
-        old["logical_slots"] = nlohmann::json::array();
-        const nlohmann::json host = {
+        old = old_server_facts{.version = 15, .bytes = 1000};
+        const json host = {
             {"programs", "/usr/lib/postgresql/17/bin"}, {"layout", ""}, {"free_bytes", 5000}};
-        told = {{1, host}, {2, host}, {9, nlohmann::json::object()}};
+        answers = {{1, host}, {2, host}, {9, json::object()}};
     }
-    [[nodiscard]] std::vector<finding> findings() {
+    [[nodiscard]] const upgrade_view& decoded() {
         state = &known;
-        return check_major_upgrade(*this);
+        for (const auto& [id, body] : answers)
+            hosts.insert_or_assign(id, api::decode<api::upgrade_host_facts>(body));
+        return *this;
     }
+    [[nodiscard]] std::vector<api::finding> findings() { return check_major_upgrade(decoded()); }
     // The worst of this check.
     [[nodiscard]] grade verdict(const std::string& check) {
         grade worst = grade::good;
-        for (const finding& f : findings())
+        for (const api::finding& f : findings())
             if (f.check == check) worst = std::max(worst, f.is);
         return worst;
     }
@@ -56,7 +59,7 @@ struct view_of : upgrade_view {
 
 TEST_CASE("upgrade checks: nothing stands in the way") {
     view_of v;
-    for (const finding& f : v.findings()) {
+    for (const api::finding& f : v.findings()) {
         INFO(f.check << ": " << f.text);
         CHECK(f.is == grade::good);
     }
@@ -76,7 +79,7 @@ TEST_CASE("upgrade checks: the cluster") {
     CHECK(v.verdict("synchronous") == grade::warning);
     v.known.settings.strict = true;
     CHECK(v.verdict("synchronous") == grade::blocked);
-    v.silent[9] = "it does not answer";
+    v.answers[9] = "not an answer";
     CHECK(v.verdict("hosts") == grade::refused);
 }
 
@@ -91,29 +94,28 @@ TEST_CASE("upgrade checks: the old server") {
         CHECK(v.verdict("version") == grade::good);
     }
     SECTION("prepared transactions") {
-        v.old["prepared"] = 1;
+        v.old->prepared_transactions = 1;
         CHECK(v.verdict("prepared_transactions") == grade::refused);
     }
     SECTION("logical slots: from 17 on pg_upgrade starts the new server for them") {
-        v.old["logical_slots"] = {"feed"};
+        v.old->logical_slots = {"feed"};
         CHECK(v.verdict("logical_slots") == grade::blocked);
-        v.old["version"] = 17;
+        v.old->version = 17;
         v.to = 18;
         CHECK(v.verdict("logical_slots") == grade::refused);
     }
     SECTION("it does not answer") {
-        v.old = nullptr;
-        v.old_silent = "too many clients";
+        v.old = error{errc::unreachable, "too many clients"};
         CHECK(v.verdict("primary") == grade::refused);
     }
 }
 
 TEST_CASE("upgrade checks: each host") {
     view_of v;
-    v.told[1]["older_extensions"] = {"postgis (3.5.0)"};
+    v.answers[1]["older_extensions"] = {"postgis (3.5.0)"};
     CHECK(v.verdict("extensions") == grade::warning);
-    v.told[1].erase("older_extensions");
-    nlohmann::json& standby = v.told[2];
+    v.answers[1].erase("older_extensions");
+    json& standby = v.answers[2];
     standby["no_programs"] = "there are no programs of PostgreSQL 17";
     CHECK(v.verdict("programs") == grade::refused);
     standby["layout"] = "its configuration lies outside";
@@ -131,7 +133,7 @@ TEST_CASE("upgrade checks: each host") {
     CHECK(v.verdict("settings") == grade::warning);
     standby["wrong_settings"] = "FATAL";
     CHECK(v.verdict("settings") == grade::refused);
-    v.told[1]["free_bytes"] = 10;  // its files are linked
+    v.answers[1]["free_bytes"] = 10;  // its files are linked
     CHECK(v.verdict("room") == grade::good);
     standby["free_bytes"] = 10;
     CHECK(v.verdict("room") == grade::blocked);
@@ -149,22 +151,21 @@ TEST_CASE("upgrade checks: libraries that a server loads at its start") {
 TEST_CASE("upgrade checks: it is tried on the standby with the most room") {
     constexpr std::uint64_t gigabyte = std::uint64_t{1} << 30U;
     view_of v;
-    v.old["bytes"] = 10 * gigabyte;
-    for (const node_id id : {1U, 2U}) v.told[id]["free_bytes"] = 100 * gigabyte;
-    v.told[3] = v.told[2];
-    v.told[3]["free_bytes"] = 50 * gigabyte;
-    CHECK(choose_trial_host(v) == 2);
-    v.told[2].erase("programs");
-    CHECK(choose_trial_host(v) == 3);
+    v.old->bytes = 10 * gigabyte;
+    for (const node_id id : {1U, 2U}) v.answers[id]["free_bytes"] = 100 * gigabyte;
+    v.answers[3] = v.answers[2];
+    v.answers[3]["free_bytes"] = 50 * gigabyte;
+    CHECK(choose_trial_host(v.decoded()) == 2);
+    v.answers[2].erase("programs");
+    CHECK(choose_trial_host(v.decoded()) == 3);
     // The copy alone would fit.
-    v.told[3]["free_bytes"] = 11 * gigabyte;
-    CHECK(choose_trial_host(v) == 0);
+    v.answers[3]["free_bytes"] = 11 * gigabyte;
+    CHECK(choose_trial_host(v.decoded()) == 0);
 }
 
 TEST_CASE("upgrade journal: what is written is read, and nothing else") {
     upgrade_journal journal;
-    journal.step = upgrade_step::replacing;
-    journal.served = true;
+    journal.phase = operation::phase::replacing;
     journal.from = 15;
     journal.to = 17;
     journal.programs = "/usr/lib/postgresql/17/bin";
@@ -173,14 +174,15 @@ TEST_CASE("upgrade journal: what is written is read, and nothing else") {
     journal.home.before = {"/var/lib/postgresql/15/main", "/etc/postgresql/15/main"};
     journal.home.now = {"/var/lib/postgresql/17/main", "/etc/postgresql/17/main"};
     journal.home.values = {17, {{"start", "start 15", "start 17"}}};
-    journal.makes_configuration = true;
-    journal.place = "/srv/data.repld-upgrade";
+    journal.owns_configuration = true;
+    journal.staged = "/srv/data.repld-upgrade";
     journal.old = "/srv/data.repld-old-pg15";
-    journal.wal = {"../wal", "/srv/wal", "/srv/wal.repld-old-1", "/srv/wal.repld-upgrade"};
+    journal.wal = {"pg_wal", "../wal", "/srv/wal", "/srv/wal.repld-old-1",
+                   "/srv/wal.repld-upgrade"};
     journal.options = "/usr/lib/postgresql/15/bin/postgres \"-D\" \"/srv/data\"\n";
     journal.timeline = 7;
     journal.system_identifier = 18446744073709551615ULL;
-    journal.work = 18446744073709551615ULL;
+    journal.pause = 18446744073709551615ULL;
     const std::string text = encode(journal);
     REQUIRE(decode_journal(text).has_value());
     CHECK(*decode_journal(text) == journal);

@@ -4,7 +4,7 @@
 #include "../process/run_task.hpp"
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
-#include "postgres/datadir/folder_exchange.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/programs.hpp"
 #include "postgres/upgrade/old_data.hpp"
 #include "postgres/upgrade/upgrade_conf.hpp"
@@ -26,6 +26,7 @@ struct upgrade_files {
     fs::path data = root.path() / "data";
     fs::path place = upgrade_place(data);
     fs::path old = free_old_place(data, 15);
+    datadir_swap swap{data, old, place};
 
     upgrade_files() {
         put(data / "global" / "pg_control", "old control");
@@ -33,7 +34,7 @@ struct upgrade_files {
         put(data / "postmaster.opts", "as it was started");
         put(place / "PG_VERSION", "17");
         put(place / "pg_wal" / "x", "");
-        REQUIRE(set_old_data_aside(data, old).has_value());
+        REQUIRE(set_old_data_aside(swap).has_value());
         put(old / "postmaster.opts", "by pg_upgrade");
         fs::rename(old / "global" / "pg_control", old / "global" / "pg_control.old");
     }
@@ -95,7 +96,8 @@ TEST_CASE("upgrade files: the old data come back as they were, however often it 
     const upgrade_files f;
     CHECK_FALSE(fs::exists(f.data));
     for (int twice = 0; twice < 2; ++twice) {
-        REQUIRE(return_old_data(f.data, f.old, "as it was started").has_value());
+        REQUIRE(return_old_data(f.swap).has_value());
+        REQUIRE(write_start_options(f.data, "as it was started").has_value());
         REQUIRE(drop_new_data(f.data, f.place, 17).has_value());
         CHECK(upgrade_files::text_of(f.data / "global" / "pg_control") == "old control");
         CHECK(start_options(f.data) == "as it was started");
@@ -109,7 +111,7 @@ TEST_CASE("upgrade files: the new data take the old one's place, and the old can
     const mark_owner owner{"main", 42, 1, 7};
     REQUIRE(make_new_data_ready(f.place, 5, "as it was started", owner).has_value());
     for (int twice = 0; twice < 2; ++twice) {
-        REQUIRE(put_new_data_in_place(f.place, f.old, f.data).has_value());
+        REQUIRE(install_new_data(f.swap).has_value());
         CHECK(upgrade_files::text_of(f.data / "PG_VERSION") == "17");
         CHECK(fs::exists(f.old / "global" / "pg_control.old"));
     }
@@ -123,6 +125,20 @@ TEST_CASE("upgrade files: the new data take the old one's place, and the old can
     CHECK((*mark)->allowed == member_mark::role::primary);
     // The next upgrade from the same version finds another name.
     CHECK(free_old_place(f.data, 15) != f.old);
+}
+
+TEST_CASE("upgrade files: undoing never moves what was put in the data directory meanwhile") {
+    const upgrade_files f;
+    upgrade_files::put(f.data / "PG_VERSION", "a clone");
+    fs::remove_all(f.place);
+    CHECK_FALSE(return_old_data(f.swap).has_value());
+    CHECK(upgrade_files::text_of(f.data / "PG_VERSION") == "a clone");
+}
+
+TEST_CASE("upgrade files: a directory that has taken the name for the old data is refused") {
+    const upgrade_files f;
+    upgrade_files::put(f.data / "PG_VERSION", "15");
+    CHECK_FALSE(set_old_data_aside(f.swap).has_value());
 }
 
 TEST_CASE("upgrade files: folders of the new version in tablespaces go, others stay") {
@@ -144,10 +160,11 @@ TEST_CASE("upgrade files: a data directory behind a link comes back") {
     upgrade_files::put(root.path() / "disk" / "main" / "PG_VERSION", "15");
     fs::create_directory_symlink(root.path() / "disk" / "main", data);
     const fs::path place = upgrade_place(data);
-    const fs::path old = free_old_place(data, 15);
-    REQUIRE(set_old_data_aside(data, old).has_value());
+    fs::create_directory(place);
+    const datadir_swap swap{real_directory(data), free_old_place(data, 15), place};
+    REQUIRE(set_old_data_aside(swap).has_value());
     CHECK(upgrade_place(data) == place);
-    REQUIRE(return_old_data(data, old, "").has_value());
+    REQUIRE(return_old_data(swap).has_value());
     CHECK(fs::is_symlink(data));
     CHECK(upgrade_files::text_of(data / "PG_VERSION") == "15");
 }
@@ -155,16 +172,34 @@ TEST_CASE("upgrade files: a data directory behind a link comes back") {
 // On a disk of its own, whose folder can be renamed, or is the mount point itself.
 struct wal_on_a_disk : upgrade_files {
     fs::path disk = root.path() / "disk" / "wal";
-    wal_elsewhere wal{};
+    linked_dir wal{};
 
     explicit wal_on_a_disk(bool mount_point) {
         put(disk / "0001", "old");
         fs::create_directory_symlink("../disk/wal", old / "pg_wal");
-        wal = {"../disk/wal", disk, mount_point ? disk / "repld-old-1.DS_Store" : beside("old-1"),
+        wal = {"pg_wal", "../disk/wal", disk,
+               mount_point ? disk / "repld-old-1.DS_Store" : beside("old-1"),
                mount_point ? disk / "repld-clone.upgrade" : beside("upgrade")};
         fs::remove_all(place / "pg_wal");
-        put(wal.fresh / "0002", "new");
-        fs::create_directory_symlink(wal.fresh, place / "pg_wal");
+        put(wal.staged / "0002", "new");
+        fs::create_directory_symlink(wal.staged, place / "pg_wal");
+        swap.linked = {wal};
+    }
+    // What install_new_data() has done when it crashes after that many renames of the WAL.
+    void crash_after(int renames) const {
+        const bool by_entries = wal.old.parent_path() == disk;
+        if (renames >= 1 && by_entries) {
+            fs::create_directory(wal.old);
+            fs::rename(disk / "0001", wal.old / "0001");
+            put(wal.staged / "repld-restore.emptied", "");
+        } else if (renames >= 1) {
+            fs::rename(disk, wal.old);
+        }
+        if (renames < 2) return;
+        REQUIRE(point_link(old / "pg_wal", wal.old).has_value());
+        fs::rename(by_entries ? wal.staged / "0002" : wal.staged,
+                   by_entries ? disk / "0002" : disk);
+        REQUIRE(point_link(place / "pg_wal", wal.link).has_value());
     }
     [[nodiscard]] fs::path beside(const char* name) const {
         return disk.string() + ".repld-" + name;
@@ -173,16 +208,16 @@ struct wal_on_a_disk : upgrade_files {
 
 TEST_CASE("upgrade files: the WAL of both versions stays on its disk") {
     const bool mount_point = GENERATE(false, true);
-    const bool interrupted = GENERATE(false, true);
+    const int renames = GENERATE(0, 1, 2);
     const wal_on_a_disk f(mount_point);
-    if (interrupted) REQUIRE(set_aside({f.wal.folder, f.wal.old, f.wal.fresh}).has_value());
+    f.crash_after(renames);
     for (int twice = 0; twice < 2; ++twice) {
-        REQUIRE(put_new_data_in_place(f.place, f.old, f.data, f.wal).has_value());
+        REQUIRE(install_new_data(f.swap).has_value());
         CHECK(fs::read_symlink(f.data / "pg_wal") == "../disk/wal");
         CHECK(upgrade_files::text_of(f.disk / "0002") == "new");
         CHECK_FALSE(fs::exists(f.disk / "0001"));
         CHECK(upgrade_files::text_of(f.old / "pg_wal" / "0001") == "old");
-        CHECK_FALSE(fs::exists(f.wal.fresh));
+        CHECK_FALSE(fs::exists(f.wal.staged));
     }
     REQUIRE(remove_old_data({f.old, 15}).has_value());
     CHECK_FALSE(fs::exists(f.wal.old));
@@ -191,14 +226,14 @@ TEST_CASE("upgrade files: the WAL of both versions stays on its disk") {
 
 TEST_CASE("upgrade files: the old WAL comes back from wherever it was") {
     const bool mount_point = GENERATE(false, true);
-    const int steps = GENERATE(0, 1, 2);
+    const int renames = GENERATE(0, 1, 2);
+    // Earlier versions returned the data directory first, and may have crashed right after that.
+    const bool data_is_back = GENERATE(false, true);
     const wal_on_a_disk f(mount_point);
-    const folder_exchange files{f.wal.folder, f.wal.old, f.wal.fresh};
-    if (steps == 1) REQUIRE(set_aside(files).has_value());
-    if (steps == 2) REQUIRE(bring_wal(f.wal, f.old, f.place, f.data).has_value());
+    f.crash_after(renames);
+    if (data_is_back) fs::rename(f.old, f.data);
     for (int twice = 0; twice < 2; ++twice) {
-        REQUIRE(return_old_data(f.data, f.old, "").has_value());
-        REQUIRE(take_wal_back(f.wal, f.data).has_value());
+        REQUIRE(return_old_data(f.swap).has_value());
         CHECK(fs::read_symlink(f.data / "pg_wal") == "../disk/wal");
         CHECK(upgrade_files::text_of(f.disk / "0001") == "old");
         CHECK_FALSE(fs::exists(f.disk / "0002"));
@@ -212,11 +247,11 @@ TEST_CASE("upgrade files: a link to the WAL leads there from the new version's f
     upgrade_files::put(root.path() / "15" / "wal" / "0001", "old");
     fs::create_directories(before.data);
     fs::create_directory_symlink("../wal", before.data / "pg_wal");
-    const auto found = find_wal(before.data);
-    REQUIRE(found.has_value());
-    CHECK(found->link == "../wal");
-    CHECK(found->folder == root.path() / "15" / "wal");
-    CHECK(wrong_wal(before.data).empty());
+    const auto found = plan_upgrade_wal(before.data);
+    REQUIRE((found.has_value() && found->has_value()));
+    CHECK((*found)->link == "../wal");
+    CHECK((*found)->target == root.path() / "15" / "wal");
+    CHECK((*found)->staged == root.path() / "15" / "wal.repld-upgrade");
     REQUIRE(move_home(before, now).has_value());
     CHECK(upgrade_files::text_of(now.data / "pg_wal" / "0001") == "old");
 }

@@ -246,7 +246,8 @@ TEST_CASE("upgrade seed: there is none where it takes too long") {
 
 TEST_CASE("upgrade seed: it goes with an upgrade that is taken back") {
     const upgraded_primary primary;
-    REQUIRE(return_old_data(primary.root.path() / "data", primary.old, "").has_value());
+    REQUIRE(
+        return_old_data({primary.root.path() / "data", primary.old, primary.place}).has_value());
     CHECK_FALSE(fs::exists(primary.root.path() / "data" / seed_name));
     CHECK(read_seed_head(primary.old).error().code == errc::refused);
 }

@@ -1,0 +1,27 @@
+// What the major upgrade uses of its node.
+#pragma once
+
+#include <filesystem>
+#include <string>
+
+#include "operations/lock.hpp"
+#include "services/services.hpp"
+
+namespace repld {
+
+class pooler_keeper;
+
+struct upgrade_context : node_services {
+    operation_lock& operations;
+    pooler_keeper& poolers;
+    // Where the node finds the programs of the new version until the cluster state names them.
+    std::string& new_programs;
+};
+
+// Where the logs of the latest pg_upgrade of each kind are kept: "check", "upgrade", "measure".
+[[nodiscard]] inline std::filesystem::path upgrade_logs(const host_service& host,
+                                                        const char* kind) {
+    return host.config.paths.state / "upgrade-logs" / kind;
+}
+
+}  // namespace repld
