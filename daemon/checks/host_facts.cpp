@@ -88,11 +88,11 @@ std::optional<server_unit> debian_unit(const host_question& q) {
     std::error_code ec;
     for (const auto& version : fs::directory_iterator(q.root / "etc/postgresql", ec))
         for (const auto& cluster : fs::directory_iterator(version.path(), ec)) {
-            const std::string instance =
-                version.path().filename().string() + "-" + cluster.path().filename().string();
+            const std::string instance = fmt::format("{}-{}", version.path().filename().string(),
+                                                     cluster.path().filename().string());
             const auto data = postgres::debian_data_directory(instance, q.root);
             if (!data || data->lexically_normal() != q.data_directory.lexically_normal()) continue;
-            const std::string name = "postgresql@" + instance + ".service";
+            const std::string name = fmt::format("postgresql@{}.service", instance);
             auto text =
                 unit_text(q.root, "postgresql@.service", {"postgresql@.service.d", name + ".d"});
             if (text) return server_unit{name, std::move(*text)};
@@ -108,7 +108,7 @@ std::optional<server_unit> pgdg_unit(const host_question& q) {
     const auto words = words_of(*version);
     if (words.empty()) return std::nullopt;
     for (const std::string& name :
-         {"postgresql-" + words.front() + ".service", std::string("postgresql.service")}) {
+         {fmt::format("postgresql-{}.service", words.front()), std::string("postgresql.service")}) {
         auto text = unit_text(q.root, name, {name + ".d"});
         if (text && text->find(q.data_directory.string()) != std::string::npos)
             return server_unit{name, std::move(*text)};

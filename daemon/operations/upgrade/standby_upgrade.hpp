@@ -9,12 +9,9 @@
 
 namespace repld {
 
-struct rejoin_context;
-
 class standby_upgrade {
 public:
-    standby_upgrade(const upgrade_context& node, const rejoin_context& rejoin)
-        : node_(node), rejoin_(rejoin), timer_(node.host.loop) {}
+    explicit standby_upgrade(const upgrade_context& node) : node_(node), timer_(node.host.loop) {}
     task<void> run();
     void stop() { timer_.cancel(); }
 
@@ -25,7 +22,6 @@ private:
     task<void> clone();
 
     const upgrade_context& node_;
-    const rejoin_context& rejoin_;
     asio::steady_timer timer_;
     std::uint64_t up_to_date_with_ = 0;  // the cluster's system identifier, once the data has it
     boot_time due_since_{};

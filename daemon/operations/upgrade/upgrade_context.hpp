@@ -9,11 +9,11 @@
 
 namespace repld {
 
-class pooler_keeper;
+class node_parts;
 
 struct upgrade_context : node_services {
     operation_lock& operations;
-    pooler_keeper& poolers;
+    node_parts& here;  // for the pause, the poolers and the clone, until they take services
     // Where the node finds the programs of the new version until the cluster state names them.
     std::string& new_programs;
 };

@@ -12,7 +12,7 @@
 #include "postgres/datadir/layout.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/programs.hpp"
-#include "postgres/upgrade/column_options.hpp"
+#include "postgres/upgrade/single_user.hpp"
 #include "postgres/upgrade/upgrade_conf.hpp"
 #include "postgres/upgrade/upgrade_data.hpp"
 #include "postgres/upgrade/upgrade_subscriptions.hpp"

@@ -9,18 +9,18 @@
 #include "core/assert.hpp"
 #include "operations/paused_server.hpp"
 #include "platform/boottime.hpp"
-#include "poolers/pooler_keeper.hpp"
+#include "poolers/hold_clients.hpp"
 #include "postgres/client/program_conninfo.hpp"
 #include "postgres/datadir/layout.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/server/wal_salvage.hpp"
-#include "postgres/upgrade/column_options.hpp"
-#include "postgres/upgrade/first_slots.hpp"
 #include "postgres/upgrade/seeded_copy.hpp"
+#include "postgres/upgrade/single_user.hpp"
 #include "postgres/upgrade/upgrade_conf.hpp"
 #include "postgres/upgrade/upgrade_data.hpp"
 #include "postgres/upgrade/upgrade_logs.hpp"
 #include "process/runner.hpp"
+#include "runtime/node_parts.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
@@ -378,12 +378,12 @@ task<result<void>> upgrade_operation::checkpoint() {
 
 task<result<void>> upgrade_operation::pause() {
     status_.progress = "pauses the cluster";
-    return pause_for_work(node_, {status_.by, journal_.title(), {}, journal_.pause},
+    return pause_for_work(node_.here, {status_.by, journal_.title(), {}, journal_.pause},
                           [this] { return !status_.abort_requested; });
 }
 
 task<result<void>> upgrade_operation::hold_clients() {
-    return node_.poolers.hold_for_restart();
+    return hold_for_restart(node_.here);
 }
 
 // Right before the stop. Without subscriptions the upgrade saves two server starts.
@@ -636,12 +636,12 @@ task<result<void>> upgrade_operation::start_server(std::uint64_t system_identifi
                          seen.system_identifier == system_identifier;
     if (!running) {
         // No deadline: it would need an operator even though the majority comes back.
-        auto done = co_await may_start_own(node_);
+        auto done = co_await may_start_own(node_.here);
         while (!done && !node_.host.stopped() && node_.cluster.state()->paused &&
                !another_node_leads()) {
             node_.events.log.warning(
                 fmt::format("PostgreSQL still waits for its start: {}", to_string(done.error())));
-            done = co_await may_start_own(node_);
+            done = co_await may_start_own(node_.here);
         }
         if (done) done = co_await instance.stop(postgres::stop_mode::immediate, kill_limit);
         starting_ = system_identifier;
@@ -679,7 +679,7 @@ task<result<void>> upgrade_operation::resume_cluster() {
         co_await wait_for(agree_interval);
     }
     if (!paused_for_us()) done = result<void>();  // somebody else may have resumed it
-    co_await node_.poolers.release_all();
+    co_await release_clients_of_all(node_.here);
     co_return done;
 }
 

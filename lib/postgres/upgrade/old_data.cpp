@@ -1,11 +1,13 @@
 #include "postgres/upgrade/old_data.hpp"
-#include "postgres/datadir/foreign_folders.hpp"
+
+#include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
 #include <string_view>
 #include <system_error>
 
 #include "platform/os_error.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/server/postmaster.hpp"
 
@@ -16,7 +18,8 @@ namespace fs = std::filesystem;
 
 constexpr std::string_view aside_infix = ".repld-old-";
 
-// These files identify old data. They are removed last, so that an interrupted removal can go on.
+// These files identify old data. They are removed last, so that an interrupted removal can
+// continue.
 bool tells_whose(const fs::path& file) {
     return file.filename() == "PG_VERSION" || file.filename() == mark_name;
 }
@@ -28,10 +31,10 @@ bool is_old_data(const fs::path& folder, int version, const mark_owner& owner) {
            (*mark)->owner.cluster == owner.cluster && (*mark)->owner.identity == owner.identity;
 }
 
-// In one location every server has the folder of its version; a clone has set the whole aside.
+// In one location every server has the directory of its version; a clone has set the whole aside.
 result<void> remove_in_tablespace(const fs::path& location, int version) {
     if (location.filename().string().starts_with(old_prefix)) return remove_tree(location);
-    const std::string prefix = "PG_" + std::to_string(version) + "_";
+    const std::string prefix = fmt::format("PG_{}_", version);
     std::error_code failed;
     for (fs::directory_iterator it(location, failed), end; !failed && it != end;
          it.increment(failed))
@@ -47,7 +50,7 @@ result<std::vector<old_data>> find_old_data(const std::vector<fs::path>& data_di
     std::vector<old_data> found;
     for (const fs::path& data : data_directories) {
         std::error_code failed;
-        // Folders are set aside beside the one that a link leads to.
+        // Directories are set aside beside the one that a link leads to.
         const fs::path real = fs::weakly_canonical(data, failed);
         const fs::path place = failed ? data : real;
         const std::string begin = place.filename().string() + std::string(aside_infix);
@@ -73,8 +76,8 @@ result<void> remove_old_data(const old_data& old) {
     const auto working = all_server_processes(old.folder);
     if (!working) return working.error();
     if (!working->empty())
-        return error{errc::refused, "a process works in \"" + old.folder.string() + "\"",
-                     "It is process " + std::to_string(working->front().pid) + "."};
+        return error{errc::refused, fmt::format("a process works in \"{}\"", old.folder.string()),
+                     fmt::format("It is process {}.", working->front().pid)};
     std::error_code failed;
     const fs::path links = old.folder / "pg_tblspc";
     for (fs::directory_iterator it(links, failed), end; !failed && it != end;

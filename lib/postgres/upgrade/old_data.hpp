@@ -17,8 +17,8 @@ struct old_data {
     bool operator==(const old_data&) const = default;
 };
 
-// Folders "<name>.repld-old-*" beside each of the data directories, that are there now or were: of
-// a version before `version`, with the mark of this very node. Other folders are left alone.
+// Directories "<name>.repld-old-*" beside each of the data directories, that are there now or were:
+// of a version before `version`, with the mark of this very node. Other directories are left alone.
 // Errors: io.
 [[nodiscard]] result<std::vector<old_data>> find_old_data(
     const std::vector<std::filesystem::path>& data_directories, int version,

@@ -1,5 +1,7 @@
 #include "postgres/upgrade/seeded_copy.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -13,7 +15,8 @@
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "platform/unique_fd.hpp"
-#include "postgres/datadir/clone_place.hpp"
+#include "postgres/clone/staging.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/wal_scan.hpp"
 
 namespace repld::postgres {
@@ -47,7 +50,7 @@ bool may_differ(const std::string& file) {
 result<void> sync_all_of(const fs::path& folder) {
     const platform::unique_fd opened(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (opened.valid() && ::syncfs(opened.get()) == 0) return {};
-    return platform::os_error("could not sync \"" + folder.string() + "\"", errno);
+    return platform::os_error(fmt::format("could not sync \"{}\"", folder.string()), errno);
 }
 
 result<void> link_file(const file_to_link& file, const fs::path& data, const fs::path& place) {
@@ -59,9 +62,8 @@ result<void> link_file(const file_to_link& file, const fs::path& data, const fs:
     if (failed) return platform::path_error("examine file", from, failed);
     const std::uint64_t apart = size > file.size ? size - file.size : file.size - size;
     if (apart > spare_bytes_max && !differs)
-        return error{errc::refused, "\"" + from.string() + "\" has " + std::to_string(size) +
-                                        " bytes, at the old primary it had " +
-                                        std::to_string(file.size)};
+        return error{errc::refused, fmt::format("\"{}\" has {} bytes, at the old primary it had {}",
+                                                from.string(), size, file.size)};
     fs::create_hard_link(from, place / file.fresh, failed);
     // An earlier attempt has come so far.
     std::error_code unlike;
@@ -145,7 +147,7 @@ result<void> seed_reader::take_line(const std::string& line) {
     } else {
         file_ = path;
         if (!std::ofstream(path, std::ios::binary | std::ios::trunc))
-            return error{errc::io, "could not create file \"" + path.string() + "\""};
+            return error{errc::io, fmt::format("could not create file \"{}\"", path.string())};
         fs::permissions(path, fs::perms::owner_read | fs::perms::owner_write, failed);
         if (!failed) fs::resize_file(path, entry.at("size").get<std::uint64_t>(), failed);
     }
@@ -155,14 +157,14 @@ result<void> seed_reader::take_line(const std::string& line) {
 
 result<void> seed_reader::take_piece(std::string_view piece) {
     if (crc32c(piece) != piece_.sum)
-        return came_damaged("\"" + file_.string() + "\" has a wrong sum.");
+        return came_damaged(fmt::format("\"{}\" has a wrong sum.", file_.string()));
     std::fstream out(file_, std::ios::binary | std::ios::in | std::ios::out);
     out.seekp(static_cast<std::streamoff>(piece_.at));
     out.write(piece.data(), static_cast<std::streamsize>(piece.size()));
     out.close();
     piece_ = {};
     if (out) return {};
-    return error{errc::io, "could not write file \"" + file_.string() + "\""};
+    return error{errc::io, fmt::format("could not write file \"{}\"", file_.string())};
 }
 
 result<void> seed_reader::add(std::string_view bytes) {
@@ -254,8 +256,10 @@ result<void> check_unchanged(const seeded_copy& copy, const fs::path& data_direc
                       (control->state == cluster_state_on_disk::shut_down_in_recovery ||
                        control->state == cluster_state_on_disk::shut_down);
     if (same) return {};
-    return error{errc::refused, "somebody has started PostgreSQL on \"" + data_directory.string() +
-                                    "\" after its files were linked"};
+    return error{
+        errc::refused,
+        fmt::format("somebody has started PostgreSQL on \"{}\" after its files were linked",
+                    data_directory.string())};
 }
 
 result<void> lock_old_data(const fs::path& old) {

@@ -81,7 +81,7 @@ private:
 [[nodiscard]] result<void> check_unchanged(const seeded_copy& copy,
                                            const std::filesystem::path& data_directory);
 
-// The files of the old data are the new server's: without its control file no server starts there,
+// The files of the old data is the new server's: without its control file no server starts there,
 // as pg_upgrade does it. Blocks on the disk. Errors: io.
 [[nodiscard]] result<void> lock_old_data(const std::filesystem::path& old);
 // Takes that back, where it was done. Precondition: no server has run on the new data. Blocks on

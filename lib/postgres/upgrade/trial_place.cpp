@@ -1,5 +1,7 @@
 #include "postgres/upgrade/trial_place.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <signal.h>
 #include <sys/stat.h>
 
@@ -7,7 +9,7 @@
 
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
-#include "postgres/datadir/clone_place.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/member_mark.hpp"
 #include "postgres/upgrade/upgrade_data.hpp"
 #include "process/proc_table.hpp"
@@ -18,7 +20,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr mode_t owner_only = S_IRUSR | S_IWUSR;
-// Only the owner of the socket's folder gets there.
+// Only the owner of the socket's directory gets there.
 constexpr std::string_view trial_access = "local all all trust\n";
 
 }  // namespace
@@ -30,8 +32,8 @@ trial_place trial_place_of(const fs::path& data_directory, const fs::path& socke
 result<void> make_trial_place(const trial_place& place, const fs::path& data_directory) {
     if (stays_in_place(data_directory))
         return error{errc::refused, "there is no place for a copy beside the data directory",
-                     "\"" + data_directory.string() +
-                         "\" is a mount point, or its folder belongs to another user."};
+                     fmt::format("\"{}\" is a mount point, or its folder belongs to another user.",
+                                 data_directory.string())};
     for (const fs::path& folder : {place.root, place.old()}) {
         std::error_code failed;
         fs::create_directory(folder, failed);
@@ -68,7 +70,7 @@ result<void> clear_trial(const trial_place& place) {
     std::error_code failed;
     if (!fs::exists(place.root, failed)) return {};
     // A server that was killed has left them.
-    const std::string socket = ".s.PGSQL." + std::to_string(trial_port);
+    const std::string socket = fmt::format(".s.PGSQL.{}", trial_port);
     for (const std::string& name : {socket, socket + ".lock"})
         fs::remove(place.sockets / name, failed);
     fs::remove_all(place.root, failed);
@@ -78,7 +80,7 @@ result<void> clear_trial(const trial_place& place) {
 
 setting_changes trial_settings(const setting_changes& carried, const fs::path& sockets) {
     setting_changes settings = carried;
-    settings["port"] = std::to_string(trial_port);
+    settings["port"] = fmt::to_string(trial_port);
     settings["listen_addresses"] = "";
     settings["unix_socket_directories"] = sockets.string();
     settings["unix_socket_permissions"] = "0700";

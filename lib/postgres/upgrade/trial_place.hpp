@@ -1,6 +1,6 @@
-// The folder beside a data directory in which a major upgrade is tried on a copy of the server. All
-// files of the trial are in it, also those of tablespaces. Every function but the pure ones blocks
-// on the disk.
+// The directory beside a data directory in which a major upgrade is tried on a copy of the server.
+// All files of the trial are in it, also those of tablespaces. Every function but the pure ones
+// blocks on the disk.
 #pragma once
 
 #include <cstddef>
@@ -9,12 +9,12 @@
 #include <vector>
 
 #include "core/result.hpp"
-#include "postgres/datadir/clone_tablespaces.hpp"
+#include "postgres/clone/staging.hpp"
 #include "postgres/format/settings_file.hpp"
 
 namespace repld::postgres {
 
-// pg_upgrade has the port below it, in the same folder of sockets.
+// pg_upgrade has the port below it, in the same directory of sockets.
 inline constexpr int trial_port = 50433;
 
 struct trial_place {
@@ -29,8 +29,8 @@ struct trial_place {
 [[nodiscard]] trial_place trial_place_of(const std::filesystem::path& data_directory,
                                          const std::filesystem::path& sockets);
 
-// Makes the folders. Precondition: clear_trial() has succeeded. Errors: refused (there is no place
-// beside the data directory), io.
+// Makes the directories. Precondition: clear_trial() has succeeded. Errors: refused (there is no
+// place beside the data directory), io.
 [[nodiscard]] result<void> make_trial_place(const trial_place& place,
                                             const std::filesystem::path& data_directory);
 // Where each tablespace of the copy goes.

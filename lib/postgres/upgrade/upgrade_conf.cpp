@@ -1,5 +1,7 @@
 #include "postgres/upgrade/upgrade_conf.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -102,7 +104,8 @@ result<lines_of_files> lines_of(const std::vector<unknown_setting>& unknown) {
     for (const unknown_setting& each : unknown) {
         std::error_code failed;
         const fs::path real = fs::canonical(each.file, failed);
-        if (failed) return error{errc::io, "could not find \"" + each.file.string() + "\""};
+        if (failed)
+            return error{errc::io, fmt::format("could not find \"{}\"", each.file.string())};
         files[real].push_back(each.line);
     }
     return files;
@@ -124,7 +127,7 @@ std::vector<unknown_setting> left_to_owner(const std::vector<unknown_setting>& u
 }
 
 std::string place_of(const unknown_setting& each) {
-    return each.name + " in \"" + each.file.string() + "\" line " + std::to_string(each.line);
+    return fmt::format("{} in \"{}\" line {}", each.name, each.file.string(), each.line);
 }
 
 task<result<std::vector<unknown_setting>>> find_unknown_settings(fs::path bin_directory,
@@ -161,8 +164,8 @@ task<result<std::vector<std::string>>> leave_unknown_out(fs::path bin_directory,
     const auto left = co_await find_unknown_settings(bin_directory, home, limit);
     if (!left) co_return left.error();
     if (!left->empty())
-        co_return error{errc::io, "could not take setting \"" + left->front().name +
-                                      "\" out of \"" + left->front().file.string() + "\""};
+        co_return error{errc::io, fmt::format("could not take setting \"{}\" out of \"{}\"",
+                                              left->front().name, left->front().file.string())};
     co_return names;
 }
 

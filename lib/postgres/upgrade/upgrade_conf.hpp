@@ -23,8 +23,8 @@ namespace repld::postgres {
 // The lines of the settings, by the real path of each file. Blocks on the disk. Errors: io.
 using lines_of_files = std::map<std::filesystem::path, std::vector<std::size_t>>;
 [[nodiscard]] result<lines_of_files> lines_of(const std::vector<unknown_setting>& unknown);
-// The settings in files outside of these folders, behind links too. Such files are the owner's, and
-// the owner has to take the settings out. Blocks on the disk.
+// The settings in files outside of these directories, behind links too. Such files are the owner's,
+// and the owner has to take the settings out. Blocks on the disk.
 [[nodiscard]] std::vector<unknown_setting> left_to_owner(
     const std::vector<unknown_setting>& unknown, const std::vector<std::filesystem::path>& folders);
 // For people: the setting with its file and line. Pure.

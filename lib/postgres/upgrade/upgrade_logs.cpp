@@ -1,5 +1,7 @@
 #include "postgres/upgrade/upgrade_logs.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <fstream>
 #include <iterator>
@@ -69,7 +71,7 @@ result<void> write_kept_log(const fs::path& file, const std::string& text) {
     out << text;
     out.close();
     if (out) return {};
-    return error{errc::io, "could not write file \"" + file.string() + "\""};
+    return error{errc::io, fmt::format("could not write file \"{}\"", file.string())};
 }
 
 }  // namespace

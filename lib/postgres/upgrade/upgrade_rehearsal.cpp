@@ -1,5 +1,7 @@
 #include "postgres/upgrade/upgrade_rehearsal.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <memory>
 #include <system_error>
 #include <utility>
@@ -48,7 +50,7 @@ result<void> use_prepared(const rehearsal_request& r, rehearsal_files& files) {
         const std::string moved =
             rename_texts(value, {{r.after.data.string(), files.home.data.string()}});
         if (moved != value && moved.find('\'') == std::string::npos)
-            files.arguments += " -c '" + name + "=" + moved + "'";
+            files.arguments += fmt::format(" -c '{}={}'", name, moved);
     }
     return {};
 }
@@ -149,7 +151,7 @@ private:
         std::vector<std::string> restore{"pg_restore",      "--create",          "--no-tablespaces",
                                          "--exit-on-error", "--dbname=" + other, dump_file_};
         if (built_in) restore.insert(restore.begin() + 1, "--clean");
-        const std::string what = "database \"" + name + "\"";
+        const std::string what = fmt::format("database \"{}\"", name);
         const bool passed = co_await copy(what, name, std::move(dump), std::move(restore));
         if (!passed || built_in) co_return passed;
         // Only to save disk space, so a failure does not matter.

@@ -1,5 +1,7 @@
 #include "postgres/upgrade/upgrade_run.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <memory>
 #include <sstream>
@@ -63,18 +65,18 @@ task<result<upgrade_notices>> report_pg_upgrade(const upgrade_request& r,
         return {};
     };
     const auto kept = co_await r.disk(std::move(keep), small_program_limit);
-    std::string logs = "The logs of pg_upgrade are in \"" + r.logs.string() + "\".";
+    std::string logs = fmt::format("The logs of pg_upgrade are in \"{}\".", r.logs.string());
     if (kept)
         outcome->output = report->output;
     else
-        logs = "The logs of pg_upgrade could not be kept: " + kept.error().message + ".";
+        logs = fmt::format("The logs of pg_upgrade could not be kept: {}.", kept.error().message);
     upgrade_notices warnings = upgrade_warnings(outcome->output);
     if (!kept) warnings.push_back(logs);
     const auto done = process::require_success(std::move(outcome), purpose);
     if (done) co_return warnings;
     error why = done.error();
     if (kept && !report->cause.empty()) why.detail += "\nCause: " + report->cause;
-    why.detail = logging::redact(why.detail) + "\n" + logs;
+    why.detail = fmt::format("{}\n{}", logging::redact(why.detail), logs);
     co_return why;
 }
 
@@ -88,7 +90,7 @@ task<result<std::string>> transaction_counters(fs::path programs, fs::path data)
     std::istringstream lines(done->output);
     for (std::string line; std::getline(lines, line);)
         for (const std::string name : {"NextXID", "NextMultiXactId"})
-            if (line.starts_with("Latest checkpoint's " + name + ":"))
+            if (line.starts_with(fmt::format("Latest checkpoint's {}:", name)))
                 counters += (counters.empty() ? "" : ", ") + name + line.substr(line.rfind(' '));
     if (counters.empty())
         co_return error{errc::protocol, "output of pg_controldata is not understood",
@@ -126,18 +128,19 @@ task<result<upgrade_notices>> run_pg_upgrade(const upgrade_request& r, std::stri
                                              std::string purpose) {
     const std::string common = " -c ssl=off -c hba_file=" + (r.fresh.data / upgrade_hba).string();
     const unsigned jobs = std::clamp(std::thread::hardware_concurrency(), 1U, jobs_max);
-    std::vector<std::string> words{(r.new_programs / "pg_upgrade").string(),
-                                   "--old-bindir=" + r.old_programs.string(),
-                                   "--new-bindir=" + r.new_programs.string(),
-                                   "--old-datadir=" + r.old.data.string(),
-                                   "--new-datadir=" + r.fresh.data.string(),
-                                   "--socketdir=" + r.sockets.string(),
-                                   "--username=" + r.owner,
-                                   "--old-options=" + isolation_options(r.old) + common,
-                                   "--new-options=" + isolation_options(r.fresh) + common,
-                                   "--jobs=" + std::to_string(jobs),
-                                   "--retain",
-                                   std::move(mode)};
+    std::vector<std::string> words{
+        (r.new_programs / "pg_upgrade").string(),
+        "--old-bindir=" + r.old_programs.string(),
+        "--new-bindir=" + r.new_programs.string(),
+        "--old-datadir=" + r.old.data.string(),
+        "--new-datadir=" + r.fresh.data.string(),
+        "--socketdir=" + r.sockets.string(),
+        "--username=" + r.owner,
+        fmt::format("--old-options={}{}", isolation_options(r.old), common),
+        fmt::format("--new-options={}{}", isolation_options(r.fresh), common),
+        fmt::format("--jobs={}", jobs),
+        "--retain",
+        std::move(mode)};
     process::command what = plain_command(std::move(words));
     what.working_dir = r.fresh.data;
     what.extra_env["PGOPTIONS"] = upgrade_session_options(r.old_version);
@@ -181,7 +184,7 @@ std::vector<std::string> initdb_arguments(const old_properties& old, const fs::p
         "--encoding=" + old.encoding,
         "--lc-collate=" + old.collate,
         "--lc-ctype=" + old.ctype,
-        "--wal-segsize=" + std::to_string(old.wal_segment_size / (1024 * 1024))};
+        fmt::format("--wal-segsize={}", old.wal_segment_size / (1024 * 1024))};
     if (old.provider == 'i') {
         words.emplace_back("--locale-provider=icu");
         words.push_back("--icu-locale=" + old.provider_locale);
@@ -222,8 +225,8 @@ task<result<upgrade_notices>> run_upgrade(upgrade_request request) {
     co_return error{
         errc::corrupt, "the old server was written to while pg_upgrade ran",
         "The new data would be corrupt. Before: " + *before + ". After: " + *after + ".",
-        "Stop whatever connects to the socket in \"" + request.sockets.string() +
-            "\", then run the upgrade again."};
+        fmt::format("Stop whatever connects to the socket in \"{}\", then run the upgrade again.",
+                    request.sockets.string())};
 }
 
 std::string upgrade_step_of(std::string_view line) {
@@ -252,9 +255,8 @@ task<result<std::uint64_t>> put_on_timeline(fs::path new_programs, fs::path plac
     const auto now = co_await read_control_data(new_programs, place, small_program_limit);
     if (!now) co_return now.error();
     if (now->timeline != timeline || now->state != cluster_state_on_disk::shut_down)
-        co_return error{
-            errc::io, "the new data are not on timeline " + std::to_string(timeline),
-            "They are on " + std::to_string(now->timeline) + ", " + to_string(now->state) + "."};
+        co_return error{errc::io, fmt::format("the new data are not on timeline {}", timeline),
+                        fmt::format("They are on {}, {}.", now->timeline, to_string(now->state))};
     co_return now->system_identifier;
 }
 

@@ -67,7 +67,7 @@ using upgrade_notices = std::vector<std::string>;  // pg_upgrade's warnings
 // step. Pure.
 [[nodiscard]] std::string upgrade_step_of(std::string_view line);
 
-// The new data go on on this timeline, which is above theirs. Their system identifier.
+// The new data continue on this timeline, which is above theirs. Their system identifier.
 // Precondition: shut down cleanly.
 [[nodiscard]] task<result<std::uint64_t>> put_on_timeline(std::filesystem::path new_programs,
                                                           std::filesystem::path place,

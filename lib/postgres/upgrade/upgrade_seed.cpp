@@ -1,5 +1,7 @@
 #include "postgres/upgrade/upgrade_seed.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -80,11 +82,11 @@ result<std::vector<fs::path>> all_in_folder(const fs::path& folder) {
     return found;
 }
 
-// A location has a folder for each version: only that of this server is its own.
+// A location has a directory for each version: only that of this server is its own.
 result<std::vector<fs::path>> folders_in_tablespace(const fs::path& location, int version) {
     auto found = all_in_folder(location);
     if (!found) return found;
-    const std::string prefix = "PG_" + std::to_string(version) + "_";
+    const std::string prefix = fmt::format("PG_{}_", version);
     std::erase_if(*found, [&](const fs::path& path) {
         return !path.filename().string().starts_with(prefix);
     });
@@ -111,7 +113,7 @@ public:
             const auto own = folders_in_tablespace(space, *version);
             if (!own) return own.error();
             for (const fs::path& folder : *own) {
-                const std::string name = "pg_tblspc/" + space.filename().string() + "/";
+                const std::string name = fmt::format("pg_tblspc/{}/", space.filename().string());
                 if (auto done = look(folder, name + folder.filename().string()); !done) return done;
             }
         }
@@ -132,7 +134,8 @@ private:
             const std::string own = name_below(name, path.filename().string());
             struct stat seen {};
             if (::lstat(path.c_str(), &seen) != 0)
-                return platform::os_error("could not examine \"" + path.string() + "\"", errno);
+                return platform::os_error(fmt::format("could not examine \"{}\"", path.string()),
+                                          errno);
             if (S_ISDIR(seen.st_mode))
                 if (auto done = look(path, own); !done) return done;
             if (S_ISREG(seen.st_mode) && seen.st_nlink > 1)
@@ -182,7 +185,7 @@ public:
         line(line_of({{"end", true}}));
         out_.close();
         if (out_) return {};
-        return error{errc::io, "could not write file \"" + file_.string() + "\""};
+        return error{errc::io, fmt::format("could not write file \"{}\"", file_.string())};
     }
 
 private:
@@ -190,7 +193,8 @@ private:
         if (auto goes_on = still_in_time(until_); !goes_on) return goes_on;
         struct stat seen {};
         if (::lstat(path.c_str(), &seen) != 0)
-            return platform::os_error("could not examine \"" + path.string() + "\"", errno);
+            return platform::os_error(fmt::format("could not examine \"{}\"", path.string()),
+                                      errno);
         if (S_ISLNK(seen.st_mode) && name.starts_with("pg_tblspc/")) return tablespace(path, name);
         // Other links are no part of a server, as for pg_basebackup.
         if (S_ISDIR(seen.st_mode) || (S_ISLNK(seen.st_mode) && name == "pg_wal"))
@@ -198,8 +202,9 @@ private:
         if (!S_ISREG(seen.st_mode)) return {};
         if (const std::string* old = linked_.name_of(seen)) {
             if (written_at(seen) > stopped_)
-                return error{errc::refused, "\"" + path.string() +
-                                                "\" was written after the old server had stopped"};
+                return error{errc::refused,
+                             fmt::format("\"{}\" was written after the old server had stopped",
+                                         path.string())};
             line(line_of({{"link", name}, {"old", *old}, {"size", seen.st_size}}));
             return {};
         }
@@ -233,7 +238,8 @@ private:
             line(line_of({{"at", at}, {"bytes", piece.size()}, {"sum", crc32c(piece)}}));
             out_ << piece;
         }
-        if (!in || !out_) return error{errc::io, "could not copy file \"" + path.string() + "\""};
+        if (!in || !out_)
+            return error{errc::io, fmt::format("could not copy file \"{}\"", path.string())};
         return {};
     }
 
@@ -297,7 +303,7 @@ result<file_moment> stopped_at(const fs::path& data_directory) {
     const fs::path control = data_directory / "global" / "pg_control";
     struct stat seen {};
     if (::stat(control.c_str(), &seen) == 0) return written_at(seen);
-    return platform::os_error("could not examine \"" + control.string() + "\"", errno);
+    return platform::os_error(fmt::format("could not examine \"{}\"", control.string()), errno);
 }
 
 result<void> write_seed(const fs::path& place, const fs::path& old, file_moment stopped,
@@ -327,7 +333,7 @@ result<void> drop_seed(const fs::path& old) {
 result<seed_head> read_seed_head(const fs::path& old) {
     std::error_code failed;
     if (!fs::exists(old / seed_name, failed) && !failed)
-        return error{errc::refused, "there is no \"" + (old / seed_name).string() + "\""};
+        return error{errc::refused, fmt::format("there is no \"{}\"", (old / seed_name).string())};
     std::ifstream in(old / seed_name, std::ios::binary);
     std::string begin(head_bytes_max, '\0');
     in.read(begin.data(), static_cast<std::streamsize>(begin.size()));
@@ -338,10 +344,13 @@ result<seed_head> read_seed_head(const fs::path& old) {
 result<std::string> read_seed(const fs::path& old, std::uint64_t from) {
     std::ifstream in(old / seed_name, std::ios::binary);
     in.seekg(static_cast<std::streamoff>(from));
-    if (!in) return error{errc::io, "could not read file \"" + (old / seed_name).string() + "\""};
+    if (!in)
+        return error{errc::io,
+                     fmt::format("could not read file \"{}\"", (old / seed_name).string())};
     std::string bytes(answer_bytes, '\0');
     in.read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
-    if (in.bad()) return error{errc::io, "could not read \"" + (old / seed_name).string() + "\""};
+    if (in.bad())
+        return error{errc::io, fmt::format("could not read \"{}\"", (old / seed_name).string())};
     bytes.resize(static_cast<std::size_t>(in.gcount()));
     return bytes;
 }

@@ -1,5 +1,7 @@
 #include "postgres/upgrade/upgrade_server.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <array>
 #include <memory>
@@ -48,7 +50,7 @@ task<result<void>> control_private(private_server server, std::vector<std::strin
     const std::filesystem::path log = server.new_data / private_log_name;
     const std::string purpose = action.front() + " PostgreSQL";
     action.insert(action.begin(), {(server.programs / "pg_ctl").string(), "-w", "-s", "-t",
-                                   std::to_string(private_server_limit.count()), "-D",
+                                   fmt::to_string(private_server_limit.count()), "-D",
                                    server.home.data.string(), "-l", log.string()});
     process::command what(std::move(action));
     what.extra_env = {{"LC_ALL", "C"}};
@@ -82,7 +84,7 @@ std::string isolation_options(const server_home& home) {
     // The file may name the directory in which the data will run, or used to.
     if (!home.configuration.empty())
         options += " -c config_file=" + (home.configuration / "postgresql.conf").string();
-    return options + " -c data_directory=" + home.data.string();
+    return fmt::format("{} -c data_directory={}", options, home.data.string());
 }
 
 std::string upgrade_session_options(int old_version) {
@@ -98,7 +100,7 @@ std::string upgrade_session_options(int old_version) {
 std::string private_server::conninfo(const std::string& database) const {
     postgres::conninfo c;
     c.set("host", sockets.string());
-    c.set("port", std::to_string(trial_port));
+    c.set("port", fmt::to_string(trial_port));
     c.set("user", owner);
     c.set("dbname", database);
     c.set("options", upgrade_session_options(old_version));
@@ -106,16 +108,17 @@ std::string private_server::conninfo(const std::string& database) const {
 }
 
 task<result<void>> start_for_upgrade(private_server server, std::string more_options) {
-    std::string arguments = "-b -c ssl=off -c max_slot_wal_keep_size=-1 -c hba_file=" +
-                            (server.new_data / upgrade_hba).string() + " " + more_options;
+    std::string arguments =
+        fmt::format("-b -c ssl=off -c max_slot_wal_keep_size=-1 -c hba_file={} {}",
+                    (server.new_data / upgrade_hba).string(), more_options);
     co_return co_await start_as_configured(std::move(server), std::move(arguments));
 }
 
 task<result<void>> start_as_configured(private_server server, std::string arguments) {
-    arguments += " " + isolation_options(server.home) + " -c port=" + std::to_string(trial_port) +
-                 " -c listen_addresses= -c unix_socket_permissions=0700 -c log_line_prefix="
-                 " -c log_min_messages=warning -c unix_socket_directories=" +
-                 shell_word(server.sockets.string());
+    arguments += fmt::format(
+        " {} -c port={} -c listen_addresses= -c unix_socket_permissions=0700 -c log_line_prefix= "
+        "-c log_min_messages=warning -c unix_socket_directories={}",
+        isolation_options(server.home), trial_port, shell_word(server.sockets.string()));
     std::vector<std::string> action{"start", "-o", std::move(arguments)};
     co_return co_await control_private(std::move(server), std::move(action));
 }

@@ -1,5 +1,7 @@
 #include "postgres/upgrade/upgrade_subscriptions.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <utility>
 
 #include "postgres/client/connection.hpp"
@@ -75,8 +77,9 @@ task<result<void>> read_scripts(const private_server& old,
         const auto copying = co_await query_private(old, database, unsynchronized);
         if (!copying) co_return copying.error();
         if (!copying->empty())
-            co_return error{errc::refused, "subscription " + copying->text(0, "name") +
-                                               " has not finished its initial copy"};
+            co_return error{errc::refused,
+                            fmt::format("subscription {} has not finished its initial copy",
+                                        copying->text(0, "name"))};
         const auto added = co_await add_script(old, database, subscriptions, scripts);
         if (!added) co_return added;
     }
@@ -105,9 +108,10 @@ task<result<void>> restore_subscriptions(private_server fresh,
     for (const subscription_script& script : scripts) {
         const auto ran = co_await query_private(fresh, script.database, script.sql);
         if (ran) continue;
-        done = error{errc::postgres,
-                     "could not restore the subscriptions of database \"" + script.database + "\"",
-                     ran.error().message + ": " + ran.error().detail};
+        done = error{
+            errc::postgres,
+            fmt::format("could not restore the subscriptions of database \"{}\"", script.database),
+            fmt::format("{}: {}", ran.error().message, ran.error().detail)};
         break;
     }
     const auto stopped = co_await stop_private(fresh);

@@ -1,5 +1,7 @@
 #include "postgres/upgrade/upgrade_trial.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <memory>
 #include <system_error>
 #include <utility>
@@ -61,9 +63,10 @@ result<void> make_trial_room(const trial_request& r, const clone_source& source)
     if (source.bytes == 0)
         return error{errc::refused, "the size of the server is not known in time"};
     if (room.available < room_for_trial(bytes))
-        return error{errc::refused, "there is no room for a copy beside the data directory",
-                     "It needs " + rounded_size(room_for_trial(bytes)) + ", and " +
-                         rounded_size(room.available) + " are free."};
+        return error{
+            errc::refused, "there is no room for a copy beside the data directory",
+            fmt::format("It needs {}, and {} are free.", rounded_size(room_for_trial(bytes)),
+                        rounded_size(room.available))};
     return make_trial_place(r.place, r.data_directory);
 }
 
@@ -109,7 +112,7 @@ task<result<void>> order_trial_server(fs::path programs, trial_place place, fs::
                                    "-w",
                                    "-s",
                                    "-t",
-                                   std::to_string(trial_server_limit.count()),
+                                   fmt::to_string(trial_server_limit.count()),
                                    "-D",
                                    data.string(),
                                    "-l",
@@ -134,8 +137,7 @@ task<result<void>> copy_for_trial(const trial_request& r, clone_source source, b
     options.rate_max = trial_rate_max;
     options.on_progress = [say = r.on_step](std::uint64_t done, std::uint64_t total,
                                             const std::string&) {
-        if (say && total > 0)
-            say("copies the server: " + std::to_string(100 * done / total) + " %");
+        if (say && total > 0) say(fmt::format("copies the server: {} %", 100 * done / total));
     };
     copy_target to;
     to.place = r.place.old();
@@ -272,8 +274,8 @@ task<result<void>> in_trial_place(trial_request request, task<result<void>> work
     if (ended && watch->full) co_return trial_fills_disk();
     if (ended) co_return tried;
     error left = ended.error();
-    left.detail = "The copy is left in \"" + request.place.root.string() + "\": " + left.message +
-                  ". " + left.detail;
+    left.detail = fmt::format("The copy is left in \"{}\": {}. {}", request.place.root.string(),
+                              left.message, left.detail);
     left.message = "could not remove the copy on which the upgrade was tried";
     left.hint = "repld removes it when it starts again.";
     co_return left;

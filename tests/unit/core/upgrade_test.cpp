@@ -3,6 +3,7 @@
 #include "catch.hpp"
 #include "core/restored.hpp"
 #include "lone_node.hpp"
+#include "operation/machine.hpp"
 #include "scripted.hpp"
 
 using namespace repld;
@@ -83,6 +84,17 @@ TEST_CASE("upgrade: after a change of the clock the times of files tell nothing"
     CHECK_FALSE(clock_was_set(1000s, 1000s + 50ms));  // as a time service corrects it
     CHECK(clock_was_set(1000s, 1001s));
     CHECK(clock_was_set(1000s, 999s));
+}
+
+TEST_CASE("upgrade: the old data are never started after the new") {
+    // The daemon dies right after the start of the new server, and its successor reads the journal.
+    const auto violated = [] {
+        using operation::phase;
+        const operation::plan plan{{phase::replacing, phase::serving}, {phase::replacing}};
+        return operation::machine::resume(plan, phase::serving).next().is ==
+               operation::action::type::undo;
+    };
+    CHECK(holds_and_is_needed(rule::old_data_rest, violated));
 }
 
 TEST_CASE("upgrade: nobody with the old data leads again") {

@@ -7,7 +7,7 @@
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
 #include "platform/files.hpp"
-#include "postgres/upgrade/column_options.hpp"
+#include "postgres/upgrade/single_user.hpp"
 #include "postgres/upgrade/upgrade_data.hpp"
 #include "process/runner.hpp"
 
