@@ -12,6 +12,7 @@
 #include "operations/upgrade/upgrade_journal.hpp"
 #include "postgres/upgrade/upgrade_run.hpp"
 #include "postgres/upgrade/upgrade_seed.hpp"
+#include "postgres/upgrade/upgrade_subscriptions.hpp"
 
 namespace repld {
 

@@ -32,7 +32,7 @@ constexpr std::string_view own_hba = "local all all trust\n";
 constexpr std::string_view placeholder = "1\t0/0\trepld: reserved\n";
 
 // Not the name of a clone's staging directory, which is removed at startup.
-fs::path staged_wal(const fs::path& target) {
+fs::path staged_upgrade_wal(const fs::path& target) {
     if (stays_in_place(target)) return target / "repld-clone.upgrade";
     return target.string() + ".repld-upgrade";
 }
@@ -122,7 +122,7 @@ fs::path free_old_place(const fs::path& data_directory, int version) {
 
 result<std::optional<linked_dir>> plan_upgrade_wal(const fs::path& data_directory) {
     auto wal = plan_linked_wal(data_directory);
-    if (wal && wal->has_value()) (*wal)->staged = staged_wal((*wal)->target);
+    if (wal && wal->has_value()) (*wal)->staged = staged_upgrade_wal((*wal)->target);
     return wal;
 }
 
@@ -201,7 +201,7 @@ result<void> drop_new_data(const fs::path& old, const fs::path& place, int versi
     // If the link dangles, its disk is away with everything that was staged there.
     if (fs::is_symlink(old / "pg_wal", failed))
         if (const fs::path target = fs::canonical(old / "pg_wal", failed); !failed)
-            if (auto gone = remove_tree(staged_wal(target)); !gone) return gone;
+            if (auto gone = remove_tree(staged_upgrade_wal(target)); !gone) return gone;
     return remove_tree(place);
 }
 
