@@ -229,8 +229,8 @@ TEST_CASE("compat: an upgrade of a released commit is undone or continued as its
         CHECK(json::parse(encode(*journal)) == stored);
         std::set<std::string> names;
         auto machine = operation::machine::resume(table.plan(), journal->phase);
-        for (using type = operation::action::type; machine.next().is != type::stop;
-             machine.succeeded()) {
+        using type = operation::action::type;
+        for (; machine.next().is != type::stop; machine.succeeded()) {
             if (machine.next().is == type::run)
                 names.insert(table.forward[machine.next().index].name);
             if (machine.next().is == type::undo)
