@@ -51,13 +51,6 @@ COMMAND("wal close", api_close_wal, member, in_cluster, leader, 75s)
 COMMAND("server facts", api_server_facts, people, in_cluster, here)
 COMMAND("standby switchover", api_switchover, people, led, leader, 24h, settle_switchover)
 
-// operations/upgrade
-COMMAND("cluster upgrade", api_upgrade, people, led, leader, 70s)
-COMMAND("upgrade facts", api_upgrade_facts, member, in_cluster, here)
-COMMAND("upgrade old-data", api_old_data, member, in_cluster, here)
-COMMAND("upgrade seed", api_upgrade_seed, member, in_cluster, here)
-COMMAND("upgrade trial", api_upgrade_trial, member, in_cluster, here)
-
 // poolers
 COMMAND("poolers pause", api_pause_poolers, member, in_cluster, here, 65s)
 COMMAND("poolers prepare", api_prepare_poolers, member, in_cluster, here)

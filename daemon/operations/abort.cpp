@@ -2,7 +2,6 @@
 #include "commands/table.hpp"
 #include "core/upgrade.hpp"
 #include "operations/switchover/planned_command.hpp"
-#include "operations/upgrade/upgrade_trial.hpp"
 #include "platform/boottime.hpp"
 #include "runtime/node_parts.hpp"
 #include "services/limits.hpp"
@@ -82,7 +81,7 @@ task<json> api_abort(node_parts& here, command_call call) {
     if (operation.is_null() && !unbegun.empty())
         co_return answer_unbegun(here, unbegun, by, dry_run);
     if (operation.is_null() && !dry_run) {
-        const bool ended = co_await end_measure(here);
+        const bool ended = co_await here.trial.cancel_measurement();
         if (ended)
             co_return answer({{"operation", nullptr},
                               {"aborted", true},

@@ -31,7 +31,7 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
     context.enter_version = [this]() -> task<result<void>> {
         const bool upgraded = state() != nullptr && state()->upgraded;
         if (!upgraded) co_return result<void>();
-        co_return co_await move_standby(*this, state()->upgraded->version);
+        co_return co_await move_standby(services, state()->upgraded->version);
     };
     context.archive_the_rest = [this](duration limit) { return archive->finish(limit); };
     return context;

@@ -5,6 +5,7 @@
 #include "membership/settings.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/restore/restore_host.hpp"
+#include "operations/upgrade/upgrade_command.hpp"
 #include "status/http.hpp"
 #include "status/status_exchange.hpp"
 
@@ -37,13 +38,14 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
                 files.soon();  // people are told at once
                 publish_status(*this);
             }),
-      upgrade(*this),
-      after_upgrade(*this),
-      trial(*this),
+      upgrade(upgrading),
+      after_upgrade(upgrading),
+      trial(services),
       late_pauses(*this, [this](nonce work) { return needs_pause(work); }) {
     health.add_source([this] { return host_troubles(); });
     add_untyped_commands(commands, *this);
     add_settings_command(commands, *this);
+    add_upgrade_commands(commands, upgrading, upgrade, trial);
     add_doctor_commands(commands, {services, proofs, slots, inquiry, rooms, *this});
     if (!server) return;
     maintenance_context context{services.cluster, services.peers, *services.server, services.host,
@@ -78,7 +80,7 @@ void node_parts::start_loops() {
     run(poolers.run());
     maintenance->start();
     run(inquiry.run());
-    run(upgrade.finish());
+    run(upgrade.recover());
     run(after_upgrade.run());
     run(late_pauses.run());
     run(trial.sweep());

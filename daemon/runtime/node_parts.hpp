@@ -15,7 +15,7 @@
 #include "operations/switchover/planned.hpp"
 #include "operations/upgrade/major_upgrade.hpp"
 #include "operations/upgrade/standby_upgrade.hpp"
-#include "operations/upgrade/trial_host.hpp"
+#include "operations/upgrade/upgrade_trial.hpp"
 #include "operations/work_pause_watch.hpp"
 #include "poolers/pooler_keeper.hpp"
 #include "probes/client_network.hpp"
@@ -77,9 +77,10 @@ public:
     listener listening;
     file_watch files;
     login_watch login;
+    const upgrade_context upgrading{services, operations, *this, upgrade_programs};
     major_upgrade upgrade;
     standby_upgrade after_upgrade;
-    trial_host trial;
+    upgrade_trials trial;
     work_pause_watch late_pauses;
 };
 

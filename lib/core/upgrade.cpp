@@ -1,7 +1,5 @@
 #include "core/upgrade.hpp"
 
-#include "core/rules.hpp"
-
 namespace repld {
 
 namespace {
@@ -12,22 +10,6 @@ constexpr std::uint64_t trial_extra = std::uint64_t{512} << 20U;
 constexpr std::uint64_t left_to_server = std::uint64_t{256} << 20U;
 
 }  // namespace
-
-// With links both directories have the same files. A server of the new data changes them in ways
-// that the old one's WAL knows nothing of.
-upgrade_exit exit_of(upgrade_step reached) {
-    switch (reached) {
-        case upgrade_step::preparing: return upgrade_exit::forget_new;
-        case upgrade_step::replacing: return upgrade_exit::old_serves;
-        case upgrade_step::serving: break;
-    }
-    return in_force(rule::old_data_rest) ? upgrade_exit::new_serves : upgrade_exit::old_serves;
-}
-
-upgrade_undoing judge_undoing(upgrade_step reached, bool given_up) {
-    if (exit_of(reached) == upgrade_exit::new_serves) return upgrade_undoing::too_late;
-    return given_up ? upgrade_undoing::given_up : upgrade_undoing::possible;
-}
 
 // A switchover is possible before the upgrade pauses the cluster, and as soon as the new server
 // serves. The person means the switchover then.

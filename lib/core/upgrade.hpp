@@ -1,6 +1,5 @@
-// The major upgrade of PostgreSQL (R40): how far it has come on the primary's host, which of the
-// two data directories may serve after a failure or a death of any part, and which standby may go
-// on with its own files. Pure.
+// Decisions of the major upgrade of PostgreSQL (R40): what `cluster abort` means, whether a trial
+// has room, and which standby may keep its own files. Pure.
 #pragma once
 
 #include <cstdint>
@@ -10,27 +9,6 @@
 #include "core/types.hpp"
 
 namespace repld {
-
-// Each step is on disk before its work begins.
-enum class upgrade_step {
-    preparing,  // the new data grow beside the old, which serve
-    replacing,  // the cluster is paused and the old server stopped; pg_upgrade links the files
-    serving     // the new data have won: a server may have run on them
-};
-
-enum class upgrade_exit {
-    forget_new,  // the old server has run all the time
-    old_serves,  // the new data are removed, and the old server starts again
-    new_serves   // the missing steps are done; the old data are never started again
-};
-
-// The way to go on after an upgrade that ended at this step, for any reason.
-[[nodiscard]] upgrade_exit exit_of(upgrade_step reached);
-
-// Whether a person can still undo the upgrade. `given_up`: it failed and could not be undone, and
-// only the next daemon goes on.
-enum class upgrade_undoing { possible, too_late, given_up };
-[[nodiscard]] upgrade_undoing judge_undoing(upgrade_step reached, bool given_up);
 
 // `cluster abort` does not say what it means.
 struct abort_view {

@@ -1,5 +1,7 @@
 #include "operations/upgrade/new_home.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <array>
 #include <utility>
@@ -12,7 +14,7 @@
 #include "postgres/format/debian_cluster.hpp"
 #include "postgres/format/programs.hpp"
 #include "postgres/upgrade/upgrade_conf.hpp"
-#include "runtime/local_node.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
@@ -41,12 +43,12 @@ bool names_version(const std::string& value, int version) {
 }
 
 error not_derived(const std::string& key, const std::string& value, int to) {
-    return {
-        errc::configuration,
-        "cannot tell the value for PostgreSQL " + std::to_string(to) + " from \"" + value + "\"",
-        "It does not name the version as packages do.",
-        "Set postgres.upgrade.to: " + std::to_string(to) + " and postgres.upgrade." + key +
-            " in repld.yaml of this host, and restart repld."};
+    return {errc::configuration,
+            fmt::format("cannot tell the value for PostgreSQL {} from \"{}\"", to, value),
+            "It does not name the version as packages do.",
+            fmt::format("Set postgres.upgrade.to: {} and postgres.upgrade.{} in repld.yaml of this "
+                        "host, and restart repld.",
+                        to, key)};
 }
 
 // The value that the owner gave, else the present value with the other version's number.
@@ -106,13 +108,13 @@ result<void> check_unit(const config::host_config& c, const new_home& home) {
     const api::unit_facts fresh = units_of(home.now.data, next.text);
     if (fresh.server.empty())
         return error{errc::refused, "there is no unit " + next.text, "",
-                     "Install the server package of PostgreSQL " + std::to_string(to) + "."};
+                     fmt::format("Install the server package of PostgreSQL {}.", to)};
     if (old.start_check && !fresh.start_check)
         return error{errc::refused, next.text + " does not ask repld before it starts PostgreSQL",
                      unit + " does.", "Install the drop-in for it, too: see systemd/README.md."};
     if (old.names_data && !fresh.names_data)
         return error{errc::refused,
-                     next.text + " does not start \"" + home.now.data.string() + "\"",
+                     fmt::format("{} does not start \"{}\"", next.text, home.now.data.string()),
                      "The unit names another data directory.",
                      "Set PGDATA in a drop-in, or postgres.upgrade.data_directory in repld.yaml."};
     return {};
@@ -142,17 +144,17 @@ result<new_home> look_for_home(const config::host_config& c, int to) {
 }
 
 // Empty if no copy is made: a configuration that is there already is used as it is.
-task<result<std::vector<postgres::unknown_setting>>> left_out_of_copy(local_node& here,
+task<result<std::vector<postgres::unknown_setting>>> left_out_of_copy(const node_services& node,
                                                                       new_home home) {
     std::function<result<bool>()> look = [home] {
         std::error_code failed;
         return result<bool>(home.now.configuration != home.before.configuration &&
                             !fs::exists(home.now.configuration, failed));
     };
-    const auto copied = co_await here.disk.run(std::move(look), move_limit);
+    const auto copied = co_await node.host.disk.run(std::move(look), move_limit);
     if (!copied) co_return copied.error();
     if (!*copied) co_return std::vector<postgres::unknown_setting>();
-    auto places = here.program_places(home.values.version);
+    auto places = node.server->program_places(home.values.version);
     co_return co_await unknown_in_old(std::move(places), std::move(home), move_limit);
 }
 
@@ -188,8 +190,9 @@ result<new_home> derive_home(const config::postgres_section& p, const fs::path& 
     if (configuration.empty() || names_version(configuration.string(), to)) return home;
     version_form folder = config::for_version(configuration.string(), from, to);
     if (folder.is != version_form::meaning::known)
-        return error{errc::refused, "its configuration lies in \"" + configuration.string() +
-                                        "\", which is for both versions"};
+        return error{errc::refused,
+                     fmt::format("its configuration lies in \"{}\", which is for both versions",
+                                 configuration.string())};
     // Debian's tools delete the data that a configuration names, also when they remove the package
     // of its version. An interrupted attempt may have reached the new place.
     const bool stays = place.empty() && home.now.data == p.data_directory &&
@@ -197,57 +200,61 @@ result<new_home> derive_home(const config::postgres_section& p, const fs::path& 
     if (stays)
         return error{
             errc::refused,
-            "the configurations of both versions would name \"" + p.data_directory.string() + "\"",
+            fmt::format("the configurations of both versions would name \"{}\"",
+                        p.data_directory.string()),
             "With the old one pg_dropcluster would delete the new data.",
-            "Set postgres.upgrade.to: " + std::to_string(to) +
-                " and another folder as postgres.upgrade.data_directory in repld.yaml of "
-                "this host, and restart repld."};
+            fmt::format(
+                "Set postgres.upgrade.to: {} and another folder as postgres.upgrade.data_directory "
+                "in repld.yaml of this host, and restart repld.",
+                to)};
     home.now.configuration = std::move(folder.text);
     return home;
 }
 
-task<result<new_home>> find_home(local_node& here, int to) {
-    std::function<result<new_home>()> look = [c = here.config, to] { return look_for_home(c, to); };
-    auto home = co_await here.disk.run(std::move(look), home_limit);
+task<result<new_home>> find_home(host_service& host, int to) {
+    std::function<result<new_home>()> look = [c = host.config, to] { return look_for_home(c, to); };
+    auto home = co_await host.disk.run(std::move(look), home_limit);
     if (!home || !home->is_another()) co_return home;
-    config::postgres_section later = *here.config.postgres;
+    config::postgres_section later = *host.config.postgres;
     config::put_upgraded(later, home->values);
-    host_question q = question_for(here.config, later.data_directory, later.service, "");
+    host_question q = question_for(host.config, later.data_directory, later.service, "");
     const auto tested = co_await test_service_commands(std::move(q), sudo_limit);
     for (const api::service_command_facts& one : tested)
         if (!one.ok)
-            co_return error{errc::refused, "\"" + one.command + "\": " + one.finding,
-                            "It takes the place of postgres.service." + one.action + " of today.",
-                            "Add a rule for it to /etc/sudoers.d/repld, or name another command in "
-                            "postgres.upgrade." +
-                                one.action + "."};
+            co_return error{
+                errc::refused, fmt::format("\"{}\": {}", one.command, one.finding),
+                fmt::format("It takes the place of postgres.service.{} of today.", one.action),
+                fmt::format("Add a rule for it to /etc/sudoers.d/repld, or name another command in "
+                            "postgres.upgrade.{}.",
+                            one.action)};
     co_return home;
 }
 
-task<result<void>> enter_home(local_node& here, new_home home, std::function<result<void>()> move) {
-    auto& server = here.server->server();
+task<result<void>> enter_home(const node_services& node, new_home home,
+                              std::function<result<void>()> move) {
+    auto& server = node.server->instance();
     if (!home.is_another()) co_return co_await server.on_disk(std::move(move), move_limit);
     // While the data are in their old place, the note has no effect (upgraded_values.hpp).
-    std::function<result<void>()> note = [state = here.config.paths.state, values = home.values] {
+    std::function<result<void>()> note = [state = node.host.config.paths.state,
+                                          values = home.values] {
         return config::note_upgraded(state, values);
     };
     auto done = co_await server.on_disk(std::move(note), move_limit);
     if (done) done = co_await server.on_disk(std::move(move), move_limit);
     if (!done) co_return done;
-    here.use_upgraded(home.values);
+    node.server->use_upgraded(home.values);
     // Its unit would fail at every boot, since its data directory is gone.
     std::function<result<void>()> retire = [home] {
         if (home.before.configuration == home.now.configuration) return result<void>();
         return postgres::disable_debian_autostart(home.before.configuration);
     };
     const auto retired = co_await server.on_disk(std::move(retire), move_limit);
-    if (!retired) here.log.warning(to_string(retired.error()));
+    if (!retired) node.events.log.warning(to_string(retired.error()));
     for (const config::upgraded_value& each : home.values.list)
         if (each.before != each.now)
-            here.log.info("\"" + each.now +
-                          "\" counts from now on; write it into repld.yaml "
-                          "in place of \"" +
-                          each.before + "\"");
+            node.events.log.info(fmt::format(
+                "\"{}\" counts from now on; write it into repld.yaml in place of \"{}\"", each.now,
+                each.before));
     co_return done;
 }
 
@@ -282,17 +289,17 @@ result<void> bring_home(const config::host_config& c, const new_home& home,
     return move();
 }
 
-task<result<void>> return_home(local_node& here, new_home home,
+task<result<void>> return_home(const node_services& node, new_home home,
                                std::function<result<void>()> move) {
-    std::function<result<void>()> back = [c = here.config, home, move = std::move(move)] {
+    std::function<result<void>()> back = [c = node.host.config, home, move = std::move(move)] {
         return bring_home(c, home, move);
     };
-    const auto done = co_await here.server->server().on_disk(std::move(back), move_limit);
+    const auto done = co_await node.server->instance().on_disk(std::move(back), move_limit);
     if (!done) co_return done;
     // A server may run where nothing has changed.
-    const config::postgres_section before = before_upgrade(*here.config.postgres, home);
-    if (recorded_values(before) != recorded_values(*here.config.postgres))
-        here.use_upgraded(reversed(home.values));
+    const config::postgres_section before = before_upgrade(*node.host.config.postgres, home);
+    if (recorded_values(before) != recorded_values(*node.host.config.postgres))
+        node.server->use_upgraded(reversed(home.values));
     co_return done;
 }
 
@@ -304,12 +311,12 @@ task<result<std::vector<postgres::unknown_setting>>> unknown_in_old(std::vector<
     co_return co_await postgres::find_unknown_settings(*programs, home.before, limit);
 }
 
-task<result<void>> move_standby(local_node& here, int to) {
-    const auto found = co_await find_home(here, to);
+task<result<void>> move_standby(const node_services& node, int to) {
+    const auto found = co_await find_home(node.host, to);
     if (!found) co_return found.error();
     const new_home& home = *found;
     if (!home.is_another()) co_return result<void>();
-    const auto unknown = co_await left_out_of_copy(here, home);
+    const auto unknown = co_await left_out_of_copy(node, home);
     if (!unknown) co_return unknown.error();
     std::function<result<void>()> move = [home, unknown = *unknown]() -> result<void> {
         const auto names =
@@ -320,7 +327,7 @@ task<result<void>> move_standby(local_node& here, int to) {
         done = postgres::rename_in_data(home.before.data, names);
         return done ? postgres::move_home(home.before, home.now) : done;
     };
-    co_return co_await enter_home(here, home, std::move(move));
+    co_return co_await enter_home(node, home, std::move(move));
 }
 
 }  // namespace repld

@@ -14,7 +14,8 @@
 
 namespace repld {
 
-class local_node;
+class host_service;
+struct node_services;
 
 struct new_home {
     int from = 0;  // major version
@@ -35,12 +36,12 @@ struct new_home {
 
 // The new home of this host. Its place is free, and its unit starts the server. Changes nothing.
 // Errors: those of derive_home() and postgres::check_home(), io, timed_out.
-[[nodiscard]] task<result<new_home>> find_home(local_node& here, int to);
+[[nodiscard]] task<result<new_home>> find_home(host_service& host, int to);
 
 // Once `move` has brought the data there, this daemon, its successors and its guard look for the
 // server in its new home. Precondition: no server runs here. Errors: those of `move`, io,
 // timed_out.
-[[nodiscard]] task<result<void>> enter_home(local_node& here, new_home home,
+[[nodiscard]] task<result<void>> enter_home(const node_services& node, new_home home,
                                             std::function<result<void>()> move);
 
 // Notes the present values on disk, before the old data are set aside. Until the new data are in
@@ -56,7 +57,7 @@ struct new_home {
 
 // The reverse of enter_home(): once `move` has brought the old data back, they are looked for in
 // their home of before. Precondition and errors: as there.
-[[nodiscard]] task<result<void>> return_home(local_node& here, new_home home,
+[[nodiscard]] task<result<void>> return_home(const node_services& node, new_home home,
                                              std::function<result<void>()> move);
 
 // The settings that are left out of a copy of the old configuration. `places`: of the new programs.
@@ -68,6 +69,6 @@ struct new_home {
 // Moves a standby's data to the home of another version, right before a copy of that version
 // takes their place. Precondition and errors: as above, and those of find_home() and
 // unknown_in_old().
-[[nodiscard]] task<result<void>> move_standby(local_node& here, int to);
+[[nodiscard]] task<result<void>> move_standby(const node_services& node, int to);
 
 }  // namespace repld

@@ -12,10 +12,11 @@
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/clone/clone_config.hpp"
-#include "postgres/datadir/clone_place.hpp"
+#include "postgres/clone/staging.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/upgrade/upgrade_conf.hpp"
-#include "postgres/upgrade/upgrade_wal.hpp"
+#include "postgres/upgrade/upgrade_data.hpp"
 
 namespace repld::postgres {
 namespace {

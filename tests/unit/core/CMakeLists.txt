@@ -52,6 +52,7 @@ add_executable(unit_core
   upstream_test.cpp
   cascade_test.cpp
   hex_test.cpp
+  ../../../lib/operation/machine.cpp  # here its rule can be switched off
 )
 target_link_libraries(unit_core PRIVATE repld_sim_engine repld_core_switches repld_catch repld_options)
 target_precompile_headers(unit_core PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/../catch.hpp)

@@ -46,5 +46,6 @@ repld_unit(daemon
   unknown_notice_test.cpp
   unwritten_events_test.cpp
   upgrade_checks_test.cpp
+  upgrade_steps_test.cpp
   witness_folder_test.cpp
   ../net/authority.cpp ../../compat/files_test.cpp ../../compat/messages_test.cpp)

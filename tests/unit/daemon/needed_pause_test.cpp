@@ -79,8 +79,8 @@ TEST_CASE("R34 an upgrade under way needs its pause, and one that cannot be read
     CHECK_FALSE(host.needs(7));
     upgrade_journal journal;
     journal.home.values.version = 17;
-    journal.work = 7;
-    REQUIRE(write_journal(host.state(), journal));
+    journal.pause = 7;
+    std::ofstream(host.state() / "upgrade.json") << encode(journal);
     host.restart_upgrade();
     CHECK(host.needs(7));
     CHECK_FALSE(host.needs(8));
