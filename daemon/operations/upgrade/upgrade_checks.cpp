@@ -107,7 +107,8 @@ private:
                    "physical replication slots are lost", "Make them again after the upgrade.");
         if (old.archives)
             add("archive", check_verdict::warning, "backups of the old version cannot be continued",
-                R"(Make a new one right after the upgrade; with pgBackRest after "stanza-upgrade".)");
+                "Make a new one right after the upgrade; with pgBackRest after "
+                "\"stanza-upgrade\".");
     }
 
     void host(const member& m, const result<api::upgrade_host_facts>& answer) {
