@@ -1,6 +1,7 @@
 // `replctl cluster dsn`: connection strings with which applications find the primary or a standby.
 #include <memory>
 
+#include "api/addresses.hpp"
 #include "client_strings.hpp"
 #include "commands.hpp"
 #include "postgres/client/conninfo.hpp"
@@ -15,27 +16,28 @@ struct dsn_options {
 
 // The nodes' addresses in the client network, by name. Empty if there is no such network, or if the
 // daemon is too old to know the request.
-json client_network(const session& s) {
+api::client_addresses client_network(const session& s) {
     const auto host = load_host_settings(s.config_file);
-    if (!host) return json::object();
-    const auto answer = ask_local(*host, {"cluster addresses"}, {reading_limit}, {});
-    return answer && answer->result.is_object() ? answer->result : json::object();
+    if (!host) return {};
+    const auto answer =
+        ask_local(*host, to_request(api::client_addresses_request()), {reading_limit}, {});
+    return answer ? read_result<api::client_addresses>(*answer) : api::client_addresses();
 }
 
 // From the client network, or else from postgres.conninfo of each data node. Role, database and
 // secrets in that are repld's own.
-std::vector<server_address> addresses_in(const session& s, const json& result) {
-    const json clients = client_network(s);
+std::vector<server_address> addresses_in(const session& s, const api::cluster_report& report) {
+    const api::client_addresses clients = client_network(s);
     std::vector<server_address> found;
-    for (const auto& node : array_of(result, "nodes")) {
-        const std::string text = text_of(node, "conninfo");
+    for (const api::member_report& node : report.nodes) {
+        const std::string text = node.conninfo.value_or("");
         if (text.empty()) continue;  // a witness
         const auto theirs = postgres::conninfo::parse(text);
         std::string host;
         if (theirs) host = theirs->get("host").value_or(theirs->get("hostaddr").value_or(""));
-        const std::string name = text_of(node, "name");
-        if (clients.contains(name) && clients[name].is_string())
-            host = clients[name].get<std::string>();
+        const std::string& name = node.name;
+        if (clients.contains(name) && clients.at(name))
+            host = *clients.at(name);
         else if (clients.contains(name))
             s.out.warning("using the replication address of " + name +
                           ": it does not answer, or does not listen on the client network");
@@ -50,9 +52,11 @@ std::vector<server_address> addresses_in(const session& s, const json& result) {
 }
 
 exit_code run_dsn(session& s, const dsn_options& options) {
-    auto [code, answer] = ask(s, {"cluster show"}, {reading_limit});
+    auto [code, answer] = ask(s, to_request(api::show_request()), {reading_limit});
     if (!answer) return code;
-    const client_target target{addresses_in(s, answer->result), options.database, options.user};
+    const client_target target{
+        addresses_in(s, decode_printable<api::cluster_report>(answer->result)), options.database,
+        options.user};
     if (target.servers.empty()) {
         s.out.fail({errc::refused, "the cluster has no server that clients could reach"});
         return exit_code::refused;

@@ -1,8 +1,11 @@
 // `replctl cluster event`: the events, newest first.
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <cstdint>
 #include <memory>
 
+#include "api/events.hpp"
 #include "commands.hpp"
 #include "follow.hpp"
 
@@ -24,10 +27,10 @@ struct event_options {
     std::string event;
 };
 
-std::vector<cell> csv_row(const json& event) {
-    return {text_of(event, "id"),        text_of(event, "time"),  text_of(event, "node_id"),
-            text_of(event, "node_name"), text_of(event, "event"), csv_text_of(event, "successful"),
-            text_of(event, "details")};
+std::vector<cell> csv_row(const api::event_entry& e) {
+    return {
+        e.id ? fmt::to_string(*e.id) : "", e.time,   fmt::to_string(e.node), e.node_name, e.event,
+        e.successful ? "t" : "f",          e.details};
 }
 
 // The member names of the JSON form.
@@ -43,14 +46,12 @@ table event_table(const session& s, const json& result) {
     table rows(
         csv ? csv_names()
             : std::vector<std::string>{"Node ID", "Name", "Event", "OK", "Timestamp", "Details"});
-    for (const auto& event : array_of(result, "events")) {
-        const std::string mark = csv_text_of(event, "successful");
+    for (const api::event_entry& e : decode_printable<api::events_response>(result).events) {
         if (csv) {
-            rows.add(csv_row(event));
+            rows.add(csv_row(e));
         } else {
-            rows.add({text_of(event, "node_id"), text_of(event, "node_name"),
-                      text_of(event, "event"), cell(mark, mark == "f" ? tint::bad : tint::none),
-                      text_of(event, "time"), text_of(event, "details")});
+            rows.add({fmt::to_string(e.node), e.node_name, e.event,
+                      e.successful ? cell("t") : cell("f", tint::bad), e.time, e.details});
         }
     }
     return rows;
@@ -69,15 +70,13 @@ std::string objection(const event_options& options) {
     return {};
 }
 
-request question_of(const event_options& options) {
-    request question{"cluster event"};
-    question.args = {{"limit", options.limit}, {"all", options.all}};
-    if (!options.node_name.empty()) question.args["node_name"] = options.node_name;
-    if (options.node_id != 0) question.args["node_id"] = options.node_id;
-    if (!options.event.empty()) question.args["event"] = options.event;
-    if (options.all || options.limit > page_least) question.args["pages"] = true;
-    // They have no id yet, and would come again with one.
-    if (!options.follow) question.args["unwritten"] = true;
+api::events_request question_of(const event_options& options) {
+    api::events_request question{static_cast<int>(options.limit), options.all};
+    if (!options.node_name.empty()) question.node_name = options.node_name;
+    if (options.node_id != 0) question.node = options.node_id;
+    if (!options.event.empty()) question.event = options.event;
+    question.pages = options.all || options.limit > page_least;
+    question.unwritten = !options.follow;  // they have no id yet, and would come again with one
     return question;
 }
 
@@ -85,25 +84,25 @@ request question_of(const event_options& options) {
 std::string event_line(const session& s, const json& event) {
     if (s.out.format == output_format::as_json)
         return event.dump(-1, ' ', false, json::error_handler_t::replace) + "\n";
+    const auto e = decode_printable<api::event_entry>(event);
     if (s.out.format == output_format::as_csv) {
         std::string line;
-        for (const auto& field : csv_row(event))
+        for (const auto& field : csv_row(e))
             line += (line.empty() ? "" : ",") + csv_field(field.text);
         return line + "\n";
     }
-    const bool failed = bool_of(event, "successful") == false;
-    return text_of(event, "time") + "  " + text_of(event, "node_name") + "  " +
-           tinted(text_of(event, "event") + (failed ? " FAILED" : ""),
-                  failed ? tint::bad : tint::none, s.out.stdout_colours) +
-           "  " + text_of(event, "details") + "\n";
+    return fmt::format("{}  {}  {}  {}\n", e.time, e.node_name,
+                       tinted(e.event + (e.successful ? "" : " FAILED"),
+                              e.successful ? tint::none : tint::bad, s.out.stdout_colours),
+                       e.details);
 }
 
 std::int64_t id_of(const json& event) {
-    return static_cast<std::int64_t>(number_of(event, "id").value_or(0));
+    return decode_printable<api::event_entry>(event).id.value_or(0);
 }
 
 // Oldest first, as they come; JSON: one object per line.
-exit_code follow_events(session& s, request question, std::uint32_t looks_max) {
+exit_code follow_events(session& s, api::events_request question, std::uint32_t looks_max) {
     const auto host = load_host_settings(s.config_file);
     if (!host) {
         s.out.fail(host.error());
@@ -114,7 +113,7 @@ exit_code follow_events(session& s, request question, std::uint32_t looks_max) {
     bool heard = false;
     std::int64_t newest = 0;
     for (std::uint32_t looks = 1;; ++looks) {
-        const auto answer = daemon.ask(question);
+        const auto answer = daemon.ask(to_request(question));
         // The server may be away for a while, as in a failover. A refusal of the first question is
         // final.
         if (answer && answer->failure && !heard) {
@@ -130,9 +129,9 @@ exit_code follow_events(session& s, request question, std::uint32_t looks_max) {
                 s.out.print(event_line(s, *event));
                 newest = std::max(newest, id_of(*event));
             }
-            question.args["after"] = newest;
-            question.args["all"] = true;  // none is left out, however many come at once
-            question.args["pages"] = true;
+            question.after = newest;
+            question.all = true;  // none is left out, however many come at once
+            question.pages = true;
             if (!console::flush()) return exit_code::done;  // main reports it
         }
         if (looks == looks_max) return heard ? exit_code::done : exit_code::unreachable;
@@ -148,15 +147,16 @@ std::int64_t last_id(const json& events) {
 }
 
 // A daemon sends some at a time and says that there are more.
-bool add_pages(session& s, request question, const event_options& options, json& result) {
+bool add_pages(session& s, api::events_request question, const event_options& options,
+               json& result) {
     bool more = bool_of(result, "more") == true;
     while (more) {
         json& events = result["events"];
         if (!events.is_array() || events.empty()) break;
         if (!options.all && events.size() >= options.limit) break;
-        question.args["before"] = last_id(events);
-        if (!options.all) question.args["limit"] = options.limit - events.size();
-        const auto next = ask(s, question, {reading_limit});
+        question.before = last_id(events);
+        if (!options.all) question.limit = static_cast<int>(options.limit - events.size());
+        const auto next = ask(s, to_request(question), {reading_limit});
         if (!next.answer) return false;
         const json& page = array_of(next.answer->result, "events");
         // A daemon that does not know "before" would send the same page for ever.
@@ -173,9 +173,9 @@ exit_code run_event(session& s, const event_options& options) {
         s.out.fail({errc::usage, std::move(wrong), {}, "Try \"replctl cluster event --help\"."});
         return exit_code::usage;
     }
-    const request question = question_of(options);
+    const api::events_request question = question_of(options);
     if (options.follow) return follow_events(s, question, options.count);
-    auto [code, answer] = ask(s, question, {reading_limit});
+    auto [code, answer] = ask(s, to_request(question), {reading_limit});
     if (!answer) return code;
     if (!add_pages(s, question, options, answer->result)) return exit_code::unreachable;
     if (s.out.format == output_format::as_json) {

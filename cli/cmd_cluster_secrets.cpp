@@ -6,6 +6,7 @@
 #include <iostream>
 #include <memory>
 
+#include "api/secrets.hpp"
 #include "commands.hpp"
 #include "config/typed_text.hpp"
 #include "outcome_view.hpp"
@@ -94,23 +95,21 @@ result<std::string> read_password(const password_options& options) {
 }
 
 exit_code run_password(session& s, const password_options& options) {
-    request question{"cluster password", effect::changes};
-    question.args = {{"dry_run", options.dry_run}};
+    api::password_request question{options.dry_run};
     if (!options.generate && !options.dry_run) {
         auto password = read_password(options);
         if (!password) {
             s.out.fail(password.error());
             return exit_code::usage;
         }
-        question.args["password"] = std::move(*password);
+        question.password = std::move(*password);
     }
-    return ask_and_show(s, question, {rotation_limit});
+    return ask_and_show(s, to_request(question, effect::changes), {rotation_limit});
 }
 
 exit_code run_key(session& s, bool dry_run) {
-    request question{"cluster key", effect::changes};
-    question.args = {{"dry_run", dry_run}};
-    return ask_and_show(s, question, {rotation_limit});
+    const api::key_request question{dry_run};
+    return ask_and_show(s, to_request(question, effect::changes), {rotation_limit});
 }
 
 }  // namespace

@@ -1,6 +1,7 @@
 // `replctl cluster watch` and `replctl cluster cleanup`.
 #include <memory>
 
+#include "api/events.hpp"
 #include "cmd_cluster_show.hpp"
 #include "commands.hpp"
 #include "core/units.hpp"
@@ -75,7 +76,7 @@ exit_code run_watch(session& s, const watch_options& options) {
     follower daemon(s, *host);
     std::optional<json> before;
     for (std::uint32_t looks = 1;; ++looks) {
-        const auto answer = daemon.ask({"cluster show"});
+        const auto answer = daemon.ask(to_request(api::show_request()));
         // Refused: not in a cluster. That does not pass by itself.
         if (answer && !report(s, *answer)) return answer->code;
         if (answer) {
@@ -89,22 +90,6 @@ exit_code run_watch(session& s, const watch_options& options) {
         if (looks == options.count) return before ? exit_code::done : exit_code::unreachable;
         if (stop.comes_within(interval)) return exit_code::done;
     }
-}
-
-struct cleanup_options {
-    std::string node;
-    double keep_days = 0;
-    bool keep = false;
-    bool events = false;
-    bool dry_run = false;
-};
-
-exit_code run_cleanup(session& s, const cleanup_options& options) {
-    request question{"cluster cleanup", effect::changes};
-    question.args = {{"events", options.events}, {"dry_run", options.dry_run}};
-    if (options.keep) question.args["keep_days"] = options.keep_days;
-    if (!options.node.empty()) question.args["node"] = options.node;
-    return ask_and_show(s, question, {cleanup_limit});
 }
 
 }  // namespace
@@ -125,19 +110,20 @@ void add_cluster_watch(CLI::App* group, command& chosen) {
     auto* cleanup =
         add_command(group, "cleanup", "Remove old rows of monitoring_history, and of events.",
                     "replctl cluster cleanup --keep-history 30 --events --dry-run");
-    auto cleaning = std::make_shared<cleanup_options>();
-    auto* keep = cleanup
-                     ->add_option("-k,--keep-history", cleaning->keep_days,
-                                  "keep the rows of so many days (default: the setting "
-                                  "history_retention)")
-                     ->type_name("DAYS");
+    auto cleaning = std::make_shared<api::cleanup_request>();
+    cleanup
+        ->add_option("-k,--keep-history", cleaning->keep_days,
+                     "keep the rows of so many days (default: the setting "
+                     "history_retention)")
+        ->type_name("DAYS");
     cleanup->add_flag("--events", cleaning->events, "the table of events as well");
     cleanup->add_option("--node-id,--node-name", cleaning->node, "only the rows of this node")
         ->type_name("NODE");
     cleanup->add_flag("--dry-run", cleaning->dry_run, "only count the rows, remove nothing");
-    cleanup->callback([cleaning, keep, &chosen] {
-        cleaning->keep = keep->count() > 0;
-        chosen = [cleaning](session& s) { return run_cleanup(s, *cleaning); };
+    cleanup->callback([cleaning, &chosen] {
+        chosen = [cleaning](session& s) {
+            return ask_and_show(s, to_request(*cleaning, effect::changes), {cleanup_limit});
+        };
     });
 }
 

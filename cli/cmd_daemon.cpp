@@ -1,5 +1,7 @@
 // `replctl daemon status`: the state of this host's daemon, its view of the cluster, and its last
 // decisions.
+#include <spdlog/fmt/fmt.h>
+
 #include "commands.hpp"
 #include "text.hpp"
 
@@ -12,44 +14,20 @@ void put(fields& lines, const char* name, std::string value) {
     if (!value.empty()) lines.emplace_back(name, std::move(value));
 }
 
-std::string ago(const json& object) {
-    const auto age = number_of(object, "age_seconds");
-    return age ? seconds_text(*age) + " ago" : "";
+std::string lease_text(const api::lease_report& lease) {
+    if (!lease.holder) return {};
+    if (lease.left_ms <= 0) return fmt::format("of {}, has run out", *lease.holder);
+    return fmt::format("held by {}, {} left", *lease.holder,
+                       seconds_text(static_cast<double>(lease.left_ms) / 1000));
 }
 
-std::string lease_text(const json& lease) {
-    const std::string holder = text_of(lease, "holder");
-    if (holder.empty()) return {};
-    const auto left = number_of(lease, "left_ms");
-    if (!left) return "held by " + holder;
-    if (*left <= 0) return "of " + holder + ", has run out";
-    return "held by " + holder + ", " + seconds_text(*left / 1000) + " left";
-}
-
-std::string with_reason(const json& object) {
-    std::string text = text_of(object, "state");
-    const std::string reason = text_of(object, "reason");
-    if (reason.empty()) return text;
-    return text.empty() ? reason : text + ": " + reason;
-}
-
-// null is known to be nobody; a daemon that does not tell leaves the member out.
-std::string or_none(const json& result, const char* key) {
-    if (result.is_object() && result.contains(key) && member(result, key).is_null()) return "none";
-    return text_of(result, key);
-}
-
-void put_postgres(fields& lines, const json& postgres) {
-    if (!postgres.is_object()) return;
-    std::string server = text_of(postgres, "state");
-    const std::string version = text_of(postgres, "version");
-    const std::string pid = text_of(postgres, "pid");
-    if (!version.empty()) server += (server.empty() ? "version " : ", version ") + version;
-    if (!pid.empty()) server += ", pid " + pid;
-    put(lines, "PostgreSQL", server);
-    put(lines, "In recovery", text_of(postgres, "in_recovery"));
-    put(lines, "Timeline", text_of(postgres, "timeline"));
-    put(lines, "WAL position", text_of(postgres, "lsn"));
+void put_postgres(fields& lines, const api::postgres_report& postgres) {
+    put(lines, "PostgreSQL",
+        fmt::format("{}, version {}{}", postgres.state, postgres.version,
+                    postgres.pid ? fmt::format(", pid {}", *postgres.pid) : ""));
+    put(lines, "In recovery", postgres.in_recovery ? "yes" : "no");
+    put(lines, "Timeline", fmt::to_string(postgres.timeline));
+    if (postgres.wal_end.valid()) put(lines, "WAL position", to_string(postgres.wal_end));
 }
 
 std::string guard_text(const json& guard) {
@@ -69,58 +47,43 @@ std::string guard_text(const json& guard) {
     return text;
 }
 
-std::string peer_text(const json& peer) {
-    std::string text = text_of(peer, "name");
-    const std::string id = text_of(peer, "id");
-    if (!id.empty()) text += " (id " + id + ")";
-    text += bool_of(peer, "connected") == true ? ": connected" : ": not connected";
-    const std::string seen = ago(peer);
-    text += seen.empty() ? ", never heard" : ", heard " + seen;
-    const std::string address = text_of(peer, "address");
-    if (!address.empty()) text += ", " + address;
-    return text;
+std::string peer_text(const api::link_report& peer) {
+    return fmt::format("{} (id {}): {}, {}{}", peer.name.value_or(""), peer.id,
+                       peer.connected ? "connected" : "not connected",
+                       peer.age_seconds
+                           ? fmt::format("heard {} ago", seconds_text(*peer.age_seconds))
+                           : "never heard",
+                       peer.address.empty() ? "" : ", " + peer.address);
 }
 
-fields status_fields(const json& result) {
+fields status_fields(const api::daemon_report& report) {
     fields lines;
-    std::string node = text_of(result, "node");
-    const std::string id = text_of(result, "id");
-    if (!id.empty()) node += " (id " + id + ")";
-    put(lines, "Node", node);
-    put(lines, "Role", text_of(result, "role"));
-    put(lines, "State", with_reason(result));
-    std::string daemon;
-    const std::string version = text_of(result, "version");
-    if (!version.empty()) daemon = "repld " + version;
-    if (const std::string pid = text_of(result, "pid"); !pid.empty()) {
-        daemon += (daemon.empty() ? "pid " : ", pid ") + pid;
-    }
-    if (const auto up = number_of(result, "uptime_seconds")) {
-        daemon += (daemon.empty() ? "up " : ", up ") + seconds_text(*up);
-    }
-    put(lines, "Daemon", daemon);
-    put(lines, "Cluster", or_none(result, "cluster"));
-    put(lines, "Term", text_of(result, "term"));
-    put(lines, "Promised", or_none(result, "promised"));
-    put(lines, "Leader", or_none(result, "leader"));
-    put(lines, "Lease", lease_text(member(result, "lease")));
-    if (bool_of(result, "paused") == true)
-        put(lines, "Paused", "yes" + text_of(member(result, "pause"), "text"));
-    for (std::string& operation : operation_texts(result))
+    put(lines, "Node", fmt::format("{} (id {})", report.node, report.id));
+    put(lines, "Role", report.role);
+    put(lines, "State",
+        fmt::format("{}{}{}", report.state,
+                    report.state.empty() || report.reason.empty() ? "" : ": ", report.reason));
+    put(lines, "Daemon",
+        fmt::format("repld {}, pid {}, up {}", report.version, report.pid,
+                    seconds_text(report.uptime_seconds)));
+    put(lines, "Cluster", report.cluster.value_or("none"));
+    if (report.term) put(lines, "Term", fmt::to_string(*report.term));
+    put(lines, "Promised", report.promised);
+    put(lines, "Leader", report.leader.value_or("none"));
+    put(lines, "Lease", lease_text(report.lease));
+    if (report.paused) put(lines, "Paused", "yes" + (report.pause ? report.pause->text : ""));
+    for (std::string& operation : operation_texts(report))
         put(lines, "Operation", std::move(operation));
-    put_postgres(lines, member(result, "postgres"));
-    if (member(result, "guard").is_object())
-        put(lines, "Guard", guard_text(member(result, "guard")));
-    put(lines, "State directory", text_of(result, "disk"));
-    if (const json& http = member(result, "http"); http.is_object()) {
-        const std::string wrong = text_of(http, "trouble");
-        put(lines, "HTTP", text_of(http, "listen") + (wrong.empty() ? "" : ", WARNING: " + wrong));
-    }
-    for (const auto& peer : array_of(result, "peers")) put(lines, "Peer", peer_text(peer));
-    for (const auto& decision : array_of(result, "decisions")) {
-        const std::string when = ago(decision);
-        put(lines, "Decision", (when.empty() ? "" : when + ": ") + text_of(decision, "text"));
-    }
+    if (report.postgres) put_postgres(lines, *report.postgres);
+    if (report.guard.is_object()) put(lines, "Guard", guard_text(report.guard));
+    put(lines, "State directory", report.disk);
+    if (const auto& http = report.http)
+        put(lines, "HTTP",
+            http->listen + (http->trouble.empty() ? "" : ", WARNING: " + http->trouble));
+    for (const api::link_report& peer : report.peers) put(lines, "Peer", peer_text(peer));
+    for (const api::decision_report& decision : report.decisions)
+        put(lines, "Decision",
+            fmt::format("{} ago: {}", seconds_text(decision.age_seconds), decision.text));
     return lines;
 }
 
@@ -139,12 +102,12 @@ void show(const session& s, const fields& lines) {
 }
 
 exit_code run_daemon_status(session& s) {
-    auto [code, answer] = ask(s, {"daemon status"}, {reading_limit});
+    auto [code, answer] = ask(s, to_request(api::daemon_status_request()), {reading_limit});
     if (!answer) return code;
     if (s.out.format == output_format::as_json) {
         s.out.print(pretty(answer->result));
     } else {
-        show(s, status_fields(answer->result));
+        show(s, status_fields(decode_printable<api::daemon_report>(answer->result)));
     }
     return code;
 }

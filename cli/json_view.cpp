@@ -1,31 +1,11 @@
 #include "json_view.hpp"
 
-#include <cmath>
+#include <spdlog/fmt/fmt.h>
 
 #include "moment.hpp"
 #include "text.hpp"
 
 namespace repld::cli {
-
-namespace {
-
-std::string operation_text(const json& operation) {
-    std::string text = text_of(operation, "kind") + " from " + text_of(operation, "from") + " to " +
-                       text_of(operation, "to") + ", " + text_of(operation, "phase");
-    if (const auto at = number_of(operation, "at_seconds"))
-        text += " for " + local_moment_text(std::chrono::seconds(std::llround(*at))) + " by " +
-                text_of(operation, "by");
-    return text + " (id " + text_of(operation, "id") + ")";
-}
-
-std::string waiting_text(const json& operation) {
-    const std::string by = text_of(operation, "by");
-    return text_of(operation, "kind") + " from " + text_of(operation, "from") + " to " +
-           text_of(operation, "to") + (by.empty() ? "" : " by " + by) + ", waits until " +
-           text_of(operation, "waits_until");
-}
-
-}  // namespace
 
 const json& member(const json& object, const char* key) {
     static const json nothing;
@@ -68,12 +48,27 @@ const json& array_of(const json& object, const char* key) {
     return value.is_array() ? value : empty;
 }
 
-std::vector<std::string> operation_texts(const json& answer) {
+json printable_copy(json value) {
+    if (value.is_string()) return text_of(value);
+    if (value.is_structured())
+        for (json& part : value) part = printable_copy(std::move(part));
+    return value;
+}
+
+std::vector<std::string> operation_texts(const api::cluster_summary& summary) {
     std::vector<std::string> texts;
-    if (const json& operation = member(answer, "operation"); operation.is_object())
-        texts.push_back(operation_text(operation));
-    for (const json& operation : array_of(answer, "waiting_operations"))
-        texts.push_back(waiting_text(operation));
+    if (const auto& op = summary.operation) {
+        std::string plan;
+        if (op->at_seconds)
+            plan = fmt::format(" for {} by {}",
+                               local_moment_text(std::chrono::seconds(*op->at_seconds)),
+                               op->by.value_or(""));
+        texts.push_back(fmt::format("{} from {} to {}, {}{} (id {})", op->kind, op->from, op->to,
+                                    op->phase, plan, op->id));
+    }
+    for (const api::waiting_report& op : summary.waiting_operations)
+        texts.push_back(fmt::format("{} from {} to {}{}, waits until {}", op.kind, op.from, op.to,
+                                    op.by.empty() ? "" : " by " + op.by, op.waits_until));
     return texts;
 }
 

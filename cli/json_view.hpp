@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "api/status.hpp"
+
 namespace repld::cli {
 
 using json = nlohmann::json;
@@ -27,9 +29,17 @@ using json = nlohmann::json;
 // The member when it is an array, an empty array otherwise.
 [[nodiscard]] const json& array_of(const json& object, const char* key);
 
+// A copy in which every string is printable().
+[[nodiscard]] json printable_copy(json value);
+// Decodes a response for display. What is missing or has another type keeps its default.
+template <class Response>
+[[nodiscard]] Response decode_printable(const json& result) {
+    return api::decode<Response>(printable_copy(result)).value_or(Response{});
+}
+
 // "switchover from n1 to n2, stopping (id 17)", a planned one with its local time. Then those that
 // wait before they begin.
-[[nodiscard]] std::vector<std::string> operation_texts(const json& answer);
+[[nodiscard]] std::vector<std::string> operation_texts(const api::cluster_summary& summary);
 
 // Indented text with a final newline; bytes that are not UTF-8 are replaced.
 [[nodiscard]] std::string pretty(const json& value);

@@ -1,95 +1,95 @@
 #include "watch_changes.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 namespace repld::cli {
 namespace {
 
-std::string or_nobody(const std::string& name) {
-    return name.empty() ? "nobody" : name;
+using text_list = std::vector<std::string>;
+
+const api::member_report* node_called(const api::cluster_report& report, const std::string& name) {
+    for (const api::member_report& node : report.nodes)
+        if (node.name == name) return &node;
+    return nullptr;
 }
 
-const json& node_called(const json& nodes, const std::string& name) {
-    static const json none;
-    for (const auto& node : nodes)
-        if (text_of(node, "name") == name) return node;
-    return none;
-}
-
-std::vector<std::string> texts_of(const json& warnings) {
-    std::vector<std::string> texts;
-    for (const auto& warning : warnings)
-        texts.push_back(warning.is_object() ? text_of(warning, "text") : text_of(warning));
+text_list warning_texts(const api::cluster_report& report) {
+    text_list texts;
+    for (const api::cluster_warning& warning : report.warnings) texts.push_back(warning.text);
     return texts;
 }
 
-bool has(const std::vector<std::string>& texts, const std::string& text) {
-    return std::find(texts.begin(), texts.end(), text) != texts.end();
+// Adds those of `texts` that are not among `known`.
+void add_new(const char* prefix, const text_list& texts, const text_list& known,
+             text_list& changes) {
+    for (const std::string& text : texts)
+        if (std::find(known.begin(), known.end(), text) == known.end())
+            changes.push_back(prefix + text);
 }
 
-void compare_cluster(const json& before, const json& after, std::vector<std::string>& changes) {
-    const std::string old_leader = text_of(before, "leader");
-    const std::string leader = text_of(after, "leader");
-    if (old_leader != leader)
-        changes.push_back(leader.empty() ? old_leader + " leads no longer"
-                                         : leader + " leads (before: " + or_nobody(old_leader) +
-                                               "), term " + text_of(after, "term"));
-    const auto quorum = bool_of(member(after, "quorum"), "has_quorum");
-    if (quorum && quorum != bool_of(member(before, "quorum"), "has_quorum"))
-        changes.push_back(*quorum ? "a majority of the voters is reached"
-                                  : "no majority of the voters is reached");
-    const bool paused = bool_of(after, "paused") == true;
-    if (paused != (bool_of(before, "paused") == true))
-        changes.push_back(paused ? "the cluster is paused" + text_of(member(after, "pause"), "text")
-                                 : "the cluster is not paused any more");
-    const std::vector<std::string> ran = operation_texts(before);
-    const std::vector<std::string> run = operation_texts(after);
-    for (const auto& text : run)
-        if (!has(ran, text)) changes.push_back(text);
+void compare_cluster(const api::cluster_report& before, const api::cluster_report& after,
+                     text_list& changes) {
+    const std::string old_leader = before.leader.value_or("nobody");
+    if (before.leader != after.leader)
+        changes.push_back(after.leader
+                              ? fmt::format("{} leads (before: {}), term {}", *after.leader,
+                                            old_leader, text_of(api::encode(after.term)))
+                              : old_leader + " leads no longer");
+    if (after.quorum && (!before.quorum || before.quorum->has_quorum != after.quorum->has_quorum))
+        changes.emplace_back(after.quorum->has_quorum ? "a majority of the voters is reached"
+                                                      : "no majority of the voters is reached");
+    if (after.paused != before.paused)
+        changes.push_back(after.paused
+                              ? "the cluster is paused" + (after.pause ? after.pause->text : "")
+                              : "the cluster is not paused any more");
+    const text_list ran = operation_texts(before);
+    const text_list run = operation_texts(after);
+    add_new("", run, ran, changes);
     // One that waited may have begun.
-    if (run.empty())
-        for (const auto& text : ran) changes.push_back("ended: " + text);
+    if (run.empty()) add_new("ended: ", ran, run, changes);
 }
 
-void compare_node(const json& before, const json& after, std::vector<std::string>& changes) {
-    const std::string name = text_of(after, "name");
-    if (!before.is_object()) {
-        changes.push_back(name + " is a member now");
-        return;
-    }
-    const auto reachable = bool_of(after, "reachable");
-    if (reachable && reachable != bool_of(before, "reachable"))
-        changes.push_back(name + (*reachable ? " is reached again" : " is not reached any more"));
-    for (const char* key : {"role", "state", "upstream", "timeline"}) {
-        const std::string old_value = text_of(before, key);
-        const std::string value = text_of(after, key);
-        if (value == old_value) continue;
-        std::string line = name + ": " + key + " " + (old_value.empty() ? "none" : old_value) +
-                           " -> " + (value.empty() ? "none" : value);
-        const std::string reason = text_of(after, "reason");
-        if (std::string(key) == "state" && !reason.empty()) line += " (" + reason + ")";
-        changes.push_back(std::move(line));
-    }
+void compare_node(const api::member_report& before, const api::member_report& after,
+                  text_list& changes) {
+    if (after.reachable != before.reachable)
+        changes.push_back(after.name +
+                          (after.reachable ? " is reached again" : " is not reached any more"));
+    const auto compare = [&](const char* what, auto field, const std::string& reason) {
+        if (before.*field == after.*field) return;
+        const auto text = [field](const api::member_report& node) {
+            const std::string value = text_of(api::encode(node.*field));
+            return value.empty() ? "none" : value;
+        };
+        changes.push_back(fmt::format("{}: {} {} -> {}{}", after.name, what, text(before),
+                                      text(after),
+                                      reason.empty() ? "" : fmt::format(" ({})", reason)));
+    };
+    compare("role", &api::member_report::role, "");
+    compare("state", &api::member_report::state, after.reason);
+    compare("upstream", &api::member_report::upstream, "");
+    compare("timeline", &api::member_report::timeline, "");
 }
 
 }  // namespace
 
-std::vector<std::string> changes_between(const json& before, const json& after) {
-    std::vector<std::string> changes;
+std::vector<std::string> changes_between(const json& old_result, const json& result) {
+    const auto before = decode_printable<api::cluster_report>(old_result);
+    const auto after = decode_printable<api::cluster_report>(result);
+    text_list changes;
     compare_cluster(before, after, changes);
-    const json& old_nodes = array_of(before, "nodes");
-    const json& nodes = array_of(after, "nodes");
-    for (const auto& node : nodes)
-        compare_node(node_called(old_nodes, text_of(node, "name")), node, changes);
-    for (const auto& node : old_nodes)
-        if (!node_called(nodes, text_of(node, "name")).is_object())
-            changes.push_back(text_of(node, "name") + " is not a member any more");
-    const auto old_warnings = texts_of(array_of(before, "warnings"));
-    const auto warnings = texts_of(array_of(after, "warnings"));
-    for (const auto& text : warnings)
-        if (!has(old_warnings, text)) changes.push_back("WARNING: " + text);
-    for (const auto& text : old_warnings)
-        if (!has(warnings, text)) changes.push_back("over: " + text);
+    for (const api::member_report& node : after.nodes) {
+        if (const api::member_report* old = node_called(before, node.name))
+            compare_node(*old, node, changes);
+        else
+            changes.push_back(node.name + " is a member now");
+    }
+    for (const api::member_report& node : before.nodes)
+        if (node_called(after, node.name) == nullptr)
+            changes.push_back(node.name + " is not a member any more");
+    add_new("WARNING: ", warning_texts(after), warning_texts(before), changes);
+    add_new("over: ", warning_texts(before), warning_texts(after), changes);
     return changes;
 }
 

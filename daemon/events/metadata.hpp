@@ -1,30 +1,32 @@
 // Writes the metadata schema where this node leads; elsewhere hands its events to the leader.
 #pragma once
 
-#include <string>
-
-#include "async/asio.hpp"
 #include "schema/metadata_writer.hpp"
+#include "services/services.hpp"
+#include "status/status_board.hpp"
 
 namespace repld {
 
-class local_node;
-
 class metadata_keeper {
 public:
-    explicit metadata_keeper(local_node& here);
+    metadata_keeper(const node_services& services, const status_board& board);
     task<void> run();
     void soon() { timer_.cancel(); }
     // To the leader, if it can write them. Only run() of a data node does this by itself.
     void hand_over_events();
-    // An event of another node.
-    void add_event(schema::event_row row) { writer_.add_event(std::move(row)); }
+    // An event of another node. The leader stores those of all nodes and shows them on its page.
+    void receive(node_id from, const json& message);
 
 private:
     task<void> write();
     task<result<void>> recreate_database();
 
-    local_node& here_;
+    cluster_service& cluster_;
+    peer_service& peers_;
+    event_service& events_;
+    host_service& host_;
+    server_service* server_;
+    const status_board& board_;
     schema::metadata_writer writer_;
     asio::steady_timer timer_;
     bool failed_ = false;  // the last write

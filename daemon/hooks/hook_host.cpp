@@ -1,7 +1,7 @@
 #include "hooks/hook_host.hpp"
 
 #include "platform/boottime.hpp"
-#include "status/told_event.hpp"
+#include "services/event_message.hpp"
 
 namespace repld {
 

@@ -1,11 +1,14 @@
 #include "poolers/pooler.hpp"
 
+#include <spdlog/fmt/ranges.h>
+
 #include <algorithm>
 #include <map>
 #include <set>
 #include <string_view>
 
 #include "config/command_line.hpp"
+#include "logging/redact.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/pgbouncer.hpp"
 #include "process/runner.hpp"
@@ -28,7 +31,15 @@ bool is_plain_address(const std::string& text) {
     });
 }
 
-error not_led(const std::string& purpose, const error& why) {
+// Without them PgBouncer keeps its connections to a silent host for 15 minutes or 2 hours.
+std::string missing_tcp_limits(postgres::pooler_settings& settings) {
+    std::vector<std::string_view> names;
+    for (const char* name : {"tcp_user_timeout", "tcp_keepalive", "tcp_keepidle"})
+        if (settings[name] == "0") names.emplace_back(name);
+    return fmt::to_string(fmt::join(names, ", "));
+}
+
+error routing_error(const std::string& purpose, const error& why) {
     return {why.code, "could not " + purpose,
             why.message + (why.detail.empty() ? "" : ": " + why.detail)};
 }
@@ -39,7 +50,7 @@ result<std::string> route_line(const std::string& command, const primary_address
     for (const std::string& each : {to.host, to.port, to.name})
         if (!is_plain_address(each))
             return error{errc::refused, "the address of the primary is not usable in route_command",
-                         "\"" + each + "\" would go to a shell."};
+                         fmt::format("\"{}\" would go to a shell.", each)};
     return config::fill_placeholders(command, [&](char letter) {
         if (letter == 'h') return to.host;
         if (letter == 'p') return to.port;
@@ -51,8 +62,8 @@ result<std::string> route_line(const std::string& command, const primary_address
 std::string pooler_name(const config::pooler_section& how) {
     const auto where = postgres::conninfo::parse(how.console);
     if (!where) return "a pooler";
-    return "the pooler at " + where->get("host").value_or("the local socket") + " port " +
-           where->get("port").value_or("5432");
+    return fmt::format("the pooler at {} port {}", where->get("host").value_or("the local socket"),
+                       where->get("port").value_or("5432"));
 }
 
 bool is_tcp_console(const config::pooler_section& how) {
@@ -66,6 +77,32 @@ task<result<postgres::pooler_settings>> probe_pooler(config::pooler_section how)
     const auto opened = co_await postgres::open_console(how.console, console_limit);
     if (!opened) co_return opened.error();
     co_return co_await postgres::read_pooler_settings(**opened, console_limit);
+}
+
+task<std::vector<api::pooler_facts>> collect_pooler_facts(
+    std::vector<config::pooler_section> poolers) {
+    std::vector<task<result<postgres::pooler_settings>>> all;
+    all.reserve(poolers.size());
+    for (const config::pooler_section& how : poolers) all.push_back(probe_pooler(how));
+    auto found = co_await all_of(std::move(all));
+    std::vector<api::pooler_facts> facts(found.size());
+    for (std::size_t i = 0; i < found.size(); ++i) {
+        facts[i].name = pooler_name(poolers[i]);
+        if (!found[i]) {
+            facts[i].failure = logging::redact(found[i].error().message);
+            facts[i].aborts = aborts_unpaused(poolers[i], found[i].error());
+            continue;
+        }
+        postgres::pooler_settings& settings = *found[i];
+        const auto consoles = std::count_if(found.begin(), found.end(), [&](auto& other) {
+            return other && (*other)["listen_port"] == settings["listen_port"];
+        });
+        const bool anonymous = settings["unix_socket_dir"].empty() && settings["pidfile"].empty();
+        facts[i].missing_limits = missing_tcp_limits(settings);
+        facts[i].may_have_siblings = settings["so_reuseport"] == "1" &&
+                                     (is_tcp_console(poolers[i]) ? anonymous : consoles == 1);
+    }
+    co_return facts;
 }
 
 bool aborts_unpaused(const config::pooler_section& how, const error& why) {
@@ -224,22 +261,22 @@ task<result<void>> pooler::write_route(primary_address to, logging::logger& log)
     if (!line) co_return line.error();
     process::command what = process::shell_command(std::move(*line));
     what.on_line = [&log](std::string_view said) {
-        log.info("poolers.route_command: " + std::string(said));
+        log.info(fmt::format("poolers.route_command: {}", said));
     };
     auto ran = co_await process::run_command(std::move(what), route_limit);
-    const std::string purpose = "lead " + name() + " to " + to.name;
+    const std::string purpose = fmt::format("lead {} to {}", name(), to.name);
     const auto judged = process::require_success(std::move(ran), purpose);
     if (!judged) co_return judged.error();
     const bool holds = !sessions_.empty();
     const auto there = co_await consoles();
-    if (!there) co_return not_led(purpose, there.error());
+    if (!there) co_return routing_error(purpose, there.error());
     result<void> reloaded;
     for (postgres::connection* console : *there) {
         auto done = co_await postgres::reload_pooler(*console, console_limit);
         if (!done) reloaded = std::move(done);
     }
     if (!holds) sessions_.clear();
-    if (!reloaded) co_return not_led(purpose, reloaded.error());
+    if (!reloaded) co_return routing_error(purpose, reloaded.error());
     co_return reloaded;
 }
 

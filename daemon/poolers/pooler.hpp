@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "api/server_facts.hpp"
 #include "async/asio.hpp"
 #include "config/host_config.hpp"
 #include "core/result.hpp"
@@ -28,6 +29,9 @@ struct primary_address {
 [[nodiscard]] bool is_tcp_console(const config::pooler_section& how);
 // Reads the settings in a session of its own.
 [[nodiscard]] task<result<postgres::pooler_settings>> probe_pooler(config::pooler_section how);
+// Connects to each console, for `doctor` and the checks of a switchover.
+[[nodiscard]] task<std::vector<api::pooler_facts>> collect_pooler_facts(
+    std::vector<config::pooler_section> poolers);
 // Whether `when_busy` cancels an operation when the console fails that way. A PgBouncer that is not
 // running has no clients to protect.
 [[nodiscard]] bool aborts_unpaused(const config::pooler_section& how, const error& why);

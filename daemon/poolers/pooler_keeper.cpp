@@ -1,15 +1,15 @@
 #include "poolers/pooler_keeper.hpp"
 
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
+
 #include <sys/stat.h>
 
 #include <algorithm>
 #include <functional>
 
-#include "async/spawn.hpp"
-#include "platform/boottime.hpp"
 #include "platform/files.hpp"
 #include "postgres/client/conninfo.hpp"
-#include "runtime/local_node.hpp"
 #include "services/gather.hpp"
 
 namespace repld {
@@ -21,7 +21,7 @@ constexpr std::size_t record_bytes_max = 1024 * 1024;
 constexpr duration record_limit = std::chrono::seconds(2);
 constexpr duration turn_limit = std::chrono::seconds(1);
 constexpr duration held_interval = std::chrono::milliseconds(10);  // clients wait
-constexpr duration look_interval = std::chrono::seconds(1);
+constexpr duration check_interval = std::chrono::seconds(1);
 constexpr duration idle_interval = std::chrono::seconds(10);  // nobody waits
 // PgBouncer logs every login. A session that stayed open would hold up its graceful shutdown.
 constexpr duration probe_interval = std::chrono::seconds(10);
@@ -36,11 +36,11 @@ constexpr duration end_release_limit = std::chrono::seconds(1);
 
 // Entries of one console may have commands of their own.
 std::string route_of(const config::pooler_section& how) {
-    return how.console + ": " + how.route_command;
+    return fmt::format("{}: {}", how.console, how.route_command);
 }
 
 activity routing_of(const pooler& which) {
-    return {"pooler", "route " + which.name() + " to the primary",
+    return {"pooler", fmt::format("route {} to the primary", which.name()),
             "Check poolers.route_command in repld.yaml and the log of PgBouncer.", true};
 }
 
@@ -62,29 +62,42 @@ private:
     bool& in_use_;
 };
 
-pooler_keeper::pooler_keeper(local_node& here) : here_(here) {
-    for (const config::pooler_section& how : here.config.poolers) poolers_.emplace_back(how);
-    if (here.server) disk_ = std::make_unique<async::disk_worker>();
+pooler_keeper::pooler_keeper(const node_services& services)
+    : cluster_(services.cluster), events_(services.events), host_(services.host) {
+    for (const config::pooler_section& how : host_.config.poolers) poolers_.emplace_back(how);
+    if (services.server) disk_ = std::make_unique<async::disk_worker>();
+}
+
+void pooler_keeper::add_commands(command_table& table) {
+    table.add<api::prepare_poolers_request>(&pooler_keeper::prepare, this);
+    table.add<api::pause_poolers_request>(&pooler_keeper::pause, this);
+    table.add<api::resume_poolers_request>(&pooler_keeper::end_restart, this);
+}
+
+api::no_fields pooler_keeper::end_restart() {
+    announced_ = announced_ || (record_ && record_->operation == 0);
+    cluster_.changes.notify();
+    return {};
 }
 
 task<void> pooler_keeper::run() {
-    for (const pooler& each : poolers_) async::spawn(here_.loop.get_executor(), watch(each.how()));
+    for (const pooler& each : poolers_) host_.spawn(watch(each.how()));
     co_await load();
-    while (!here_.stopped && (record_ || !poolers_.empty())) {
-        if (!in_use_) co_await look();
-        // A change during the look does not end the next wait, so that wait is short.
-        const duration pause = record_ ? held_interval : look_interval;
-        co_await here_.changes.next(platform::boot_now() + pause);
+    while (!host_.stopped() && (record_ || !poolers_.empty())) {
+        if (!in_use_) co_await check();
+        // A change during the check does not end the next wait, so that wait is short.
+        const duration pause = record_ ? held_interval : check_interval;
+        co_await cluster_.changes.next(platform::boot_now() + pause);
     }
 }
 
 task<void> pooler_keeper::watch(config::pooler_section how) {
     const activity probing{"pooler", "connect to the console of " + pooler_name(how),
                            "Start PgBouncer, or correct poolers.console in repld.yaml."};
-    asio::steady_timer pause(here_.loop);
-    while (!here_.stopped) {
+    asio::steady_timer pause(host_.loop);
+    while (!host_.stopped()) {
         const auto probed = co_await probe_pooler(how);
-        here_.health.report(probing, probed);
+        events_.health.report(probing, probed);
         pause.expires_after(probed ? probe_interval : failed_probe_interval);
         co_await pause.async_wait(as_result);
     }
@@ -92,23 +105,23 @@ task<void> pooler_keeper::watch(config::pooler_section how) {
 
 task<void> pooler_keeper::end() {
     const auto resumed = [this] { return !record_; };
-    const bool idle = co_await here_.changes.until(resumed, platform::boot_now() + end_patience);
+    const bool idle = co_await cluster_.changes.until(resumed, platform::boot_now() + end_patience);
     ending_ = true;  // also if nothing is paused: from now on nothing may be
     if (idle) co_return;
     failures_ = {};
-    here_.changes.notify();
+    cluster_.changes.notify();
     static_cast<void>(
-        co_await here_.changes.until(resumed, platform::boot_now() + end_release_limit));
+        co_await cluster_.changes.until(resumed, platform::boot_now() + end_release_limit));
 }
 
 task<bool> pooler_keeper::wait_for_turn() {
     const auto free = [this] { return !in_use_; };
-    co_return co_await here_.changes.until(free, platform::boot_now() + turn_limit);
+    co_return co_await cluster_.changes.until(free, platform::boot_now() + turn_limit);
 }
 
 // Left by a daemon that ended between pause and resume.
 task<void> pooler_keeper::load() {
-    std::function<result<std::string>()> read = [file = here_.config.paths.state / record_name] {
+    std::function<result<std::string>()> read = [file = host_.config.paths.state / record_name] {
         std::error_code failed;
         if (!std::filesystem::exists(file, failed) && !failed) return result<std::string>("");
         return platform::read_file(file, record_bytes_max);
@@ -117,20 +130,20 @@ task<void> pooler_keeper::load() {
     if (text && text->empty()) co_return;
     auto known = text ? decode_pooler_record(*text) : result<pooler_record>(text.error());
     if (!known) {
-        here_.tell({severity::error,
-                    "pooler_not_resumed",
-                    "does not know which poolers it has paused: " + known.error().message,
-                    {}});
+        events_.record({severity::error,
+                        "pooler_not_resumed",
+                        "does not know which poolers it has paused: " + known.error().message,
+                        {}});
         co_return;
     }
     record_ = std::move(*known);
-    told_ = true;
+    announced_ = true;
     until_ = platform::boot_now() + held_at_most;
 }
 
 // Removes the file when nothing is paused.
 task<result<void>> pooler_keeper::write(pooler_record record) {
-    std::function<result<void>()> work = [file = here_.config.paths.state / record_name,
+    std::function<result<void>()> work = [file = host_.config.paths.state / record_name,
                                           gone = record.held.empty(), text = encode(record)] {
         return gone ? platform::remove_file_durably(file)
                     : platform::write_file_durably(file, text, S_IRUSR | S_IWUSR);
@@ -149,8 +162,7 @@ void pooler_keeper::keep(pooler_record now) {
 }
 
 std::optional<primary_address> pooler_keeper::leader() const {
-    const node_view view = here_.core.core().view();
-    const member* found = here_.state() != nullptr ? here_.state()->find(view.leader) : nullptr;
+    const member* found = cluster_.find(cluster_.leader());
     if (found == nullptr) return std::nullopt;
     const auto where = postgres::conninfo::parse(found->conninfo);
     if (!where) return std::nullopt;
@@ -165,14 +177,16 @@ pooler* pooler_keeper::find(const std::string& console) {
 }
 
 void pooler_keeper::fail(pooler_step step, const std::string& whose, const note& trouble) {
-    const boot_time again = platform::boot_now() + (record_ ? look_interval : idle_interval);
-    if (failures_.add(step, whose, trouble.text, again)) here_.tell(trouble);
+    const boot_time again = platform::boot_now() + (record_ ? check_interval : idle_interval);
+    if (failures_.add(step, whose, trouble.text, again)) events_.record(trouble);
 }
 
-task<void> pooler_keeper::look() {
+task<void> pooler_keeper::check() {
     const turn mine(in_use_);
-    const auto switching = [this] { return here_.state() != nullptr && here_.state()->switchover; };
-    if (switching()) told_ = true;
+    const auto switching = [this] {
+        return cluster_.state() != nullptr && cluster_.state()->switchover;
+    };
+    if (switching()) announced_ = true;
     const auto leads = leader();
     if (leads && !switching()) co_await route(*leads);
     if (!record_) co_return;
@@ -183,7 +197,7 @@ task<void> pooler_keeper::look() {
 task<void> pooler_keeper::route(primary_address to) {
     const boot_time now = platform::boot_now();
     route_view seen;
-    seen.writable = here_.core.core().view().writable;
+    seen.writable = cluster_.view().writable;
     seen.waiting = record_.has_value();
     seen.late = now >= until_;
     seen.ending = ending_;
@@ -196,13 +210,13 @@ task<void> pooler_keeper::route(primary_address to) {
         if (!may_route(seen) || each.leads_to() == to) continue;
         if (!failures_.may_try(pooler_step::route, route_of(each.how()), now)) continue;
         routed.push_back(&each);
-        all.push_back(each.route(to, here_.log));
+        all.push_back(each.route(to, events_.log));
     }
     if (all.empty()) co_return;
     const auto outcomes = co_await all_of(std::move(all));
     for (std::size_t i = 0; i < outcomes.size(); ++i) {
         const std::string its = route_of(routed[i]->how());
-        here_.health.report(routing_of(*routed[i]), outcomes[i]);
+        events_.health.report(routing_of(*routed[i]), outcomes[i]);
         if (outcomes[i]) {
             failures_.end(pooler_step::route, its);
             continue;
@@ -217,9 +231,9 @@ std::vector<held_databases> pooler_keeper::to_release() {
     const boot_time now = platform::boot_now();
     const auto leads = leader();
     release_view seen;
-    seen.writable = here_.core.core().view().writable;
-    seen.switching = here_.state() != nullptr && here_.state()->switchover;
-    seen.told = told_;
+    seen.writable = cluster_.view().writable;
+    seen.switching = cluster_.state() != nullptr && cluster_.state()->switchover;
+    seen.told = announced_;
     seen.late = now >= until_;
     seen.hopeless = now >= until_ + hopeless_after;
     seen.ending = ending_;
@@ -255,13 +269,13 @@ task<void> pooler_keeper::release(std::vector<held_databases> over) {
     pooler_record left = *record_;
     for (std::size_t i = 0; i < outcomes.size(); ++i) {
         const std::string& console = over[i].console;
-        here_.health.report(resuming_of(*whose[i]), outcomes[i]);
+        events_.health.report(resuming_of(*whose[i]), outcomes[i]);
         if (!outcomes[i]) {
             fail(pooler_step::resume, console,
                  {severity::error,
                   "pooler_not_resumed",
-                  whose[i]->name() + " could not be resumed: " + outcomes[i].error().message +
-                      "; tries again",
+                  fmt::format("{} could not be resumed: {}; tries again", whose[i]->name(),
+                              outcomes[i].error().message),
                   {}});
             continue;
         }
@@ -269,15 +283,15 @@ task<void> pooler_keeper::release(std::vector<held_databases> over) {
         std::erase_if(left.held, [&](const held_databases& h) { return h.console == console; });
     }
     if (left.held.empty())
-        here_.tell({severity::info, "poolers_resumed", "the clients of its poolers go on", {}});
+        events_.record({severity::info, "poolers_resumed", "the clients of its poolers go on", {}});
     const auto written = co_await write(left);
-    if (!written) here_.log.warning(to_string(written.error()));
+    if (!written) events_.log.warning(to_string(written.error()));
     keep(std::move(left));
-    here_.changes.notify();
+    cluster_.changes.notify();
 }
 
-task<result<pooler_keeper::prepare_outcome>> pooler_keeper::prepare(nonce operation) {
-    prepare_outcome outcome;
+task<result<api::poolers_prepared>> pooler_keeper::prepare(api::prepare_poolers_request request) {
+    api::poolers_prepared outcome;
     if (poolers_.empty()) co_return outcome;
     if (ending_) co_return error{errc::refused, "its daemon is about to end"};
     if (!co_await wait_for_turn())
@@ -287,13 +301,13 @@ task<result<pooler_keeper::prepare_outcome>> pooler_keeper::prepare(nonce operat
     std::vector<task<result<held_databases>>> all;
     for (pooler& each : poolers_) all.push_back(each.prepare(before));
     const auto found = co_await all_of(std::move(all));
-    pooler_record now{operation, {}};
+    pooler_record now{request.operation, {}};
     for (std::size_t i = 0; i < found.size(); ++i) {
         if (found[i] && !found[i]->names.empty()) now.add(*found[i]);
         if (found[i]) continue;
         const std::string why =
-            poolers_[i].name() + " does not answer: " + found[i].error().message;
-        here_.tell({severity::warning, "pooler_not_paused", why, {}});
+            fmt::format("{} does not answer: {}", poolers_[i].name(), found[i].error().message);
+        events_.record({severity::warning, "pooler_not_paused", why, {}});
         if (aborts_unpaused(poolers_[i].how(), found[i].error())) outcome.aborts = why;
     }
     outcome.count = now.held.size();
@@ -305,14 +319,15 @@ task<result<pooler_keeper::prepare_outcome>> pooler_keeper::prepare(nonce operat
         co_return written.error();
     }
     keep(std::move(now));
-    told_ = operation != 0 && here_.state() != nullptr && here_.state()->switchover;
+    announced_ =
+        request.operation != 0 && cluster_.state() != nullptr && cluster_.state()->switchover;
     until_ = platform::boot_now() + held_at_most;
     failures_ = {};
     co_return outcome;
 }
 
-task<pooler_keeper::pause_outcome> pooler_keeper::pause() {
-    pause_outcome outcome;
+task<api::poolers_paused> pooler_keeper::pause() {
+    api::poolers_paused outcome;
     if (!co_await wait_for_turn()) {
         outcome.given_up = "its poolers are busy with an earlier request";
         co_return outcome;
@@ -325,14 +340,16 @@ task<pooler_keeper::pause_outcome> pooler_keeper::pause() {
     std::vector<task<result<void>>> all;
     for (pooler& each : poolers_) all.push_back(each.pause());
     const auto done = co_await all_of(std::move(all));
+    std::vector<std::string> reasons;
     for (std::size_t i = 0; i < done.size(); ++i) {
         if (done[i]) {
             ++outcome.paused;
             continue;
         }
-        outcome.given_up += (outcome.given_up.empty() ? "" : "; ") + done[i].error().message;
+        reasons.push_back(done[i].error().message);
         outcome.aborts = outcome.aborts || poolers_[i].how().aborts_when_busy;
     }
+    outcome.given_up = fmt::to_string(fmt::join(reasons, "; "));
     co_return outcome;
 }
 

@@ -1,14 +1,14 @@
 #include "probes/client_network.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <filesystem>
 
-#include "checks/server_facts.hpp"
-#include "commands/table.hpp"
 #include "postgres/client/conninfo.hpp"
-#include "runtime/node_parts.hpp"
 #include "services/gather.hpp"
 #include "services/limits.hpp"
+#include "services/periodic.hpp"
 
 namespace repld {
 
@@ -53,9 +53,9 @@ struct host_networks {
 };
 
 // On a worker thread, since the kernel may keep the caller waiting for its network lock.
-task<result<host_networks>> read_networks(local_node& here) {
+task<result<host_networks>> read_networks(host_service& daemon) {
     std::string host;
-    if (const auto own = postgres::conninfo::parse(here.config.postgres->conninfo))
+    if (const auto own = postgres::conninfo::parse(daemon.config.postgres->conninfo))
         host = own->get("hostaddr").value_or(own->get("host").value_or(""));
     std::function<result<host_networks>()> read = [host] {
         host_networks found;
@@ -65,52 +65,55 @@ task<result<host_networks>> read_networks(local_node& here) {
         std::erase_if(found.others, [](const auto& a) { return is_virtual_bridge(a.interface); });
         return result<host_networks>(std::move(found));
     };
-    co_return co_await here.disk.run(std::move(read), addresses_limit);
+    co_return co_await daemon.disk.run(std::move(read), addresses_limit);
 }
 
-task<member_addresses> ask_one_member(local_node& here, node_id id) {
-    json request = {{"command", "node addresses"}, {"args", json::object()}};
-    const auto reply = co_await here.mesh.call(id, std::move(request), addresses_limit, {});
-    member_addresses found{id};
-    if (!reply) co_return found;
-    const json& told = member_of(*reply, "result");
-    const json& listening = member_of(told, "listening");
-    found.named = flag_in(told, "named");
-    found.any_link_down = flag_in(told, "any_link_down");
-    for (const json& each : listening)
-        found.listening.push_back(
-            {"", text_in(each, "address"),
-             static_cast<int>(std::clamp(number_in(each, "prefix_length").value_or(0), 0.0, 128.0)),
-             flag_in(each, "link_up")});
+interface_address from_wire(const api::listen_address& a) {
+    return {"", a.address, std::clamp(a.prefix_length, 0, 128), a.link_up};
+}
+
+task<member_addresses> ask_member(peer_service& peers, node_id id) {
+    const api::node_addresses_request request;
+    const auto reply = co_await peers.call(id, request, addresses_limit);
+    if (!reply) co_return member_addresses{id};
+    member_addresses found{id, {}, reply->named, reply->any_link_down};
+    for (const api::listen_address& each : reply->listening)
+        found.listening.push_back(from_wire(each));
     co_return found;
-}
-
-// The other data nodes, in parallel.
-task<std::vector<member_addresses>> ask_other_members(local_node& here) {
-    std::vector<task<member_addresses>> asked;
-    for (const member& each : here.state()->members)
-        if (each.role == node_role::data && each.id != here.id())
-            asked.push_back(ask_one_member(here, each.id));
-    co_return co_await all_of(std::move(asked));
 }
 
 }  // namespace
 
-client_network_watch::client_network_watch(local_node& here) : here_(here), timer_(here.loop) {}
+client_network_watch::client_network_watch(const node_services& services)
+    : cluster_(services.cluster),
+      peers_(services.peers),
+      events_(services.events),
+      host_(services.host),
+      server_(services.server) {}
+
+void client_network_watch::add_commands(command_table& table) {
+    table.add<api::node_addresses_request>(&client_network_watch::node_addresses, this);
+    table.add<api::client_addresses_request>(&client_network_watch::cluster_addresses, this);
+}
 
 task<void> client_network_watch::run() {
-    while (!here_.stopped) {
-        co_await here_.beat.next(timer_, link_interval);
-        if (!here_.stopped && here_.is_member()) co_await check();
-    }
+    return periodically(host_, link_interval, [this] { return check(); });
+}
+
+task<std::vector<member_addresses>> client_network_watch::ask_other_members() {
+    std::vector<task<member_addresses>> asked;
+    for (const member& each : cluster_.state()->members)
+        if (each.role == node_role::data && each.id != cluster_.id())
+            asked.push_back(ask_member(peers_, each.id));
+    return all_of(std::move(asked));
 }
 
 task<void> client_network_watch::read_setting() {
-    const pid_t running = here_.server->last().postmaster;
-    const bool answers = !here_.server->last().by_files && here_.server->doing().empty();
+    const pid_t running = server_->last().postmaster;
+    const bool answers = !server_->last().by_files && !server_->busy();
     if (running == postmaster_ || running == 0 || !answers) co_return;
     const auto setting =
-        co_await here_.server->server().query_value("SHOW listen_addresses", look_limit);
+        co_await server_->instance().query_value("SHOW listen_addresses", look_limit);
     if (!setting) co_return;
     postmaster_ = running;
     listen_ = postgres::list_items(*setting);
@@ -131,8 +134,8 @@ void client_network_watch::watch(const std::vector<interface_address>& present) 
 
 task<member_addresses> client_network_watch::addresses() {
     co_await read_setting();
-    const auto networks = co_await read_networks(here_);
-    member_addresses own{here_.id(), networks.value_or(host_networks()).others, false,
+    const auto networks = co_await read_networks(host_);
+    member_addresses own{cluster_.id(), networks.value_or(host_networks()).others, false,
                          !down_.empty()};
     watch(own.listening);
     own.named = !names_address(listen_, "*") && !names_address(listen_, "0.0.0.0");
@@ -143,10 +146,11 @@ task<member_addresses> client_network_watch::addresses() {
 }
 
 task<void> client_network_watch::check() {
+    if (!cluster_.is_member()) co_return;
     co_await read_setting();
     // With a wildcard it is not known which interfaces matter.
-    if (listen_.size() < 2 && known_.empty()) co_return here_.health.set("client network", {});
-    const auto networks = co_await read_networks(here_);
+    if (listen_.size() < 2 && known_.empty()) co_return events_.health.set("client network", {});
+    const auto networks = co_await read_networks(host_);
     if (!networks) co_return;
     watch(networks->others);
     const boot_time now = platform::boot_now();
@@ -157,12 +161,12 @@ task<void> client_network_watch::check() {
                   [&](const auto& each) { return reaches_subnet(networks->all, each.address); });
     std::vector<host_trouble> findings;
     for (const interface_address& each : down_)
-        findings.push_back({"clients cannot reach PostgreSQL at " + each.address + ": interface " +
-                                each.interface + " is down",
-                            "Repair the link, or remove the address from listen_addresses.",
-                            "client network"});
-    here_.health.set("client network", std::move(findings));
-    if (down_.empty() || now < switch_at_ || !here_.leads()) co_return;
+        findings.push_back(
+            {fmt::format("clients cannot reach PostgreSQL at {}: interface {} is down",
+                         each.address, each.interface),
+             "Repair the link, or remove the address from listen_addresses.", "client network"});
+    events_.health.set("client network", std::move(findings));
+    if (down_.empty() || now < switch_at_ || !cluster_.leads()) co_return;
     switch_at_ = now + switch_again_after;
     const interface_address lost = down_.front();
     co_await switch_over(lost);
@@ -171,54 +175,51 @@ task<void> client_network_watch::check() {
 // An ordinary switchover with all its checks, so nothing is lost. The target has no failed link,
 // so the primary role does not move back and forth.
 task<void> client_network_watch::switch_over(interface_address lost) {
-    auto others = co_await ask_other_members(here_);
+    auto others = co_await ask_other_members();
     // An address that every host has belongs to a network within each host.
     for (member_addresses& other : others)
         std::erase_if(other.listening, [&](const auto& a) { return a.address == lost.address; });
     const auto priority = [this](const member_addresses& of) {
-        const member* found = here_.state()->find(of.id);
+        const member* found = cluster_.state()->find(of.id);
         return found != nullptr ? found->priority : 0;
     };
     std::stable_sort(others.begin(), others.end(),
                      [&](const auto& a, const auto& b) { return priority(a) > priority(b); });
     for (const member_addresses& other : others) {
-        const cluster_state& state = *here_.state();
-        if (here_.stopped || here_.leaving || !here_.leads() || state.paused || state.switchover ||
-            state.settings.failover != failover_mode::automatic)
+        const cluster_state& state = *cluster_.state();
+        if (host_.stopped() || host_.leaving() || !cluster_.leads() || state.paused ||
+            state.switchover || state.settings.failover != failover_mode::automatic)
             co_return;
         if (priority(other) == 0 || other.any_link_down ||
             !reaches_subnet(other.listening, lost.address))
             continue;
         const std::string name = state.find(other.id)->name;
-        here_.log.warning("switching over to \"" + name + "\" because clients cannot reach " +
-                          lost.address);
-        json args = {{"to", name}, {"by", "repld (interface " + lost.interface + " is down)"}};
-        co_await here_.ask_leader("standby switchover", std::move(args));
-        if (here_.leads())
-            here_.log.warning("could not switch over to \"" + name +
-                              "\"; \"replctl standby switchover --dry-run\" there shows why");
+        events_.log.warning(fmt::format("switching over to \"{}\" because clients cannot reach {}",
+                                        name, lost.address));
+        json args = {{"to", name},
+                     {"by", fmt::format("repld (interface {} is down)", lost.interface)}};
+        co_await peers_.ask_leader("standby switchover", std::move(args));
+        if (cluster_.leads())
+            events_.log.warning(
+                fmt::format("could not switch over to \"{}\"; \"replctl standby switchover "
+                            "--dry-run\" there shows why",
+                            name));
     }
 }
 
-task<json> api_node_addresses(node_parts& here, command_call) {
-    if (!here.server) co_return answer(json::object());
-    const member_addresses own = co_await here.clients.addresses();
-    json listening = json::array();
+task<api::node_addresses> client_network_watch::node_addresses() {
+    if (!server_) co_return api::node_addresses();
+    const member_addresses own = co_await addresses();
+    api::node_addresses found{{}, own.named, own.any_link_down};
     for (const interface_address& each : own.listening)
-        listening.push_back({{"address", each.address},
-                             {"prefix_length", each.prefix_length},
-                             {"link_up", each.link_up}});
-    json result = {
-        {"listening", listening}, {"named", own.named}, {"any_link_down", own.any_link_down}};
-    co_return answer(std::move(result));
+        found.listening.push_back({each.address, each.prefix_length, each.link_up});
+    co_return found;
 }
 
-// For `cluster dsn`: each data node's address in the client network, or null if it has none or does
-// not answer. Empty unless the members' listen_addresses name exactly one such network.
-task<json> api_cluster_addresses(node_parts& here, command_call) {
-    auto members = co_await ask_other_members(here);
-    if (here.server) {
-        member_addresses own = co_await here.clients.addresses();
+task<api::client_addresses> client_network_watch::cluster_addresses() {
+    auto members = co_await ask_other_members();
+    if (server_) {
+        member_addresses own = co_await addresses();
         members.push_back(std::move(own));
     }
     std::vector<interface_address> networks;
@@ -228,16 +229,17 @@ task<json> api_cluster_addresses(node_parts& here, command_call) {
             if (each.named && !reaches_subnet(networks, address.address))
                 networks.push_back(address);
         }
-    json result = json::object();
+    api::client_addresses result;
     for (const member_addresses& each : members) {
-        const member* known = here.state()->find(each.id);
+        const member* known = cluster_.state()->find(each.id);
         if (known == nullptr || networks.size() != 1) continue;
         const auto found =
             std::find_if(each.listening.begin(), each.listening.end(),
                          [&](const auto& a) { return a.same_subnet(networks[0].address); });
-        result[known->name] = found != each.listening.end() ? json(found->address) : json();
+        result[known->name] = std::nullopt;
+        if (found != each.listening.end()) result[known->name] = found->address;
     }
-    co_return answer(std::move(result));
+    co_return result;
 }
 
 }  // namespace repld

@@ -6,16 +6,14 @@
 #include <string>
 #include <vector>
 
-#include "async/asio.hpp"
-#include "core/time.hpp"
-#include "core/types.hpp"
+#include "api/addresses.hpp"
+#include "commands/table.hpp"
 #include "postgres/clone/clone_network.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class local_node;
-
-// A member's answer to the request "node addresses".
+// api::node_addresses of one member.
 struct member_addresses {
     node_id id = 0;
     std::vector<postgres::interface_address> listening{};  // outside the replication subnet
@@ -25,21 +23,27 @@ struct member_addresses {
 
 class client_network_watch {
 public:
-    explicit client_network_watch(local_node& here);
-    task<void> run();
-    void stop() { timer_.cancel(); }
+    explicit client_network_watch(const node_services& services);
+    void add_commands(command_table& table);
     // Precondition: a data node.
-    task<member_addresses> addresses();
+    task<void> run();
 
 private:
+    task<api::node_addresses> node_addresses();
+    task<api::client_addresses> cluster_addresses();
+    task<member_addresses> addresses();
+    task<std::vector<member_addresses>> ask_other_members();
     task<void> check();
     task<void> read_setting();
     // Adds those that listen_addresses names and whose link is up to `known_`.
     void watch(const std::vector<postgres::interface_address>& present);
     task<void> switch_over(postgres::interface_address lost);
 
-    local_node& here_;
-    asio::steady_timer timer_;
+    cluster_service& cluster_;
+    peer_service& peers_;
+    event_service& events_;
+    host_service& host_;
+    server_service* server_;
     pid_t postmaster_ = 0;  // whose setting `listen_` is
     std::vector<std::string> listen_;
     // Remembered, because a network manager may remove the address when the link fails.

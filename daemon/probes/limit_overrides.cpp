@@ -1,29 +1,32 @@
 #include "probes/limit_overrides.hpp"
 
 #include "services/limits.hpp"
+#include "services/periodic.hpp"
 
 namespace repld {
 
 namespace {
 
 constexpr duration override_interval = std::chrono::seconds(3);
+const activity override_removal{
+    "settings", "remove repld's override of a limit from postgresql.auto.conf",
+    "Use ALTER SYSTEM RESET for the entries there whose value begins with \"+\"."};
+
+task<void> drop_overrides(server_service& server, health_monitor& health) {
+    const server_observation& seen = server.last().core;
+    // The control file of a standby that does not stream may be about to change.
+    const bool standby = seen.state == server_state::standby && seen.streaming;
+    if ((!standby && seen.state != server_state::primary) || server.busy()) co_return;
+    const auto dropped = co_await server.instance().drop_limit_overrides(standby, look_limit);
+    health.report(override_removal, dropped);
+}
 
 }  // namespace
 
-task<void> limit_override_watch::run() {
-    const activity dropping{
-        "settings", "remove repld's override of a limit from postgresql.auto.conf",
-        "Use ALTER SYSTEM RESET for the entries there whose value begins with \"+\"."};
-    while (!host_.stopped()) {
-        co_await host_.beat.next(timer_, override_interval);
-        if (host_.stopped()) co_return;
-        const server_observation& seen = server_.last().core;
-        // The control file of a standby that does not stream may be about to change.
-        const bool standby = seen.state == server_state::standby && seen.streaming;
-        if ((!standby && seen.state != server_state::primary) || server_.busy()) continue;
-        const auto dropped = co_await server_.instance().drop_limit_overrides(standby, look_limit);
-        health_.report(dropping, dropped);
-    }
+task<void> watch_limit_overrides(host_service& host, server_service& server,
+                                 health_monitor& health) {
+    return periodically(host, override_interval,
+                        [&server, &health] { return drop_overrides(server, health); });
 }
 
 }  // namespace repld

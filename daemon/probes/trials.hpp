@@ -3,34 +3,30 @@
 // show after a failover.
 #pragma once
 
-#include <map>
-#include <string>
+#include <set>
 
-#include "async/asio.hpp"
-#include "core/types.hpp"
 #include "probes/due_trials.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class local_node;
-
 class follow_trials {
 public:
-    explicit follow_trials(local_node& here);
+    explicit follow_trials(const node_services& services);
     task<void> run();
-    void stop() { timer_.cancel(); }
-    // The nodes that refused this server as a standby, and why.
-    [[nodiscard]] const std::map<node_id, std::string>& not_followed() const {
-        return not_followed_;
-    }
+    // The nodes that refused this server as a standby.
+    [[nodiscard]] const std::set<node_id>& refusing() const { return refusing_; }
 
 private:
+    task<void> try_those_due();
     task<void> try_to_follow(node_id id);
 
-    local_node& here_;
-    asio::steady_timer timer_;
+    cluster_service& cluster_;
+    peer_service& peers_;
+    event_service& events_;
+    host_service& host_;
     due_trials due_;
-    std::map<node_id, std::string> not_followed_;
+    std::set<node_id> refusing_;
 };
 
 }  // namespace repld

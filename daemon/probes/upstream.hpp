@@ -1,21 +1,20 @@
-// The daemon's connection to the upstream of its standby. It shows people whether the upstream
-// answers, and serves all questions to it.
+// The daemon's connection to the upstream of its standby. It shows whether the upstream answers,
+// and carries all queries to it.
 #pragma once
 
-#include <string>
+#include <functional>
 
-#include "async/asio.hpp"
-#include "core/time.hpp"
 #include "postgres/client/connection.hpp"
+#include "services/services.hpp"
 #include "slots/foreign_slots.hpp"
 
 namespace repld {
 
-class local_node;
-
 class upstream_probe {
 public:
-    upstream_probe(local_node& here, foreign_slot_keeper& foreign_slots);
+    // `on_missing_wal` gets the upstream that no longer has the WAL which this standby needs, or 0.
+    upstream_probe(const node_services& services, foreign_slot_keeper& foreign_slots,
+                   std::function<void(node_id)> on_missing_wal);
     task<void> run();
     void soon() { timer_.cancel(); }
     // The standby has another upstream or state now, of which earlier probes say nothing.
@@ -24,15 +23,16 @@ public:
 
 private:
     task<void> ask(postgres::connection& upstream, node_id id);
-    task<void> look_for_needed_wal(postgres::connection& upstream, node_id id);
-    // logical_slots.cpp
-    task<void> drop_replaced_slots(postgres::connection& upstream, node_id id);
+    task<void> check_needed_wal(postgres::connection& upstream, node_id id);
 
-    local_node& here_;
+    cluster_service& cluster_;
+    event_service& events_;
+    host_service& host_;
+    server_service* server_;
     foreign_slot_keeper& foreign_slots_;
+    std::function<void(node_id)> on_missing_wal_;
     asio::steady_timer timer_;
     bool answers_ = false;
-    boot_time next_slots_look_{};
 };
 
 }  // namespace repld

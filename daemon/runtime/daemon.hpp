@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <functional>
 #include <string>
+#include <tuple>
 #include <utility>
 
 #include "node_parts.hpp"
@@ -31,16 +32,19 @@ private:
     void core_changed(const node_view& now);
     void on_register_message(node_id from, message_received received);
     void on_peer_message(node_id from, const json& body);
-    task<void> tell_statuses();
-    void tell_change(bool at_once);
+
+    struct visible_state {
+        std::string role{};
+        node_id leader = 0;
+        bool writable = false;
+        std::tuple<server_state, bool, node_id, timeline_id> server{};  // also: streaming, upstream
+        bool operator==(const visible_state&) const = default;
+    };
 
     daemon_ending ending_;
     std::function<void()> ended_;
     node_parts node_;
-    asio::steady_timer status_timer_;
-    asio::steady_timer change_timer_;
-    bool change_waits_ = false;
-    std::string last_published_;
+    visible_state published_;
     std::size_t published_problems_ = 0;
     bool state_disk_full_ = false;
 };

@@ -149,7 +149,6 @@ public:
     change_signal& changes = cluster_->changes;
 
     task_health task_outcomes{health};
-    bool host_shuts_down = false;  // announced in the status (R21)
     join_state joining;
     leader_absence without_leader{process.started};
     std::optional<hook_host> event_hooks;

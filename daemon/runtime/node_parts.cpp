@@ -1,13 +1,17 @@
 #include "node_parts.hpp"
 
-#include "async/spawn.hpp"
+#include <spdlog/fmt/fmt.h>
+
 #include "doctor/doctor.hpp"
+#include "events/event_commands.hpp"
+#include "membership/entry.hpp"
 #include "membership/settings.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/restore/restore_host.hpp"
 #include "operations/upgrade/upgrade_command.hpp"
+#include "probes/limit_overrides.hpp"
+#include "security/secret_commands.hpp"
 #include "status/http.hpp"
-#include "status/status_exchange.hpp"
 
 namespace repld {
 
@@ -17,43 +21,52 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
       names(async::disk_worker::last_limit, shared_threads()),
       rooms(duration::zero(), shared_threads()),
       peers(*this),
-      secret_changes(*this),
-      foreign_slots(*this),
-      slots(*this),
-      upstream(*this, foreign_slots),
-      metadata(*this),
       planned(*this),
-      trials(*this),
-      poolers(*this),
       restores(std::make_unique<restore_host>(*this, shared_threads())),
       http(
           loop.get_executor(),
-          [this](const net::http_request& request) { return answer_http(*this, request); }, log,
-          health),
-      inquiry(*this),
+          [this](const net::http_request& request) {
+              return answer_http(
+                  {services.cluster, services.peers, services.events, services.host,
+                   server ? &*server : nullptr, board, status, inquiry, proofs, joining},
+                  request);
+          },
+          log, health),
+      statuses(services,
+               {board, proofs, joining, server ? &*server : nullptr, archive ? &*archive : nullptr,
+                guard != nullptr, [this] { return asked.waiting(); }}),
+      status(services, board, joining,
+             [this](api::daemon_report& report) {
+                 report.http = http.describe();
+                 if (!report.postgres) return;
+                 report.postgres->upstream_answers = upstream.answers();
+                 report.guard =
+                     guard ? guard->describe(platform::boot_now()) : json{{"enabled", false}};
+             }),
       listening(*this, hooks.answer),
       files(*this, http, secret_changes, [this] { return host_troubles(); }),
-      login(*this, secret_changes,
-            [this] {
-                files.soon();  // people are told at once
-                publish_status(*this);
-            }),
+      login(services, secret_changes, [this] { return keep_own_entry(*this); }),
       upgrade(upgrading),
       after_upgrade(upgrading),
       trial(services),
       late_pauses(*this, [this](nonce work) { return needs_pause(work); }) {
     health.add_source([this] { return host_troubles(); });
+    login.on_change = [this] { files.soon(); };  // which logs it
     add_untyped_commands(commands, *this);
     add_settings_command(commands, *this);
     add_upgrade_commands(commands, upgrading, upgrade, trial);
     add_doctor_commands(commands, {services, proofs, slots, inquiry, rooms, *this});
+    add_event_commands(commands, services);
+    add_secret_commands(commands, {services.cluster, services.peers, services.events, services.host,
+                                   proofs, secret_changes, [this] { login.soon(); }});
+    clients.add_commands(commands);
+    own_poolers.add_commands(commands);
+    statuses.add_commands(commands);
+    status.add_commands(commands);
     if (!server) return;
     maintenance_context context{services.cluster, services.peers, *services.server, services.host,
                                 services.events};
-    context.publish_stopping = [this](bool stopping) {
-        host_shuts_down = stopping;
-        publish_status(*this);
-    };
+    context.publish_stopping = [this](bool stopping) { statuses.announce_shutdown(stopping); };
     context.confirm_pause = [this] { return may_start_own(*this); };
     maintenance.emplace(std::move(context), poolers, commands);
 }
@@ -61,9 +74,10 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
 node_parts::~node_parts() = default;
 
 void node_parts::start_loops() {
-    const auto run = [this](task<void> work) {
-        async::spawn(loop.get_executor(), std::move(work));
-    };
+    const auto run = [this](task<void> work) { services.host.spawn(std::move(work)); };
+    run(statuses.run([this] {
+        if (server) peers.check_refusals();
+    }));
     run(files.run());
     run(listening.run());
     run(login.run());
@@ -75,9 +89,9 @@ void node_parts::start_loops() {
     run(planned.run());
     run(trials.run());
     run(clients.run());
-    limit_overrides.emplace(services.host, *services.server, health);
-    run(limit_overrides->run());
-    run(poolers.run());
+    run(watch_limit_overrides(services.host, *services.server, health));
+    run(own_poolers.run());
+    run(poolers.release_at_start());
     maintenance->start();
     run(inquiry.run());
     run(upgrade.recover());
@@ -86,20 +100,9 @@ void node_parts::start_loops() {
     run(trial.sweep());
 }
 
+// The loops that sleep end with the event loop, or see host_service::stopped() when they wake up.
 void node_parts::stop_loops() {
-    metadata.soon();
-    slots.soon();
-    upstream.soon();
-    planned.stop();
-    after_upgrade.stop();
-    late_pauses.stop();
-    trials.stop();
-    clients.stop();
-    if (limit_overrides) limit_overrides->stop();
-    files.soon();
-    login.soon();
     http.stop();
-    inquiry.stop();
     listening.stop();
     changes.notify();
 }
@@ -126,20 +129,22 @@ std::vector<host_trouble> node_parts::host_troubles() const {
         all.push_back({login.entry_trouble(), "See its repld.yaml."});
     if (const timeline_id foreign = archive ? archive->foreign() : 0; foreign != 0)
         all.push_back(
-            {"the archive has timeline " + std::to_string(foreign) +
-                 " of a server that was promoted without repld: a restore would follow it "
-                 "and lack what the cluster has written since",
-             "\"replctl standby switchover\" takes the cluster to a newer timeline; without a "
-             "standby, \"replctl node service --action restart --failover\" does. Until "
-             "then restore with recovery_target_timeline = " +
-                 std::to_string(foreign - 1) + ".",
+            {fmt::format("the archive has timeline {} of a server that was promoted without repld: "
+                         "a restore would follow it and lack what the cluster has written since",
+                         foreign),
+             fmt::format("\"replctl standby switchover\" takes the cluster to a newer timeline; "
+                         "without a standby, \"replctl node service --action restart --failover\" "
+                         "does. Until then restore with recovery_target_timeline = {}.",
+                         foreign - 1),
              "archive"});
     if (!core.core().view().state_written)
-        all.push_back({"cannot write the state directory \"" + config.paths.state.string() + "\"",
-                       "This node does not vote until it can.", "state directory"});
+        all.push_back(
+            {fmt::format("cannot write the state directory \"{}\"", config.paths.state.string()),
+             "This node does not vote until it can.", "state directory"});
     if (core.state_disk_is_full())
-        all.push_back({"No space left on the disk of the state directory \"" +
-                           config.paths.state.string() + "\"; repld goes on with a reserve",
+        all.push_back({fmt::format("No space left on the disk of the state directory \"{}\"; repld "
+                                   "goes on with a reserve",
+                                   config.paths.state.string()),
                        "Make room."});
     return all;
 }

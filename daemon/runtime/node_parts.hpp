@@ -17,20 +17,21 @@
 #include "operations/upgrade/standby_upgrade.hpp"
 #include "operations/upgrade/upgrade_trial.hpp"
 #include "operations/work_pause_watch.hpp"
+#include "poolers/pooler_coordinator.hpp"
 #include "poolers/pooler_keeper.hpp"
 #include "probes/client_network.hpp"
-#include "probes/limit_overrides.hpp"
+#include "probes/login.hpp"
 #include "probes/trials.hpp"
 #include "probes/upstream.hpp"
 #include "runtime/files.hpp"
 #include "runtime/listen.hpp"
-#include "security/login.hpp"
 #include "security/secret_changes.hpp"
 #include "slots/foreign_slots.hpp"
 #include "slots/slots.hpp"
 #include "status/http_host.hpp"
 #include "status/server_inquiry.hpp"
-#include "status/status_rounds.hpp"
+#include "status/status_exchange.hpp"
+#include "status/status_reporter.hpp"
 
 namespace repld {
 
@@ -58,22 +59,24 @@ public:
     // Looks at the free space on the disks of the server. A disk that hangs delays nothing else.
     async::disk_worker rooms;
     peer_list peers;
-    secrets_writer secret_changes;
-    foreign_slot_keeper foreign_slots;
-    slot_keeper slots;
-    upstream_probe upstream;
-    metadata_keeper metadata;
+    secrets_writer secret_changes{services, proofs};
+    foreign_slot_keeper foreign_slots{services};
+    slot_keeper slots{services};
+    upstream_probe upstream{services, foreign_slots,
+                            [this](node_id of) { server->needs_lost_wal(of); }};
+    metadata_keeper metadata{services, board};
     planned_watch planned;
     asked_switchovers asked;
-    follow_trials trials;
-    client_network_watch clients{*this};
-    std::optional<limit_override_watch> limit_overrides;
-    pooler_keeper poolers;
+    follow_trials trials{services};
+    client_network_watch clients{services};
+    pooler_keeper own_poolers{services};
+    pooler_coordinator poolers{services};
     std::optional<host_maintenance> maintenance;  // none on a witness
     const std::unique_ptr<restore_host> restores;
     http_host http;
-    status_rounds rounds;
-    server_inquiry inquiry;
+    status_exchange statuses;
+    status_reporter status;
+    server_inquiry inquiry{services};
     listener listening;
     file_watch files;
     login_watch login;

@@ -1,8 +1,6 @@
 #include "runtime/service_adapters.hpp"
 
 #include "runtime/node_parts.hpp"
-#include "status/node_status.hpp"
-#include "status/status_exchange.hpp"
 
 namespace repld {
 
@@ -48,6 +46,7 @@ public:
     bool send(node_id to, json message) override { return node_.mesh.send(to, std::move(message)); }
     void broadcast(json message) override { node_.tell_others(std::move(message)); }
     std::vector<net::link_status> links() const override { return node_.mesh.links(); }
+    std::optional<duration> silence(node_id of) const override { return node_.mesh.silence(of); }
     net::hello own_hello() const override { return node_.own_hello(); }
     const node_status* status(node_id of) const override { return node_.board.find(of); }
     duration status_age(node_id of) const override {
@@ -57,11 +56,11 @@ public:
         return node_.board.heard_at(of);
     }
     task<bool> refresh_status(node_id of, duration limit) override {
-        return ask_for_status(parts(), of, limit);
+        return parts().statuses.refresh(of, limit);
     }
-    task<void> refresh_statuses() override { return renew_statuses(parts()); }
-    node_status own_status() const override { return repld::own_status(parts()); }
-    void publish_status() override { repld::publish_status(parts()); }
+    task<void> refresh_statuses() override { return parts().statuses.refresh_outdated(); }
+    node_status own_status() const override { return parts().statuses.own(); }
+    void publish_status() override { parts().statuses.publish(); }
 
 private:
     node_parts& parts() const { return static_cast<node_parts&>(node_); }

@@ -1,13 +1,6 @@
-#include "secret_changes.hpp"
+#include "security/secret_changes.hpp"
 
-#include "checks/server_facts.hpp"
-#include "platform/boottime.hpp"
-#include "postgres/client/conninfo.hpp"
 #include "postgres/client/silence.hpp"
-#include "runtime/local_node.hpp"
-#include "schema/password.hpp"
-#include "schema/role_password.hpp"
-#include "services/gather.hpp"
 
 namespace repld {
 
@@ -21,41 +14,40 @@ task<result<void>> secrets_writer::make(std::function<result<void>(host_secrets&
     // Changes run one after the other: each starts from the result of the one before.
     const auto idle = [this] { return !busy_; };
     const boot_time patience = platform::boot_now() + secrets_disk_limit;
-    if (!co_await here_.changes.until(idle, patience))
+    if (!co_await cluster_.changes.until(idle, patience))
         co_return error{errc::timed_out, "the disk of this node does not answer"};
     busy_ = true;
     struct changed {
         host_secrets secrets;
         result<void> outcome;
     };
-    std::function<result<changed>()> work = [now = here_.proofs.secrets(),
-                                             change = std::move(change)] {
+    std::function<result<changed>()> work = [now = proofs_.secrets(), change = std::move(change)] {
         changed made{now, {}};
         made.outcome = change(made.secrets);
         return made;
     };
-    auto made = co_await here_.disk.run(std::move(work), secrets_disk_limit);
+    auto made = co_await host_.disk.run(std::move(work), secrets_disk_limit);
     busy_ = false;
-    here_.changes.notify();
+    cluster_.changes.notify();
     if (!made) co_return error{errc::timed_out, "the disk of this node does not answer"};
     // Takes over the written secrets, even if a later step failed.
-    here_.proofs.use(std::move(made->secrets));
+    proofs_.use(std::move(made->secrets));
     co_return std::move(made->outcome);
 }
 
 task<void> secrets_writer::name_passfile() {
-    const postgres::observation seen = here_.server->last();
+    const postgres::observation seen = server_->last();
     const node_id upstream = seen.core.upstream;
     if (seen.core.state != server_state::standby || upstream == 0 || upstream == UINT32_MAX ||
-        !here_.server->doing().empty() ||
-        seen.primary_conninfo.find(here_.proofs.secrets().passfile()) != std::string::npos)
+        server_->busy() ||
+        seen.primary_conninfo.find(proofs_.secrets().passfile()) != std::string::npos)
         co_return;
-    std::string streamed = postgres::with_bounded_silence(here_.conninfo.upstream(upstream));
-    const auto followed = co_await here_.server->server().follow(
-        std::move(streamed), postgres::slot_name(here_.config.node.id));
+    std::string streamed = postgres::with_bounded_silence(host_.conninfo.upstream(upstream));
+    const auto followed = co_await server_->instance().follow(std::move(streamed),
+                                                              postgres::slot_name(cluster_.id()));
     if (!followed)
-        here_.log.warning("could not name the new passfile in primary_conninfo: " +
-                          followed.error().message);
+        events_.log.warning("could not name the new passfile in primary_conninfo: " +
+                            followed.error().message);
 }
 
 }  // namespace repld

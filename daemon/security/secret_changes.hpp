@@ -1,18 +1,23 @@
-// The password and the cluster key of this host, changed while the daemon runs: here alone.
+// The password and the cluster key of this host, which are changed only through this class.
 #pragma once
 
 #include <functional>
 
-#include "async/asio.hpp"
-#include "secrets.hpp"
+#include "security/proofs.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class local_node;
-
 class secrets_writer {
 public:
-    explicit secrets_writer(local_node& here) : here_(here) {}
+    secrets_writer(const node_services& services, host_proofs& proofs)
+        : cluster_(services.cluster),
+          events_(services.events),
+          host_(services.host),
+          server_(services.server),
+          proofs_(proofs) {}
+
+    [[nodiscard]] const host_secrets& current() const { return proofs_.secrets(); }
     // The files are written beside the loop, from a copy that takes the place of the present
     // values. `change` must not throw. errc::timed_out: the disk does not answer.
     task<result<void>> make(std::function<result<void>(host_secrets&)> change);
@@ -21,7 +26,11 @@ public:
     task<void> name_passfile();
 
 private:
-    local_node& here_;
+    cluster_service& cluster_;
+    event_service& events_;
+    host_service& host_;
+    server_service* server_;
+    host_proofs& proofs_;
     bool busy_ = false;
 };
 

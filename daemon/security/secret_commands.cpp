@@ -1,13 +1,12 @@
-// Changes secrets while the cluster runs: `cluster password` and `cluster key`. The leader tells
-// every node in steps. Each step leaves both secrets valid until all nodes have taken the next one.
-// So a crash in between locks no node out, and the command can be typed again.
-#include "checks/own_reach.hpp"
-#include "checks/server_facts.hpp"
-#include "commands/table.hpp"
-#include "platform/boottime.hpp"
-#include "postgres/client/conninfo.hpp"
-#include "postgres/client/silence.hpp"
-#include "runtime/node_parts.hpp"
+// The leader rotates a secret on every node in steps. Each step leaves both secrets valid until all
+// nodes have taken the next one, so a crash in between locks no node out, and the command can be
+// repeated.
+#include "security/secret_commands.hpp"
+
+#include <spdlog/fmt/ranges.h>
+
+#include "api/secrets.hpp"
+#include "config/endpoint.hpp"
 #include "schema/password.hpp"
 #include "schema/role_password.hpp"
 #include "services/gather.hpp"
@@ -16,212 +15,224 @@ namespace repld {
 
 namespace {
 
+using api::rotation_step;
+using step_reply = api::reply_to<api::rotation_step_request>;
+using failures_by_node = std::map<node_id, std::string>;
+
 constexpr duration step_limit = std::chrono::seconds(8);
 constexpr duration statement_limit = std::chrono::seconds(10);
+constexpr std::int64_t token_seconds_max = 7 * 24 * 3600;
 
-std::string failure_of(const result<json>& reply) {
-    if (!reply) return reply.error().message;
-    const json& why = member_of(*reply, "error");
-    if (!why.is_object()) return {};
-    const std::string detail = text_in(why, "detail");
-    return text_in(why, "message") + (detail.empty() ? "" : ": " + detail);
-}
-
-// A step of a change, told by the leader. {"do", "role", "password"} or {"do", "key"}.
-task<json> take_step(node_parts& here, json args, node_id from) {
-    if (from != here.leader() && from != here.config.node.id)
-        co_return refuse({errc::refused, "only the primary's node may change the secrets"});
-    const auto what = args.value("do", std::string());
-    const auto key = args.value("key", std::string());
-    const auto role = args.value("role", std::string());
-    const auto password = args.value("password", std::string());
-    std::function<result<void>(host_secrets&)> change;
-    if (what == "accept key") change = [key](host_secrets& s) { return s.accept_key(key); };
-    if (what == "use key") change = [key](host_secrets& s) { return s.use_key(key); };
-    if (what == "accept only") change = [key](host_secrets& s) { return s.accept_only(key); };
-    if (what == "offer password")
-        change = [role, password](host_secrets& s) { return s.offer_password(role, password); };
-    if (what == "use password")
-        change = [role, password](host_secrets& s) -> result<void> {
-            if (s.password() == password) return {};
-            if (auto offered = s.offer_password(role, password); !offered) return offered;
-            return s.exchange_passwords(role);
-        };
-    if (!change) co_return refuse({errc::usage, "unknown change \"" + what + "\""});
-    const auto done = co_await here.secret_changes.make(std::move(change));
-    if (!done) co_return refuse(done.error());
-    if (what == "use password") {
-        co_await here.secret_changes.name_passfile();
-        here.login.soon();
+result<void> apply_step(const api::rotation_step_request& r, host_secrets& s) {
+    switch (r.step) {
+        case rotation_step::accept_key: return s.accept_key(r.key);
+        case rotation_step::use_key: return s.use_key(r.key);
+        case rotation_step::accept_only: return s.accept_only(r.key);
+        case rotation_step::offer_password: return s.offer_password(r.role, r.password);
+        case rotation_step::use_password: break;
     }
-    co_return answer(json::object());
+    if (s.password() == r.password) return {};
+    if (auto offered = s.offer_password(r.role, r.password); !offered) return offered;
+    return s.exchange_passwords(r.role);
 }
 
-task<result<json>> tell_secret(node_parts& here, node_id id, json step) {
-    if (id == here.config.node.id) {
-        json own = co_await take_step(here, std::move(step), id);
-        co_return result<json>(std::move(own));
+task<step_reply> take_step(const secret_context& c, api::rotation_step_request request,
+                           node_id from) {
+    if (from != c.cluster.leader() && from != c.cluster.id())
+        co_return error{errc::refused, "only the primary's node may change the secrets"};
+    std::function<result<void>(host_secrets&)> change = [request](host_secrets& s) {
+        return apply_step(request, s);
+    };
+    const auto done = co_await c.secrets.make(std::move(change));
+    if (!done) co_return done.error();
+    if (request.step == rotation_step::use_password) {
+        co_await c.secrets.name_passfile();
+        c.on_new_password();
     }
-    json request = {{"command", "node secrets"}, {"args", std::move(step)}};
-    co_return co_await here.mesh.call(id, std::move(request), step_limit, {});
+    co_return api::no_fields();
 }
 
-// One step on all of `nodes`. Returns the failures, by node.
-task<std::map<node_id, std::string>> tell_secrets(node_parts& here, std::vector<node_id> nodes,
-                                                  json step) {
-    std::vector<task<result<json>>> work;
+task<failures_by_node> take_step_on(const secret_context& c, std::vector<node_id> nodes,
+                                    api::rotation_step_request request) {
+    std::vector<task<step_reply>> work;
     work.reserve(nodes.size());
-    for (const node_id id : nodes) work.push_back(tell_secret(here, id, step));
+    for (const node_id id : nodes)
+        work.push_back(id == c.cluster.id() ? take_step(c, request, id)
+                                            : c.peers.call(id, request, step_limit));
     const auto replies = co_await all_of(std::move(work));
-    std::map<node_id, std::string> failed;
-    for (std::size_t i = 0; i < nodes.size(); ++i)
-        if (std::string why = failure_of(replies[i]); !why.empty()) failed[nodes[i]] = why;
+    failures_by_node failed;
+    for (std::size_t i = 0; i < nodes.size(); ++i) {
+        if (replies[i]) continue;
+        const error& why = replies[i].error();
+        const bool detailed = replies[i].answered && !why.detail.empty();
+        failed[nodes[i]] = detailed ? fmt::format("{}: {}", why.message, why.detail) : why.message;
+    }
     co_return failed;
 }
 
-error secrets_refused(const node_parts& here, const std::map<node_id, std::string>& failed,
-                      std::string what) {
-    error why{errc::refused, std::move(what)};
+error rotation_error(const cluster_service& cluster, const failures_by_node& failed,
+                     std::string message, std::string hint = "Nothing was changed.") {
+    std::vector<std::string> parts;
     for (const auto& [id, text] : failed)
-        why.detail += (why.detail.empty() ? "" : "; ") + here.quoted_name(id) + ": " + text;
-    why.hint = "Nothing was changed.";
-    return why;
+        parts.push_back(fmt::format("{}: {}", cluster.quoted_name(id), text));
+    return {errc::refused, std::move(message), fmt::to_string(fmt::join(parts, "; ")),
+            std::move(hint)};
 }
 
-void tell_of_absent(const node_parts& here, const std::vector<node_id>& away, json& reply) {
+std::vector<std::string> absence_notices(const cluster_service& cluster,
+                                         const std::vector<node_id>& away) {
+    std::vector<std::string> notices;
+    notices.reserve(away.size());
     for (const node_id id : away)
-        reply["notices"].push_back(here.quoted_name(id) +
-                                   " does not answer; it asks for the new password by itself when "
-                                   "it is back");
+        notices.push_back(fmt::format(
+            "{} does not answer; it asks for the new password by itself when it is back",
+            cluster.quoted_name(id)));
+    return notices;
+}
+
+result<api::current_password> current_password(const secret_context& c,
+                                               api::current_password_request,
+                                               const request_context& call) {
+    const member* asking = c.cluster.find(call.from);
+    if (asking != nullptr && asking->role != node_role::data)
+        return error{errc::refused, "a witness does not get the replication password"};
+    if (!c.cluster.leads() || !c.secrets.current().password())
+        return error{errc::refused, "this node keeps no password for others"};
+    return api::current_password{c.host.conninfo.remote_role(), *c.secrets.current().password()};
+}
+
+task<api::reply<api::rotation_response>> rotate_password(const secret_context& c,
+                                                         api::password_request request,
+                                                         request_context call) {
+    using reply = api::reply<api::rotation_response>;
+    if (request.password.empty()) {
+        auto made = schema::random_password();
+        if (!made) co_return made.error();
+        request.password = std::move(*made);
+    }
+    if (!is_fit_password(request.password))
+        co_return error{errc::usage, "this password cannot be used",
+                        "It has 1 to 200 bytes and no control characters."};
+    if (!c.cluster.view().writable)
+        co_return error{errc::unreachable, "the primary is not writable at present", "",
+                        "Try again in a moment."};
+    std::vector<node_id> nodes{c.cluster.id()};
+    std::vector<node_id> away;
+    for (const member& m : c.cluster.state()->members)
+        if (m.role == node_role::data && m.id != c.cluster.id())
+            (c.peers.is_linked(m.id) ? nodes : away).push_back(m.id);
+    std::vector<std::string> names;
+    names.reserve(nodes.size());
+    for (const node_id id : nodes) names.push_back(c.cluster.quoted_name(id));
+    const std::string where = fmt::to_string(fmt::join(names, ", "));
+    const std::string role = c.host.conninfo.remote_role();
+    api::rotation_response response{
+        role,
+        request.dry_run,
+        {"the new password is kept beside the present one on " + where, "ALTER ROLE on the primary",
+         "the new one is used on " + where},
+        fmt::format("would change the password of role \"{}\"", role)};
+    if (request.dry_run) co_return reply(std::move(response), absence_notices(c.cluster, away));
+
+    api::rotation_step_request step{rotation_step::offer_password, "", role, request.password};
+    const auto refused = co_await take_step_on(c, nodes, step);
+    if (!refused.empty())
+        co_return rotation_error(c.cluster, refused, "not every node could take the new password");
+    const auto changed = co_await schema::change_role_password(c.host.conninfo.own_session(), role,
+                                                               request.password, statement_limit);
+    if (!changed) {
+        error why = changed.error();
+        why.hint =
+            "Every node tries the new password when the present one is refused. Type the command "
+            "again.";
+        co_return why;
+    }
+    step.step = rotation_step::use_password;
+    const auto late = co_await take_step_on(c, nodes, step);
+    for (const auto& [id, why] : late) away.push_back(id);
+    c.events.record({severity::notice,
+                     "password_changed",
+                     fmt::format("{} changed the password of role \"{}\"", call.by, role),
+                     {}});
+    response.text =
+        fmt::format("changed the password of role \"{}\" on the primary and on {}", role, where);
+    co_return reply(std::move(response), absence_notices(c.cluster, away));
+}
+
+failures_by_node unlinked_members(const secret_context& c) {
+    failures_by_node away;
+    for (const member& m : c.cluster.state()->members)
+        if (m.id != c.cluster.id() && !c.peers.is_linked(m.id)) away[m.id] = "no connection";
+    for (const net::link_status& link : c.peers.links())
+        if (away.contains(link.peer) && !link.last_failure.empty())
+            away[link.peer] = link.last_failure;
+    return away;
+}
+
+// Links that are up stay up; new ones are made with the new key.
+task<result<api::rotation_response>> rotate_key(const secret_context& c, api::key_request request,
+                                                request_context call) {
+    if (const failures_by_node away = unlinked_members(c); !away.empty())
+        co_return rotation_error(
+            c.cluster, away, "every node has to answer while the key is changed",
+            "Bring it back, or take it out with \"replctl standby unregister\" (a witness: "
+            "\"replctl witness unregister\"); its key would not work any more.");
+    const api::rotation_response response{
+        "",
+        request.dry_run,
+        {"every node accepts the new key beside the present one",
+         "every node writes it to its key file and uses it", "the former key is accepted no more"},
+        request.dry_run ? "would change the cluster key" : "changed the cluster key"};
+    if (request.dry_run) co_return response;
+    std::vector<node_id> nodes;
+    for (const member& m : c.cluster.state()->members) nodes.push_back(m.id);
+    api::rotation_step_request step{rotation_step::accept_key, c.secrets.current().key_hex()};
+    // An interrupted rotation is finished with the key that the leader uses.
+    if (step.key.empty() || !c.secrets.current().accepts_other_keys()) {
+        auto made = new_key_hex();
+        if (!made) co_return made.error();
+        step.key = std::move(*made);
+    }
+    const auto refused = co_await take_step_on(c, nodes, step);
+    if (!refused.empty())
+        co_return rotation_error(c.cluster, refused, "not every node can take another key");
+    constexpr std::array remaining{rotation_step::use_key, rotation_step::accept_only};
+    for (const rotation_step next : remaining) {
+        step.step = next;
+        const auto failed = co_await take_step_on(c, nodes, step);
+        if (failed.empty()) continue;
+        error why = rotation_error(c.cluster, failed, "not every node has taken the new key yet",
+                                   "Both keys work until all have. Type the command again.");
+        why.code = errc::needs_person;
+        co_return why;
+    }
+    c.events.record({severity::notice, "key_changed", call.by + " changed the cluster key", {}});
+    co_return response;
+}
+
+result<api::token_response> create_token(const secret_context& c, api::token_request request) {
+    if (!c.cluster.durable().in_cluster() || !c.proofs.has_own())
+        return c.cluster.not_in_a_cluster();
+    const std::int64_t lifetime = request.expires_seconds;
+    if (lifetime < 1 || lifetime > token_seconds_max)
+        return error{errc::usage, "a join token may live between 1s and 7d"};
+    auto token = c.proofs.tokens().make(std::chrono::seconds(lifetime), platform::boot_now());
+    if (!token) return token.error();
+    c.events.log.info(fmt::format("made a join token that expires in {} s", lifetime));
+    return api::token_response{*token, config::to_string(c.host.config.peer.advertise), lifetime};
 }
 
 }  // namespace
 
-task<json> api_node_secrets(node_parts& here, command_call call) {
-    co_return co_await take_step(here, std::move(call.args), call.from);
-}
-
-// A node that was away asks for the present password.
-task<json> api_cluster_secrets(node_parts& here, command_call call) {
-    const member* asking = here.state()->find(call.from);
-    if (asking != nullptr && asking->role != node_role::data)
-        co_return refuse({errc::refused, "a witness does not get the replication password"});
-    if (!here.leads() || !here.proofs.secrets().password())
-        co_return refuse({errc::refused, "this node keeps no password for others"});
-    co_return answer(
-        {{"role", here.conninfo.remote_role()}, {"password", *here.proofs.secrets().password()}});
-}
-
-// {"password"} (left out: one is made), {"dry_run"}.
-task<json> api_password(node_parts& here, command_call call) {
-    std::string password = call.args.value("password", std::string());
-    if (password.empty()) {
-        auto made = schema::random_password();
-        if (!made) co_return refuse(made.error());
-        password = std::move(*made);
-    }
-    if (!is_fit_password(password))
-        co_return refuse({errc::usage, "this password cannot be used",
-                          "It has 1 to 200 bytes and no control characters."});
-    if (!here.core.core().view().writable)
-        co_return refuse({errc::unreachable, "the primary is not writable at present", "",
-                          "Try again in a moment."});
-    std::vector<node_id> nodes{here.config.node.id};
-    std::vector<node_id> away;
-    for (const member& m : here.state()->members) {
-        if (m.role != node_role::data || m.id == here.config.node.id) continue;
-        (link_to(here, m.id).ok ? nodes : away).push_back(m.id);
-    }
-    const std::string role = here.conninfo.remote_role();
-    std::string told;
-    for (const node_id id : nodes) told += (told.empty() ? "" : ", ") + here.quoted_name(id);
-    const bool dry_run = call.args.value("dry_run", false);
-    json result = {{"role", role}, {"dry_run", dry_run}};
-    result["steps"] = {"the new password is kept beside the present one on " + told,
-                       "ALTER ROLE on the primary", "the new one is used on " + told};
-    if (dry_run) {
-        result["text"] = "would change the password of role \"" + role + "\"";
-        json reply = answer(std::move(result));
-        tell_of_absent(here, away, reply);
-        co_return reply;
-    }
-    json step = {{"do", "offer password"}, {"role", role}, {"password", password}};
-    const auto refused = co_await tell_secrets(here, nodes, step);
-    if (!refused.empty())
-        co_return refuse(
-            secrets_refused(here, refused, "not every node could take the new password"));
-    const auto changed = co_await schema::change_role_password(here.conninfo.own_session(), role,
-                                                               password, statement_limit);
-    if (!changed) {
-        error why = changed.error();
-        why.hint =
-            "Every node tries the new password when the present one is refused. Type the "
-            "command again.";
-        co_return refuse(why);
-    }
-    step["do"] = "use password";
-    const auto late = co_await tell_secrets(here, nodes, std::move(step));
-    here.tell(
-        {severity::notice,
-         "password_changed",
-         call.args.value("by", std::string()) + " changed the password of role \"" + role + "\"",
-         {}});
-    result["text"] = "changed the password of role \"" + role + "\" on the primary and on " + told;
-    json reply = answer(std::move(result));
-    for (const auto& [id, why] : late) away.push_back(id);
-    tell_of_absent(here, away, reply);
-    co_return reply;
-}
-
-// {"dry_run"}. Links that are up stay up; new ones are made with the new key.
-task<json> api_rotate_key(node_parts& here, command_call call) {
-    std::vector<node_id> nodes;
-    std::map<node_id, std::string> away;
-    for (const member& m : here.state()->members) {
-        nodes.push_back(m.id);
-        if (m.id == here.config.node.id) continue;
-        if (const tried link = link_to(here, m.id); !link.ok) away[m.id] = link.failure;
-    }
-    if (!away.empty()) {
-        error why =
-            secrets_refused(here, away, "every node has to answer while the key is changed");
-        why.hint =
-            "Bring it back, or take it out with \"replctl standby unregister\" (a witness: "
-            "\"replctl witness unregister\"); its key would not work any more.";
-        co_return refuse(why);
-    }
-    const bool dry_run = call.args.value("dry_run", false);
-    json result = {{"dry_run", dry_run},
-                   {"steps",
-                    {"every node accepts the new key beside the present one",
-                     "every node writes it to its key file and uses it",
-                     "the former key is accepted no more"}}};
-    result["text"] = dry_run ? "would change the cluster key" : "changed the cluster key";
-    if (dry_run) co_return answer(std::move(result));
-    std::string key = here.proofs.secrets().key_hex();
-    // A change that was interrupted is finished with the key that the leader uses.
-    if (key.empty() || !here.proofs.secrets().accepts_other_keys()) {
-        auto made = new_key_hex();
-        if (!made) co_return refuse(made.error());
-        key = std::move(*made);
-    }
-    json step = {{"do", "accept key"}, {"key", key}};
-    if (const auto refused = co_await tell_secrets(here, nodes, step); !refused.empty())
-        co_return refuse(secrets_refused(here, refused, "not every node can take another key"));
-    for (const char* what : {"use key", "accept only"}) {
-        step["do"] = what;
-        const auto failed = co_await tell_secrets(here, nodes, step);
-        if (failed.empty()) continue;
-        error why = secrets_refused(here, failed, "not every node has taken the new key yet");
-        why.code = errc::needs_person;
-        why.hint = "Both keys work until all have. Type the command again.";
-        co_return refuse(why);
-    }
-    here.tell({severity::notice,
-               "key_changed",
-               call.args.value("by", std::string()) + " changed the cluster key",
-               {}});
-    co_return answer(std::move(result));
+void add_secret_commands(command_table& table, const secret_context& context) {
+    table.add<api::token_request>(create_token, context);
+    table.add<api::password_request>(rotate_password, context);
+    table.add<api::key_request>(rotate_key, context);
+    table.add<api::current_password_request>(current_password, context);
+    table.add<api::rotation_step_request>(
+        [](const secret_context& c, api::rotation_step_request request,
+           const request_context& call) { return take_step(c, std::move(request), call.from); },
+        context);
 }
 
 }  // namespace repld

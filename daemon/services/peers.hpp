@@ -20,6 +20,8 @@ public:
     virtual void broadcast(json message) = 0;
 
     [[nodiscard]] virtual std::vector<net::link_status> links() const = 0;
+    // Since anything came from that node, pings included. Nothing: never.
+    [[nodiscard]] virtual std::optional<duration> silence(node_id of) const = 0;
     // How this node introduces itself.
     [[nodiscard]] virtual net::hello own_hello() const = 0;
 

@@ -1,4 +1,5 @@
-// Physical slots of other tools on this server, when it is a standby (loops/other_slots.hpp).
+// The slots of other tools and of logical consumers that are left on a former primary. Data nodes
+// only.
 #pragma once
 
 #include <optional>
@@ -6,33 +7,37 @@
 #include <string>
 #include <vector>
 
-#include "async/asio.hpp"
-#include "core/time.hpp"
 #include "postgres/client/connection.hpp"
+#include "services/services.hpp"
 #include "slots/other_slots.hpp"
 
 namespace repld {
 
-class local_node;
-
 class foreign_slot_keeper {
 public:
-    explicit foreign_slot_keeper(local_node& here) : here_(here) {}
-    // Writes down which slots have consumers on this server. A restarted daemon must know that
+    explicit foreign_slot_keeper(const node_services& services);
+    // Records which slots have consumers on this server. A restarted daemon must know that
     // before it moves a slot. False: the write failed.
     task<bool> remember();
-    // Those left from the time as primary. They follow the slot of the same name on the primary,
-    // where their consumer reads now. WAL that was confirmed there is not needed here.
-    task<void> move(postgres::connection& upstream, node_id id);
+    // On a standby: advances or drops the slots whose consumers now read from `upstream`.
+    task<void> follow(postgres::connection& upstream, node_id id);
 
 private:
-    task<void> give_way(std::vector<postgres::slot_facts> idle);
+    // They follow the slot of the same name on the primary. WAL that was confirmed there is not
+    // needed here.
+    task<void> advance_physical(postgres::connection& upstream, node_id id);
+    task<void> free_disk_space(std::vector<postgres::slot_facts> idle);
+    task<void> drop_replaced_logical(postgres::connection& upstream, node_id id);
 
-    local_node& here_;
-    boot_time next_look_{};
+    cluster_service& cluster_;
+    event_service& events_;
+    host_service& host_;
+    server_service* server_;
+    boot_time next_physical_check_{};
+    boot_time next_logical_check_{};
     slot_memory seen_;                 // as seen last
     std::optional<slot_memory> kept_;  // as it is on the disk
-    std::set<std::string> moved_;      // each is told once
+    std::set<std::string> moved_;      // each is reported once
 };
 
 }  // namespace repld

@@ -1,21 +1,11 @@
 #include "slots/slots.hpp"
 
-#include <sys/stat.h>
+#include <spdlog/fmt/ranges.h>
 
 #include <algorithm>
-#include <filesystem>
-#include <functional>
 
-#include "async/spawn.hpp"
-#include "core/units.hpp"
-#include "platform/boottime.hpp"
-#include "platform/files.hpp"
 #include "postgres/client/connection.hpp"
-#include "postgres/client/conninfo.hpp"
 #include "postgres/rewind/rewind_slot.hpp"
-#include "postgres/server/upstream_wal.hpp"
-#include "runtime/local_node.hpp"
-#include "slots/other_slots.hpp"
 
 namespace repld {
 
@@ -25,6 +15,8 @@ constexpr duration slots_interval = std::chrono::seconds(10);
 // A slot in use is never dropped; this covers the time between the clone and the first streaming.
 constexpr duration joiner_patience = std::chrono::hours(24);
 constexpr duration release_limit = std::chrono::seconds(1);
+constexpr duration let_go_limit = std::chrono::seconds(15);
+constexpr duration drop_limit = std::chrono::seconds(5);
 
 // Drops the slots that keep no more WAL than PostgreSQL keeps anyway. On a primary the slots of
 // members stay: a member that is away needs its WAL even if a checkpoint comes before the next
@@ -41,31 +33,41 @@ const activity synchronized_slots_upkeep{"slots", "update synchronized_standby_s
                                          "Logical subscribers may wait for a former member."};
 const activity standby_settings{"settings", "apply the standby settings of repld.yaml"};
 
+bool is_own_slot(const postgres::slot_facts& slot) {
+    return slot.name.starts_with("repld_");
+}
+
 }  // namespace
 
-slot_keeper::slot_keeper(local_node& here) : here_(here), timer_(here.loop) {}
+slot_keeper::slot_keeper(const node_services& services)
+    : cluster_(services.cluster),
+      peers_(services.peers),
+      events_(services.events),
+      host_(services.host),
+      server_(services.server),
+      timer_(host_.loop) {}
 
 task<void> slot_keeper::run() {
-    while (!here_.stopped) {
-        const auto server = here_.server->last().core.state;
+    while (!host_.stopped()) {
+        const auto server = server_->last().core.state;
         // At its end the daemon lets slots go (release()): they must not come back.
-        const bool up =
-            !here_.leaving && (server == server_state::primary || server == server_state::standby);
-        const bool joins = here_.joining.under_way();
-        const bool left = here_.core.core().durable().has_left() && !joins;
-        if (left && server == server_state::standby && !here_.server->last().core.marked.empty())
+        const bool up = !host_.leaving() &&
+                        (server == server_state::primary || server == server_state::standby);
+        const bool joins = host_.joining();
+        const bool left = cluster_.durable().has_left() && !joins;
+        if (left && server == server_state::standby && !server_->last().core.marked.empty())
             co_await let_server_go();
-        const cluster_state* s = here_.state();
+        const cluster_state* s = cluster_.state();
         if (s != nullptr && up && !left && !joins && !s->switchover) {
-            co_await keep(*s);
-        } else if (s != nullptr && up && s->find(here_.config.node.id) == nullptr && !joins) {
+            co_await maintain(*s);
+        } else if (s != nullptr && up && !cluster_.is_member() && !joins) {
             const auto dropped = co_await drop_left();
             failed_ = !dropped;
-            here_.health.report(slot_upkeep, dropped);
+            events_.health.report(slot_upkeep, dropped);
         } else {
-            here_.health.clear(slot_upkeep);
-            here_.health.clear(synchronized_slots_upkeep);
-            here_.health.clear(standby_settings);
+            events_.health.clear(slot_upkeep);
+            events_.health.clear(synchronized_slots_upkeep);
+            events_.health.clear(standby_settings);
         }
         const bool waits = failed_ || (s != nullptr && !up);
         timer_.expires_after(waits ? duration(std::chrono::seconds(1)) : slots_interval);
@@ -73,146 +75,206 @@ task<void> slot_keeper::run() {
     }
 }
 
-task<void> slot_keeper::keep(cluster_state s) {
-    const auto server = here_.server->last().core.state;
-    if (server == server_state::primary)
-        async::spawn(here_.loop.get_executor(), here_.server->checkpoint_timeline());
-    co_await give_up(s.settings.slot_retention_bytes);
+task<void> slot_keeper::maintain(cluster_state s) {
+    const auto server = server_->last().core.state;
+    if (server == server_state::primary) host_.spawn(server_->checkpoint_timeline());
+    co_await enforce_retention(s.settings.slot_retention_bytes);
     // On a primary an unused slot waits for its member, unless that member gets its WAL from
     // another standby.
     const auto elsewhere = [&](const node_status& other) {
         return server == server_state::standby ||
-               (other.streaming && other.upstream != 0 && other.upstream != here_.config.node.id);
+               (other.streaming && other.upstream != 0 && other.upstream != cluster_.id());
     };
     std::map<std::string, lsn> advance;
     for (const member& m : s.members)
-        if (const node_status* other = here_.board.find(m.id);
+        if (const node_status* other = peers_.status(m.id);
             other != nullptr && other->replay.valid() && elsewhere(*other) &&
-            other->timeline == here_.server->last().timeline)
+            other->timeline == server_->last().timeline)
             advance[postgres::slot_name(m.id)] = other->replay;
     co_await forget_synchronized();
-    const postgres::observation before = here_.server->last();
+    const postgres::observation before = server_->last();
     std::vector<std::string> names = wanted();
     std::vector<std::string> tried = names;
     const auto done =
-        co_await here_.server->server().ensure_slots(std::move(names), std::move(advance));
+        co_await server_->instance().ensure_slots(std::move(names), std::move(advance));
     tried_ = std::move(tried);
     tried_in_ = before.postmaster;
-    if (done) tell_lost(before);
-    if (here_.server->doing().empty()) co_await keep_standby_settings();
+    if (done) report_lost(before);
+    if (!server_->busy()) co_await apply_standby_settings();
     failed_ = !done;
-    here_.health.report(slot_upkeep, done);
+    events_.health.report(slot_upkeep, done);
 }
 
 // The slot keeps the WAL from now on, so that the clone can follow however long it takes.
 task<result<void>> slot_keeper::make_for(node_id joiner, nonce identity) {
     joiners_[joiner] = {platform::boot_now() + joiner_patience, identity};
-    co_return co_await here_.server->server().ensure_slots(wanted());
+    co_return co_await server_->instance().ensure_slots(wanted());
 }
 
 task<result<void>> slot_keeper::drop_for(node_id joiner, nonce identity) {
     const auto kept = joiners_.find(joiner);
     if (kept == joiners_.end() || kept->second.identity != identity) co_return result<void>{};
     joiners_.erase(kept);
-    co_return co_await here_.server->server().ensure_slots(wanted());
+    co_return co_await server_->instance().ensure_slots(wanted());
 }
 
 task<void> slot_keeper::forget_synchronized() {
     std::vector<std::string> known = wanted();
-    known.push_back(postgres::slot_name(here_.config.node.id));
-    const auto taken = co_await here_.server->server().forget_synchronized_slots(std::move(known));
-    here_.health.report(synchronized_slots_upkeep, taken);
+    known.push_back(postgres::slot_name(cluster_.id()));
+    const auto taken = co_await server_->instance().forget_synchronized_slots(std::move(known));
+    events_.health.report(synchronized_slots_upkeep, taken);
     if (!taken || taken->empty()) co_return;
-    std::string names;
-    for (const std::string& name : *taken) names += (names.empty() ? "" : ", ") + name;
-    note n{severity::notice, "synchronized_slots_changed", "", {}};
-    n.text = "took " + names +
-             " out of synchronized_standby_slots: its node is no member any more, and logical "
-             "subscribers would wait for it";
-    here_.tell(n);
+    events_.record({severity::notice,
+                    "synchronized_slots_changed",
+                    fmt::format("took {} out of synchronized_standby_slots: its node is no member "
+                                "any more, and logical subscribers would wait for it",
+                                fmt::join(*taken, ", ")),
+                    {}});
 }
 
 // Applies repld.yaml to a server that was started with other settings. A task that is under way may
 // have changed them for a while.
-task<void> slot_keeper::keep_standby_settings() {
-    const auto kept = co_await here_.server->server().keep_settings();
-    here_.health.report(standby_settings, kept);
+task<void> slot_keeper::apply_standby_settings() {
+    const auto kept = co_await server_->instance().keep_settings();
+    events_.health.report(standby_settings, kept);
 }
 
 std::vector<std::string> slot_keeper::wanted() const {
     std::vector<std::string> names;
-    for (const member& m : here_.state()->members)
-        if (m.role == node_role::data && m.id != here_.config.node.id)
+    for (const member& m : cluster_.state()->members)
+        if (m.role == node_role::data && m.id != cluster_.id())
             names.push_back(postgres::slot_name(m.id));
     for (const auto& [id, asking] : joiners_)
-        if (platform::boot_now() < asking.until && here_.state()->find(id) == nullptr)
+        if (platform::boot_now() < asking.until && cluster_.state()->find(id) == nullptr)
             names.push_back(postgres::slot_name(id));
     names.emplace_back(postgres::rewind_slot);
     return names;
 }
 
 std::vector<std::string> slot_keeper::coming() const {
-    if (here_.state() == nullptr) return {};
+    if (cluster_.state() == nullptr) return {};
     std::vector<std::string> names = wanted();
-    if (tried_in_ == here_.server->last().postmaster)
+    if (tried_in_ == server_->last().postmaster)
         std::erase_if(names, [this](const std::string& name) {
             return std::find(tried_.begin(), tried_.end(), name) != tried_.end();
         });
     return names;
 }
 
-// A member that is away for too long must not fill the disk: its slot is dropped, and made anew at
-// the present position by ensure_slots().
-task<void> slot_keeper::give_up(std::uint64_t bytes) {
-    const postgres::observation seen = here_.server->last();
+// A member that is away for too long must not fill the disk: its slot is dropped, and created again
+// at the current position by ensure_slots().
+task<void> slot_keeper::enforce_retention(std::uint64_t bytes) {
+    const postgres::observation seen = server_->last();
     for (const postgres::slot_facts& slot : seen.slots) {
-        const bool ours = slot.name.rfind("repld_", 0) == 0;
-        if (!ours || slot.active || !slot.restart.valid() ||
+        if (!is_own_slot(slot) || slot.active || !slot.restart.valid() ||
             seen.wal_end.value < slot.restart.value ||
             seen.wal_end.value - slot.restart.value <= bytes)
             continue;
-        const auto gone = co_await here_.server->server().query_value(
-            "SELECT pg_catalog.pg_drop_replication_slot(" + postgres::quote_literal(slot.name) +
-                ")::text",
-            std::chrono::seconds(5));
-        const activity dropping{"slots", "drop slot \"" + slot.name + "\" (slot_retention)",
+        std::string drop = fmt::format("SELECT pg_catalog.pg_drop_replication_slot({})::text",
+                                       postgres::quote_literal(slot.name));
+        const auto gone = co_await server_->instance().query_value(std::move(drop), drop_limit);
+        const activity dropping{"slots",
+                                fmt::format("drop slot \"{}\" (slot_retention)", slot.name),
                                 "Its WAL may fill the disk.", true};
-        here_.health.report(dropping, gone);
-        note n{gone ? severity::warning : severity::error, "slot_dropped", "", {}};
-        const bool own = slot.name == postgres::rewind_slot;
-        n.text = gone ? "dropped slot \"" + slot.name +
-                            "\", which kept more WAL than slot_retention; " +
-                            (own ? "if this node has to be rewound before the others catch up, it "
-                                   "may have to be cloned instead"
-                                 : "its node must be cloned again if it needs that WAL")
-                      : "could not drop slot \"" + slot.name + "\": " + gone.error().message;
-        here_.tell(n);
+        events_.health.report(dropping, gone);
+        const char* consequence = slot.name == postgres::rewind_slot
+                                      ? "if this node has to be rewound before the others catch "
+                                        "up, it may have to be cloned instead"
+                                      : "its node must be cloned again if it needs that WAL";
+        events_.record(
+            {gone ? severity::warning : severity::error,
+             "slot_dropped",
+             gone ? fmt::format("dropped slot \"{}\", which kept more WAL than slot_retention; {}",
+                                slot.name, consequence)
+                  : fmt::format("could not drop slot \"{}\": {}", slot.name, gone.error().message),
+             {}});
     }
 }
 
-// After ensure_slots(), which has made them anew.
-void slot_keeper::tell_lost(const postgres::observation& before) {
+// After ensure_slots(), which has created them again.
+void slot_keeper::report_lost(const postgres::observation& before) {
     for (const postgres::slot_facts& slot : before.slots) {
-        if (slot.wal_status != "lost" || slot.active || slot.name.rfind("repld_", 0) != 0) continue;
+        if (slot.wal_status != "lost" || slot.active || !is_own_slot(slot)) continue;
         note n{severity::warning, "slot_renewed", "", {}};
-        n.text = "slot \"" + slot.name +
-                 "\" had lost its WAL (max_slot_wal_keep_size or idle_replication_slot_timeout) "
-                 "and was made anew";
+        n.text = fmt::format(
+            "slot \"{}\" had lost its WAL (max_slot_wal_keep_size or "
+            "idle_replication_slot_timeout) and was made anew",
+            slot.name);
         if (slot.name != postgres::rewind_slot)
             n.text += "; its node must be cloned again if it needs that WAL";
-        here_.tell(n);
+        events_.record(n);
     }
 }
 
 task<void> slot_keeper::release() {
-    if (!here_.server || here_.state() == nullptr) co_return;
+    if (!server_ || cluster_.state() == nullptr) co_return;
     if (is_let_go()) {
         const auto dropped = co_await drop_left();
-        if (!dropped) here_.log.info("replication slots stay: " + dropped.error().message);
+        if (!dropped) events_.log.info("replication slots stay: " + dropped.error().message);
         co_return;
     }
-    const auto released = co_await here_.server->server().query_value(release_sql, release_limit);
-    if (!released) here_.log.info("replication slots stay: " + released.error().message);
+    const auto released = co_await server_->instance().query_value(release_sql, release_limit);
+    if (!released) events_.log.info("replication slots stay: " + released.error().message);
+}
+
+// Done once: when the mark is gone, the settings are the owner's. Returns the settings that could
+// not be reset.
+task<std::string> slot_keeper::let_server_go() {
+    if (letting_go_) {
+        const auto gone = [this] { return !letting_go_; };
+        co_await cluster_.changes.until(gone, platform::boot_now() + let_go_limit);
+        co_return std::string();
+    }
+    letting_go_ = true;
+    const auto done = co_await server_->instance().let_go(let_go_limit);
+    const auto seen = co_await server_->observe();
+    left_.clear();
+    for (const auto& slot : seen.slots)
+        if (slot.physical && is_own_slot(slot)) left_.insert(slot.name);
+    letting_go_ = false;
+    cluster_.changes.notify();
+    const std::string& cluster = cluster_.durable().cluster;
+    if (done) {
+        events_.log.info(
+            fmt::format("this node has left cluster \"{}\"; its PostgreSQL is a standby without a "
+                        "primary and may be promoted",
+                        cluster));
+        co_return std::string();
+    }
+    std::string wrong = done.error().message;
+    for (const std::string& more : {done.error().detail, done.error().hint})
+        if (!more.empty()) wrong += (wrong.ends_with('.') ? " " : ". ") + more;
+    events_.log.warning(fmt::format(
+        "this node has left cluster \"{}\"; not everything was taken back in its PostgreSQL: {}",
+        cluster, wrong));
+    co_return wrong;
+}
+
+bool slot_keeper::is_let_go() const {
+    return cluster_.durable().has_left() && server_->last().core.marked.empty();
+}
+
+// No daemon moves the slots of a server that has left. Once its mark is gone, only the slots that
+// were in use at that moment are repld's. All others are the owner's, even with such a name.
+task<result<void>> slot_keeper::drop_left() {
+    if (!is_let_go()) {
+        std::vector<std::string> none;
+        co_return co_await server_->instance().ensure_slots(std::move(none));
+    }
+    const std::set<std::string> names = left_;
+    for (const std::string& name : names) {
+        const auto gone = co_await server_->instance().query_value(
+            "SELECT count(pg_catalog.pg_drop_replication_slot(slot_name))::text FROM "
+            "pg_catalog.pg_replication_slots WHERE NOT active AND slot_name = " +
+                postgres::quote_literal(name),
+            drop_limit);
+        if (!gone) co_return gone.error();
+        const auto& slots = server_->last().slots;
+        const bool there = std::any_of(slots.begin(), slots.end(),
+                                       [&](const auto& slot) { return slot.name == name; });
+        if (*gone != "0" || !there) left_.erase(name);
+    }
+    co_return result<void>{};
 }
 
 }  // namespace repld

@@ -7,19 +7,14 @@
 #include <string>
 #include <vector>
 
-#include "async/asio.hpp"
-#include "core/cluster_state.hpp"
-#include "core/time.hpp"
-#include "core/types.hpp"
-#include "postgres/server/server_types.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class local_node;
-
 class slot_keeper {
 public:
-    explicit slot_keeper(local_node& here);
+    explicit slot_keeper(const node_services& services);
+    // Precondition: a data node. Only release() may be called on a witness.
     task<void> run();
     void soon() { timer_.cancel(); }
     // Called at the end of the daemon: without repld a server must not keep WAL for ever. The next
@@ -37,20 +32,24 @@ public:
     // would wait for it.
     task<void> forget_synchronized();
 
-    // slots_left.cpp: this node has left the cluster, so repld removes its traces from the server.
+    // This node has left the cluster, so repld removes its traces from the server.
     // Returns the traces that it could not remove.
     task<std::string> let_server_go();
 
 private:
     [[nodiscard]] std::vector<std::string> wanted() const;
-    task<void> keep(cluster_state s);
-    task<void> give_up(std::uint64_t bytes);
-    void tell_lost(const postgres::observation& before);
-    task<void> keep_standby_settings();
+    task<void> maintain(cluster_state s);
+    task<void> enforce_retention(std::uint64_t bytes);
+    void report_lost(const postgres::observation& before);
+    task<void> apply_standby_settings();
     [[nodiscard]] bool is_let_go() const;
     task<result<void>> drop_left();
 
-    local_node& here_;
+    cluster_service& cluster_;
+    peer_service& peers_;
+    event_service& events_;
+    host_service& host_;
+    server_service* server_;
     asio::steady_timer timer_;
     bool failed_ = false;  // the last round
     struct admitted_host {

@@ -1,15 +1,29 @@
 // The HTTP endpoint: this node's knowledge for load balancers, dashboards and monitoring. Health
 // checks are answered from the state at the moment of the request and wait for nothing. Answers
-// that tell of other nodes may ask those first.
+// that describe other nodes may ask those first.
 #pragma once
 
-#include "async/asio.hpp"
 #include "net/http_message.hpp"
+#include "security/proofs.hpp"
+#include "server/server_host.hpp"
+#include "status/server_inquiry.hpp"
+#include "status/status_reporter.hpp"
 
 namespace repld {
 
-class node_parts;
+struct http_context {
+    cluster_service& cluster;
+    peer_service& peers;
+    const event_service& events;
+    const host_service& host;
+    const server_host* server;  // null on a witness
+    const status_board& board;
+    const status_reporter& reporter;
+    const server_inquiry& inquiry;
+    const host_proofs& proofs;
+    const join_state& joining;
+};
 
-task<net::http_answer> answer_http(node_parts& here, net::http_request request);
+task<net::http_answer> answer_http(http_context c, net::http_request request);
 
 }  // namespace repld

@@ -58,9 +58,9 @@ void http_host::try_to_listen() {
     });
 }
 
-nlohmann::json http_host::describe() const {
-    if (!wanted_) return nullptr;
-    return {{"listen", config::to_string(wanted_->listen)}, {"trouble", trouble_}};
+std::optional<api::http_report> http_host::describe() const {
+    if (!wanted_) return std::nullopt;
+    return api::http_report{config::to_string(wanted_->listen), trouble_};
 }
 
 }  // namespace repld

@@ -6,8 +6,7 @@
 #include <optional>
 #include <string>
 
-#include <nlohmann/json.hpp>
-
+#include "api/status.hpp"
 #include "async/asio.hpp"
 #include "config/host_config.hpp"
 #include "logging/log.hpp"
@@ -27,8 +26,8 @@ public:
     void use(const std::optional<config::http_section>& wanted);
     void stop() { use(std::nullopt); }
 
-    // {"listen", "trouble"} for `daemon status`; null when it is switched off.
-    [[nodiscard]] nlohmann::json describe() const;
+    // Nothing: it is switched off.
+    [[nodiscard]] std::optional<api::http_report> describe() const;
 
 private:
     void try_to_listen();

@@ -1,20 +1,17 @@
 #include "status/metrics.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
-#include <array>
-#include <cstdio>
 #include <set>
 #include <string_view>
 #include <type_traits>
 #include <utility>
 #include <vector>
 
-#include "checks/server_facts.hpp"
-#include "status/told_values.hpp"
+#include "services/reporting.hpp"
 
 namespace repld {
-
-using json = nlohmann::json;
 
 namespace {
 
@@ -40,8 +37,7 @@ public:
 
     void family(std::string_view name, std::string_view type, std::string_view help) {
         name_ = name;
-        text_.append("# HELP ").append(name).append(" ").append(help).append("\n");
-        text_.append("# TYPE ").append(name).append(" ").append(type).append("\n");
+        text_ += fmt::format("# HELP {0} {1}\n# TYPE {0} {2}\n", name, help, type);
     }
     template <class Number>
     void sample(Number value, const std::vector<label>& more = {}) {
@@ -56,14 +52,10 @@ public:
         add(common_);
         add(more);
         text_ += "} ";
-        if constexpr (std::is_floating_point_v<Number>) {
-            std::array<char, 64> digits{};
-            std::snprintf(digits.data(), digits.size(), "%.3f", value);
-            text_ += digits.data();
-        } else {
-            text_ += std::to_string(value);
-        }
-        text_ += '\n';
+        if constexpr (std::is_floating_point_v<Number>)
+            text_ += fmt::format("{:.3f}\n", value);
+        else
+            text_ += fmt::format("{:d}\n", value);
     }
     template <class Number>
     void gauge(std::string_view name, std::string_view help, Number value) {
@@ -107,30 +99,25 @@ void add_register(exposition& to, const metrics_facts& f) {
                  "From when on doctor warns of that end.", f.certificate->renewal);
     }
     to.gauge("repld_voters", "Voters of the cluster.", v.voters);
-    if (f.shown.is_object()) {
-        const json& quorum = f.shown.at("quorum");
+    if (f.shown && f.shown->quorum) {
         to.gauge("repld_voters_reached", "Voters that this node has heard of lately.",
-                 quorum.at("reached").get<std::size_t>());
+                 f.shown->quorum->reached);
         to.gauge("repld_quorum", "1 while a majority holds up a lease.",
-                 quorum.at("has_quorum").get<bool>() ? 1 : 0);
+                 f.shown->quorum->has_quorum ? 1 : 0);
     }
 }
 
 // The verdict of `cluster show`, with the cause of each problem of a member.
 void add_health(exposition& to, const metrics_facts& f) {
-    if (!f.shown.is_object() || !f.shown.contains("warnings")) return;
-    bool healthy = true;
+    if (!f.shown) return;
     std::set<std::vector<label>> problems;  // Prometheus rejects duplicate samples
-    for (const json& warning : f.shown.at("warnings")) {
-        if (flag_in(warning, "advisory")) continue;
-        healthy = false;
-        // Warnings about the whole cluster have metrics of their own, and texts that count seconds.
-        if (const std::string node = text_in(warning, "node"); !node.empty())
-            problems.insert({{"member", node},
-                             {"check", text_in(warning, "check")},
-                             {"cause", text_in(warning, "text")}});
-    }
-    to.gauge("repld_healthy", "1 while cluster show finds no problem.", healthy ? 1 : 0);
+    // Warnings about the whole cluster have metrics of their own, and texts that count seconds.
+    for (const api::cluster_warning& warning : f.shown->warnings)
+        if (warning.node && !warning.advisory)
+            problems.insert(
+                {{"member", *warning.node}, {"check", warning.check}, {"cause", warning.text}});
+    to.gauge("repld_healthy", "1 while cluster show finds no problem.",
+             f.shown->has_problems() ? 0 : 1);
     if (problems.empty()) return;
     to.family("repld_member_problem", "gauge", "1 for each problem of a member, with its cause.");
     for (const auto& labels : problems) to.sample(1, labels);
@@ -218,22 +205,18 @@ void add_server(exposition& to, const metrics_facts& f) {
 
 // The members as this node has heard of them. All nodes give the same, as long as their messages
 // arrive.
-void add_members(exposition& to, const json& nodes) {
-    const auto each = [&](std::string_view name, std::string_view help, const char* key) {
+void add_members(exposition& to, const std::vector<api::member_report>& nodes) {
+    const auto each = [&](std::string_view name, std::string_view help, auto field) {
         to.family(name, "gauge", help);
-        for (const json& node : nodes) {
-            const json& value = node.at(key);
-            const std::vector<label> of{{"member", node.at("name").get<std::string>()}};
-            if (value.is_boolean()) to.sample(value.get<bool>() ? 1 : 0, of);
-            if (value.is_number_float()) to.sample(value.get<double>(), of);
-            if (value.is_number_integer()) to.sample(value.get<std::uint64_t>(), of);
-        }
+        for (const api::member_report& node : nodes)
+            if (const std::optional value = node.*field) to.sample(*value, {{"member", node.name}});
     };
-    each("repld_member_reachable", "1 while this node hears of the member.", "reachable");
+    using report = api::member_report;
+    each("repld_member_reachable", "1 while this node hears of the member.", &report::reachable);
     each("repld_member_last_seen_seconds", "How long ago it was last heard of.",
-         "last_seen_seconds");
-    each("repld_member_streaming", "1 while WAL streams to it.", "streaming");
-    each("repld_member_lag_bytes", "How far it is behind the primary.", "lag_bytes");
+         &report::last_seen_seconds);
+    each("repld_member_streaming", "1 while WAL streams to it.", &report::streaming);
+    each("repld_member_lag_bytes", "How far it is behind the primary.", &report::lag_bytes);
 }
 
 }  // namespace
@@ -276,7 +259,7 @@ std::string metrics_text(const metrics_facts& facts) {
     add_register(text, facts);
     add_health(text, facts);
     add_server(text, facts);
-    if (facts.shown.is_object()) add_members(text, facts.shown.at("nodes"));
+    if (facts.shown) add_members(text, facts.shown->nodes);
     if (!facts.left_behind.empty()) {
         text.family("repld_member_lost_bytes", "gauge",
                     "WAL that only this member has; the cluster went on without it.");

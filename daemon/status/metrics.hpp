@@ -10,8 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include <nlohmann/json.hpp>
-
+#include "api/status.hpp"
 #include "core/node_view.hpp"
 #include "postgres/server/server_types.hpp"
 #include "status/http_answers.hpp"
@@ -60,8 +59,8 @@ struct metrics_facts {
     // For the leader: WAL that only this member has, because the cluster went on without it, in
     // bytes, by the member's name.
     std::map<std::string, std::uint64_t> left_behind;
-    // The output of `cluster show --format json`; null where the node is in no cluster.
-    nlohmann::json shown{};
+    // Nothing where the node is in no cluster.
+    std::optional<api::cluster_report> shown{};
 };
 
 // Why this standby would not be promoted automatically now, as one word for a label; empty: it

@@ -5,11 +5,9 @@
 
 #include "postgres/client/conninfo.hpp"
 #include "schema/rows.hpp"
-#include "status/told_values.hpp"
+#include "services/reporting.hpp"
 
 namespace repld {
-
-using json = nlohmann::json;
 
 namespace {
 
@@ -60,9 +58,8 @@ json senders_of(const patroni_facts& f) {
     return all;
 }
 
-void add_address(json& one, const json& conninfo) {
-    const auto way = postgres::conninfo::parse(conninfo.is_string() ? conninfo.get<std::string>()
-                                                                    : std::string());
+void add_address(json& one, const std::string& conninfo) {
+    const auto way = postgres::conninfo::parse(conninfo);
     if (!way) return;
     one["host"] = way->get("host").value_or("");
     const std::string port = way->get("port").value_or("5432");
@@ -136,22 +133,21 @@ json history_document(const cluster_state& state, const timeline_times& begun) {
     return all;
 }
 
-json cluster_document(json shown, const cluster_state& state) {
+json cluster_document(const api::cluster_report& report, const cluster_state& state) {
     json members = json::array();
-    for (const json& node : shown.at("nodes")) {
-        if (node.at("role") == "witness") continue;
-        const bool leads = node["name"] == shown["leader"];
-        const sync_part part = sync_part_of(state, node.at("id").get<node_id>());
-        json one = {
-            {"name", node["name"]},
-            {"role", leads ? "leader" : role_word(part)},
-            {"state", !leads && node["streaming"] == true ? json("streaming") : node["state"]},
-            {"timeline", node["timeline"]}};
-        add_address(one, node["conninfo"]);
-        if (!leads) one["lag"] = node["lag_bytes"].is_null() ? json("unknown") : node["lag_bytes"];
+    for (const api::member_report& node : report.nodes) {
+        if (node.role == api::member_role::witness) continue;
+        const bool leads = node.name == report.leader;
+        json one = {{"name", node.name},
+                    {"role", leads ? "leader" : role_word(sync_part_of(state, node.id))},
+                    {"state", !leads && node.streaming == true ? "streaming" : node.state},
+                    {"timeline", api::encode(node.timeline)}};
+        add_address(one, node.conninfo.value_or(""));
+        if (!leads) one["lag"] = node.lag_bytes ? json(*node.lag_bytes) : json("unknown");
         members.push_back(std::move(one));
     }
-    shown["scope"] = shown["cluster"];
+    json shown = api::encode(report);
+    shown["scope"] = api::encode(report.cluster);
     shown["members"] = std::move(members);
     if (state.planned) {
         const auto name = [&](node_id id) {

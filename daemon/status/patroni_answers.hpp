@@ -9,6 +9,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "api/status.hpp"
 #include "core/cluster_state.hpp"
 #include "core/time.hpp"
 #include "postgres/server/server_types.hpp"
@@ -54,6 +55,7 @@ using timeline_times = std::map<timeline_id, std::string>;
 
 // GET /cluster. `shown` is the output of `cluster show --format json`; added are "scope", "members"
 // and "scheduled_switchover".
-[[nodiscard]] nlohmann::json cluster_document(nlohmann::json shown, const cluster_state& state);
+[[nodiscard]] nlohmann::json cluster_document(const api::cluster_report& report,
+                                              const cluster_state& state);
 
 }  // namespace repld

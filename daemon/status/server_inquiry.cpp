@@ -12,7 +12,6 @@
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/server/server_reload_errors.hpp"
-#include "runtime/local_node.hpp"
 #include "schema/event_reader.hpp"
 #include "status/guarantees.hpp"
 
@@ -29,7 +28,7 @@ constexpr duration inquiry_limit = 5s;
 // Observations of the server share this connection. If they wait too long, the lead ends.
 constexpr duration shared_link_limit = 1s;
 // The new primary writes the event a moment after the promotion, and a standby replays it later.
-constexpr unsigned timeline_looks = 6;
+constexpr unsigned timeline_attempts_max = 6;
 
 // Reads functions and no table, because a table may be locked.
 constexpr const char* inquiry_question = R"(
@@ -52,66 +51,70 @@ timeline_id promoted_timeline(const schema::event_row& event) {
     return event.event == "promoted" ? timeline : 0;
 }
 
-server_inquiry::server_inquiry(local_node& here) : here_(here), timer_(here.loop) {}
+server_inquiry::server_inquiry(const node_services& services)
+    : cluster_(services.cluster),
+      events_(services.events),
+      host_(services.host),
+      server_(services.server),
+      timer_(host_.loop) {}
 
 task<void> server_inquiry::run() {
     boot_time due{};
-    while (!here_.stopped) {
+    while (!host_.stopped()) {
         const bool is_due = platform::boot_now() >= due;
         const bool is_new = postmaster() != 0 && postmaster() != last_.postmaster;
-        if (here_.config.http && (is_due || is_new)) co_await look();
+        if (host_.config.http && (is_due || is_new)) co_await inquire();
         if (is_due) {
             co_await check_health();
-            if (here_.config.http) co_await learn_timelines();
+            if (host_.config.http) co_await learn_timelines();
             due = platform::boot_now() + inquiry_interval - first_inquiry_interval;
         }
-        if (here_.stopped) co_return;
-        co_await here_.beat.next(timer_,
-                                 here_.config.http ? first_inquiry_interval : inquiry_interval);
+        if (host_.stopped()) co_return;
+        co_await host_.beat.next(timer_,
+                                 host_.config.http ? first_inquiry_interval : inquiry_interval);
     }
 }
 
 pid_t server_inquiry::postmaster() const {
-    if (!here_.server) return 0;
-    const postgres::observation& seen = here_.server->last();
+    if (!server_) return 0;
+    const postgres::observation& seen = server_->last();
     return seen.server_version != 0 && !seen.by_files ? seen.postmaster : 0;
 }
 
 server_inquiry::findings server_inquiry::last() const {
-    const bool same = here_.server && here_.server->last().postmaster == last_.postmaster;
+    const bool same = server_ && server_->last().postmaster == last_.postmaster;
     return same ? last_ : findings{};
 }
 
 task<std::optional<double>> server_inquiry::database_size(duration patience) {
-    if (!here_.server) co_return std::nullopt;
+    if (!server_) co_return std::nullopt;
     // It changes with a major upgrade.
-    const auto& directory = here_.config.postgres->data_directory;
+    const auto& directory = host_.config.postgres->data_directory;
     if (!sizes_ || sizes_->directory() != directory) sizes_.emplace(directory);
     co_return co_await sizes_->tell(patience);
 }
 
-task<void> server_inquiry::look() {
-    const postgres::observation seen = here_.server->last();
+task<void> server_inquiry::inquire() {
+    const postgres::observation seen = server_->last();
     findings found{postmaster()};
     if (found.postmaster == 0) {
         last_ = std::move(found);
         co_return;
     }
     const auto answered =
-        co_await here_.server->server().query_value(inquiry_question, shared_link_limit);
-    const json told = answered ? json::parse(*answered, nullptr, false) : json();
-    if (told.is_object()) {
-        found.started = text_in(told, "started");
-        found.pending_restart = member_of(told, "pending");
-        found.archive_fails = flag_in(told, "fails");
+        co_await server_->instance().query_value(inquiry_question, shared_link_limit);
+    const json facts = answered ? json::parse(*answered, nullptr, false) : json();
+    if (facts.is_object()) {
+        found.started = text_in(facts, "started");
+        found.pending_restart = member_of(facts, "pending");
+        found.archive_fails = flag_in(facts, "fails");
     }
     if (seen.archive_mode != "off") {
         using names = std::vector<std::string>;
-        std::function<result<names>()> list = [data = here_.config.postgres->data_directory] {
+        std::function<result<names>()> list = [data = host_.config.postgres->data_directory] {
             return postgres::waiting_for_archiver(data);
         };
-        const auto waiting =
-            co_await here_.server->server().read_disk(std::move(list), inquiry_limit);
+        const auto waiting = co_await server_->instance().read_disk(std::move(list), inquiry_limit);
         if (waiting) found.unarchived = waiting->size();
         found.archive_fails = found.archive_fails && waiting && !waiting->empty();
     }
@@ -120,9 +123,8 @@ task<void> server_inquiry::look() {
 
 task<void> server_inquiry::check_health() {
     // The statements of a freeze or a promotion use the same session, and clients wait for them.
-    const cluster_state* s = here_.state();
-    if (!here_.server || (s != nullptr && s->switchover) || !here_.server->doing().empty() ||
-        here_.operations.owns_server())
+    const cluster_state* s = cluster_.state();
+    if (!server_ || (s != nullptr && s->switchover) || server_->busy() || host_.upgrading())
         co_return;
     co_await check_configuration();
     co_await check_subscriptions();
@@ -130,9 +132,9 @@ task<void> server_inquiry::check_health() {
 
 task<void> server_inquiry::check_configuration() {
     // If these errors keep the server down, the failure to start it names them.
-    if (postmaster() == 0 || !here_.is_member()) co_return here_.health.set("files", {});
+    if (postmaster() == 0 || !cluster_.is_member()) co_return events_.health.set("files", {});
     const auto answered =
-        co_await here_.server->server().query_value(configuration_question(), shared_link_limit);
+        co_await server_->instance().query_value(configuration_question(), shared_link_limit);
     if (!answered) co_return;
     const json facts = json::parse(*answered, nullptr, false);
     // PostgreSQL does not list a file whose only line is disabled.
@@ -144,39 +146,39 @@ task<void> server_inquiry::check_configuration() {
         return result<lines>(postgres::find_disabled_lines(files));
     };
     const auto disabled =
-        co_await here_.server->server().read_disk(std::move(scan), shared_link_limit);
-    if (!disabled || here_.state() == nullptr) co_return;
+        co_await server_->instance().read_disk(std::move(scan), shared_link_limit);
+    if (!disabled || cluster_.state() == nullptr) co_return;
     faulty_files_.clear();
     for (const auto& line : *disabled) faulty_files_.insert(line.file);
     for (const auto& line : postgres::read_config_errors(member_of(facts, "errors")))
         faulty_files_.insert(line.file);
-    here_.health.set("files", judge_configuration(facts, *disabled, here_.state()->settings));
+    events_.health.set("files", judge_configuration(facts, *disabled, cluster_.state()->settings));
 }
 
 // In a session of its own, because the catalog may be locked.
 task<void> server_inquiry::check_subscriptions() {
-    const bool matters = here_.leads() && postmaster() != 0 && here_.state() != nullptr &&
-                         here_.state()->settings.synchronous > 0;
-    if (!matters) co_return here_.health.set("subscriptions", {});
+    const bool matters = cluster_.leads() && postmaster() != 0 && cluster_.state() != nullptr &&
+                         cluster_.state()->settings.synchronous > 0;
+    if (!matters) co_return events_.health.set("subscriptions", {});
     auto opened =
-        co_await postgres::connection::open(here_.conninfo.own_session(), shared_link_limit);
+        co_await postgres::connection::open(host_.conninfo.own_session(), shared_link_limit);
     if (!opened) co_return;
     const auto rows = co_await (*opened)->query_simple(subscriptions_question, shared_link_limit);
     if (!rows) co_return;
     const json found = json::parse(rows->text(0, "subscriptions"), nullptr, false);
-    here_.health.set("subscriptions", judge_subscriptions(found));
+    events_.health.set("subscriptions", judge_subscriptions(found));
 }
 
 // Reads the table of events, which is the same on every server. Seldom, because it takes a session.
 task<void> server_inquiry::learn_timelines() {
-    const cluster_state* s = here_.state();
+    const cluster_state* s = cluster_.state();
     if (s == nullptr || s->switchover || s->timelines.empty()) co_return;
     const timeline_id newest = s->last_timeline();
     if (s->timelines.back().parent == 0 || timelines_.contains(newest)) co_return;
-    if (std::exchange(looked_for_, newest) != newest) looks_ = 0;
-    if (looks_ >= timeline_looks) co_return;
-    ++looks_;
-    auto opened = co_await postgres::connection::open(here_.conninfo.metadata(), inquiry_limit);
+    if (std::exchange(wanted_timeline_, newest) != newest) attempts_ = 0;
+    if (attempts_ >= timeline_attempts_max) co_return;
+    ++attempts_;
+    auto opened = co_await postgres::connection::open(host_.conninfo.metadata(), inquiry_limit);
     if (!opened) co_return;
     schema::event_filter filter;
     filter.event = "promoted";

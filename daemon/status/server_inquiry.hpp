@@ -12,21 +12,17 @@
 
 #include <nlohmann/json.hpp>
 
-#include "async/asio.hpp"
-#include "core/time.hpp"
 #include "schema/rows.hpp"
 #include "server/database_sizes.hpp"
+#include "services/services.hpp"
 #include "status/patroni_answers.hpp"
 
 namespace repld {
 
-class local_node;
-
 class server_inquiry {
 public:
-    explicit server_inquiry(local_node& here);
+    explicit server_inquiry(const node_services& services);
     task<void> run();
-    void stop() { timer_.cancel(); }
     // Reports errors in the server's configuration files, and commits that bypass synchronous
     // replication, to the health monitor.
     task<void> check_health();
@@ -47,19 +43,22 @@ public:
 
 private:
     [[nodiscard]] pid_t postmaster() const;  // 0: none answers
-    task<void> look();
+    task<void> inquire();
     task<void> learn_timelines();
     task<void> check_configuration();
     task<void> check_subscriptions();
 
-    local_node& here_;
+    cluster_service& cluster_;
+    event_service& events_;
+    host_service& host_;
+    server_service* server_;
     asio::steady_timer timer_;
     findings last_;
     timeline_times timelines_;
     std::optional<database_sizes> sizes_;  // of the present data directory
     std::set<std::string> faulty_files_;   // had an error or a disabled line at the last check
-    timeline_id looked_for_ = 0;
-    unsigned looks_ = 0;  // for that one
+    timeline_id wanted_timeline_ = 0;
+    unsigned attempts_ = 0;  // for that one
 };
 
 // The timeline in the evidence of an event "promoted"; 0: none. Events that a daemon stored before

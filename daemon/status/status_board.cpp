@@ -3,7 +3,7 @@
 #include "core/few_rounds.hpp"
 #include "core/quorum.hpp"
 #include "postgres/server/server.hpp"
-#include "status/told_values.hpp"
+#include "services/reporting.hpp"
 
 namespace repld {
 
@@ -13,17 +13,21 @@ std::string reason_with_problems(const node_status& s) {
     std::string all = s.reason;
     const auto add = [&all](const std::string& text) { all += (all.empty() ? "" : "; ") + text; };
     for (const host_trouble& problem : s.troubles) add(problem.text);
-    if (!s.guard.empty() && s.guard != "off") add(s.guard);
+    if (s.guard_failed()) add(s.guard);
     return all;
 }
 
 }  // namespace
 
+std::string server_word(server_state state, const std::string& doing) {
+    return doing.empty() ? server_word(state) : doing;
+}
+
 duration status_board::silence_limit(const cluster_state& state) {
     return std::max<duration>(3 * state.settings.heartbeat_interval, std::chrono::seconds(2));
 }
 
-// Those who tell it in each interval are a little late at times.
+// Those who send it in each interval are a little late at times.
 duration status_board::fresh_for(const cluster_state& state) {
     return state.settings.heartbeat_interval * 3 / 2;
 }
@@ -35,14 +39,14 @@ const node_status* status_board::find(node_id id) const {
 
 duration status_board::age(node_id id, boot_time now) const {
     const auto it = rows_.find(id);
-    return it == rows_.end() ? duration::zero() : now - it->second.told_at;
+    return it == rows_.end() ? duration::zero() : now - it->second.received_at;
 }
 
 std::optional<boot_time> status_board::heard_at(node_id id) const {
     const auto it = rows_.find(id);
     if (it == rows_.end()) return std::nullopt;
     const auto by_link = links_ ? links_(id) : std::nullopt;
-    return std::max(std::optional(it->second.told_at), by_link);
+    return std::max(std::optional(it->second.received_at), by_link);
 }
 
 std::vector<node_id> status_board::outdated(const cluster_state& state, node_id self,
@@ -65,7 +69,7 @@ std::optional<boot_time> status_board::majority_heard(const cluster_state& state
         state, [&](node_id id) { return id == self ? std::optional(now) : heard_at(id); });
 }
 
-// Patroni's page tells of the others only when a majority was heard of. That is old only without a
+// Patroni's page reports the others only when a majority was heard of. That is old only without a
 // leader, while the link to a witness is quiet.
 bool status_board::is_asked_for(std::string_view path, const cluster_state& state, node_id self,
                                 boot_time now) const {
@@ -79,7 +83,7 @@ std::optional<wal_position> status_board::primary_end(boot_time since) const {
     std::optional<wal_position> newest;
     for (const auto& [id, one] : rows_) {
         const node_status& s = one.status;
-        if (!s.leads || !s.writable || !s.replay.valid() || one.told_at < since) continue;
+        if (!s.leads || !s.writable || !s.replay.valid() || one.received_at < since) continue;
         newest = std::max(newest, std::optional<wal_position>({s.timeline, s.replay}));
     }
     return newest;
@@ -90,7 +94,7 @@ node_set status_board::shutting_down(boot_time now) const {
     constexpr duration announcement_counts = std::chrono::seconds(30);
     node_set ids;
     for (const auto& [id, one] : rows_)
-        if (one.status.shutting_down && now - one.told_at < announcement_counts) ids.insert(id);
+        if (one.status.shutting_down && now - one.received_at < announcement_counts) ids.insert(id);
     return ids;
 }
 
@@ -125,24 +129,24 @@ schema::snapshot status_board::snapshot(const cluster_state& state, node_id lead
         n.address = m.address;
         n.conninfo = m.conninfo;
         if (m.role == node_role::data) n.slot_name = postgres::slot_name(m.id);
-        schema::status_row told;
-        told.id = m.id;
-        told.role = role;
-        told.state = reachable ? s.state : "unreachable";
-        told.upstream = n.upstream;
-        told.timeline = s.timeline;
-        told.receive_lsn = s.receive;
-        told.replay_lsn = s.replay;
+        schema::status_row status;
+        status.id = m.id;
+        status.role = role;
+        status.state = reachable ? s.state : "unreachable";
+        status.upstream = n.upstream;
+        status.timeline = s.timeline;
+        status.receive_lsn = s.receive;
+        status.replay_lsn = s.replay;
         if (m.role == node_role::data && known) {
-            told.lag_bytes = lag_of(s, primary);
-            told.lag_seconds = rounded(s.lag_seconds, 0.001);
+            status.lag_bytes = lag_of(s, primary);
+            status.lag_seconds = rounded(s.lag_seconds, 0.001);
         }
-        told.term = s.term;
-        if (known) told.last_seen_age = silence;
-        told.reason = s.reason;
-        if (reachable) told.reason = reason_with_problems(s);
+        status.term = s.term;
+        if (known) status.last_seen_age = silence;
+        status.reason = s.reason;
+        if (reachable) status.reason = reason_with_problems(s);
         all.nodes.push_back(std::move(n));
-        all.status.push_back(std::move(told));
+        all.status.push_back(std::move(status));
     }
     return all;
 }

@@ -1,6 +1,6 @@
 // The last known status of every node. No safety rule depends on it. Ages
 // are by this host's clock. Whether a node can be reached is judged by its link, not by the age of
-// its status: members tell each other little while nothing changes (status_rounds.hpp).
+// its status: members send little while nothing changes (status_rounds.hpp).
 #pragma once
 
 #include <functional>
@@ -10,14 +10,15 @@
 #include <utility>
 #include <vector>
 
-#include <nlohmann/json.hpp>
-
 #include "core/cluster_state.hpp"
 #include "core/node.hpp"
 #include "schema/rows.hpp"
 #include "services/node_status.hpp"
 
 namespace repld {
+
+// The state of a server for tables: the progress of the current task, if there is one.
+[[nodiscard]] std::string server_word(server_state state, const std::string& doing);
 
 class status_board {
 public:
@@ -29,10 +30,11 @@ public:
     [[nodiscard]] const node_status* find(node_id id) const;
     // Of its last status; zero: there is none.
     [[nodiscard]] duration age(node_id id, boot_time now) const;
-    // Nothing: it has never told its status.
+    // Nothing: it has never reported its status.
     [[nodiscard]] std::optional<boot_time> heard_at(node_id id) const;
-    // The members to ask for their status before a person or a program sees this board. What a
-    // witness tells does not grow old, but its link may be quiet for longer than a living node is.
+    // The members to ask for their status before anybody sees this board. What a
+    // witness reports does not grow old, but its link may be quiet for longer than a living node
+    // is.
     [[nodiscard]] std::vector<node_id> outdated(const cluster_state& state, node_id self,
                                                 boot_time now) const;
     // When a majority of the voters had been heard of last; nothing: not since this daemon started.
@@ -48,31 +50,25 @@ public:
     // The nodes whose last status announced the shutdown of their host.
     [[nodiscard]] node_set shutting_down(boot_time now) const;
 
-    // cluster_show.cpp: the content of `replctl cluster show`. Precondition: the node is in a
-    // cluster.
-    struct shown {
-        nlohmann::json body;
-        bool problems = false;
-    };
-    [[nodiscard]] shown show(const cluster_state& state, const node_view& view, node_id self,
-                             boot_time now) const;
+    // The rows of the metadata schema.
     [[nodiscard]] schema::snapshot snapshot(const cluster_state& state, node_id leader,
                                             boot_time now) const;
     // One row for each standby that was heard of lately and knows its position.
     [[nodiscard]] std::vector<schema::history_row> history(const cluster_state& state,
                                                            node_id leader, boot_time now) const;
 
-private:
     // A node that is silent for longer counts as unreachable.
     [[nodiscard]] static duration silence_limit(const cluster_state& state);
-    // A report that is older is asked for anew.
+
+private:
+    // A report that is older is requested again.
     [[nodiscard]] static duration fresh_for(const cluster_state& state);
 
-    struct word {
+    struct row {
         node_status status;
-        boot_time told_at{};
+        boot_time received_at{};
     };
-    std::map<node_id, word> rows_;
+    std::map<node_id, row> rows_;
     link_view links_;
 };
 

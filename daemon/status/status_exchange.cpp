@@ -1,70 +1,203 @@
 #include "status/status_exchange.hpp"
 
-#include <utility>
-#include <vector>
+#include <spdlog/fmt/fmt.h>
 
-#include "checks/server_facts.hpp"
-#include "platform/boottime.hpp"
-#include "runtime/node_parts.hpp"
+#include <algorithm>
+#include <utility>
+
+#include "api/status.hpp"
 #include "services/gather.hpp"
-#include "status/node_status.hpp"
+#include "services/reporting.hpp"
 
 namespace repld {
 
 namespace {
 
-// A person waits. A member without a link costs no time, and the link to one that hangs ends soon.
+// An operator waits. A member without a link costs no time, and the link to one that hangs ends
+// soon.
 constexpr duration status_answer_limit = std::chrono::milliseconds(500);
+// An election changes the status of every node several times, and each would send it to all others
+// while clients wait. Most elections are over by then.
+constexpr duration election_first = std::chrono::milliseconds(150);
+
+json message_of(const node_status& s) {
+    return api::encode(api::status_message{encode(s)});
+}
+
+std::string pooler_policy(const std::vector<config::pooler_section>& poolers) {
+    if (poolers.empty()) return {};
+    const bool aborts = std::any_of(poolers.begin(), poolers.end(),
+                                    [](const auto& how) { return how.aborts_when_busy; });
+    return aborts ? node_status::poolers_abort : "continue";
+}
 
 }  // namespace
 
-task<bool> ask_for_status(node_parts& here, node_id of, duration limit) {
-    json request = {{"command", "own status"}, {"args", json::object()}};
-    const auto reply = co_await here.mesh.call(of, std::move(request), limit, {});
-    if (reply) take_status(here, of, member_of(member_of(*reply, "result"), "status"));
-    co_return reply.has_value();
+status_exchange::status_exchange(const node_services& services, status_sources sources)
+    : cluster_(services.cluster),
+      peers_(services.peers),
+      events_(services.events),
+      host_(services.host),
+      server_(services.server),
+      sources_(std::move(sources)),
+      round_timer_(host_.loop),
+      change_timer_(host_.loop) {}
+
+void status_exchange::add_commands(command_table& table) {
+    table.add<api::own_status_request>([this] { return api::status_message{encode(own())}; });
 }
 
-void publish_status(node_parts& here) {
-    if (here.stopped || !here.core.core().durable().in_cluster()) return;
-    const node_status own = own_status(here);
+node_status status_exchange::own() const {
+    const node_view v = cluster_.view();
+    node_status s;
+    s.id = cluster_.id();
+    s.term = v.promised.term;
+    s.leader = v.leader;
+    s.program_version = host_.process.program_version;
+    s.leads = cluster_.leads();
+    if (sources_.archive) s.archived_history = sources_.archive->known();
+    if (server_) s.guard = sources_.has_guard ? host_.guard_problem() : node_status::guard_off;
+    s.troubles = events_.health.problems();
+    s.shutting_down = shutting_down_;
+    s.few_rounds = host_.shares_process();
+    s.poolers = pooler_policy(host_.config.poolers);
+    if (sources_.proofs.certificate()) {
+        s.certificate = sources_.proofs.certificate()->shown.fingerprint();
+        s.certificate_begin = sources_.proofs.certificate()->shown.begin_time();
+    }
+    if (s.leads) {
+        s.has_quorum = v.has_quorum;
+        s.voters = v.voters;
+        s.reached = v.reached;
+        s.lease_left_ms = v.lease_left / std::chrono::milliseconds(1);
+        s.writable = v.writable;
+        s.paused_ms = v.paused_for / std::chrono::milliseconds(1);
+        s.waiting = sources_.waiting_switchovers();
+    }
+    if (server_) {
+        add_server_status(v, s);
+    } else {
+        s.role = "witness";
+        s.state = node_status::running;
+        if (v.leader == 0) s.reason = v.state;
+    }
+    return s;
+}
+
+void status_exchange::add_server_status(const node_view& v, node_status& s) const {
+    const postgres::observation& o = server_->last();
+    s.role = s.leads ? "primary" : "standby";
+    s.state = sources_.joining.under_way()
+                  ? sources_.joining.step()
+                  : server_word(server_->last().core.state, server_->doing());
+    s.upstream = o.core.upstream == UINT32_MAX ? 0 : o.core.upstream;
+    s.streaming = o.core.streaming;
+    s.server_version = o.server_version;
+    s.timeline = o.core.position ? o.core.position->timeline : o.timeline;
+    if (o.core.state == server_state::primary) {
+        s.receive = o.wal_end;
+        s.replay = o.wal_end;
+    } else if (o.core.state == server_state::standby) {
+        s.receive = o.wal_end;
+        s.replay = o.replay;
+        s.replay_age_seconds = o.last_replay_age_seconds;
+        const bool caught_up = s.streaming && o.replay >= o.wal_end;
+        s.lag_seconds = caught_up ? 0.0 : o.last_replay_age_seconds.value_or(0.0);
+    }
+    // A standby that streams from its configured upstream needs no reason. Every other state gets
+    // one.
+    if (!s.leads && s.streaming) s.reason = v.upstream_reason;
+    if (s.leads && !s.writable) s.reason = v.state;
+    if (!s.leads && !s.streaming) {
+        const node_id from = v.upstream != 0 ? v.upstream : v.leader;
+        s.reason = v.follows
+                       ? fmt::format("does not stream from {} yet", cluster_.quoted_name(from))
+                       : v.state;
+        if (!v.upstream_reason.empty()) s.reason += "; " + v.upstream_reason;
+        if (!o.core.reason.empty()) s.reason += (s.reason.empty() ? "" : "; ") + o.core.reason;
+        if (!sources_.server->waits_for().empty())
+            s.reason += "; it " + sources_.server->waits_for();
+        if (v.leader == 0 && s.is_running()) s.state = "fenced";
+        if (v.leader == 0 && !v.why_not_candidate.empty() &&
+            s.reason.find(v.why_not_candidate) == std::string::npos)
+            s.reason += "; no candidate: " + v.why_not_candidate;
+    }
+}
+
+task<void> status_exchange::run(std::function<void()> after_round) {
+    while (!host_.stopped()) {
+        if (cluster_.state() != nullptr) send_round();
+        after_round();
+        co_await host_.beat.next(round_timer_,
+                                 rounds_.pause(cluster_.interval(), host_.shares_process()));
+    }
+}
+
+void status_exchange::send_round() {
+    const node_status status = own();
     const boot_time now = platform::boot_now();
-    here.board.put(own, now);
-    here.rounds.told_all(own, now);
-    here.tell_others(json{{"status", encode(own)}});
+    sources_.board.put(status, now);
+    for (const node_id to : rounds_.due(status, *cluster_.state(), now))
+        peers_.send(to, message_of(status));
 }
 
-void tell_status(node_parts& here) {
-    if (here.stopped || here.state() == nullptr) return;
-    const node_status own = own_status(here);
+void status_exchange::publish() {
+    if (host_.stopped() || !cluster_.durable().in_cluster()) return;
+    const node_status status = own();
     const boot_time now = platform::boot_now();
-    here.board.put(own, now);
-    const std::vector<node_id> due = here.rounds.due(own, *here.state(), now);
-    if (!due.empty()) here.mesh.send(due, json{{"status", encode(own)}});
+    sources_.board.put(status, now);
+    rounds_.told_all(status, now);
+    peers_.broadcast(message_of(status));
 }
 
-void send_status(node_parts& here, node_id to) {
-    const cluster_state* all = here.state();
-    if (here.stopped || all == nullptr || all->find(to) == nullptr) return;
-    here.mesh.send(to, json{{"status", encode(own_status(here))}});
+void status_exchange::publish_change(bool urgent) {
+    if (urgent) {
+        change_waits_ = false;
+        change_timer_.cancel();
+        return publish();
+    }
+    if (std::exchange(change_waits_, true)) return;
+    change_timer_.expires_after(election_first);
+    change_timer_.async_wait([this](const boost::system::error_code& cancelled) {
+        if (!cancelled) publish_change(true);
+    });
 }
 
-void take_status(node_parts& here, node_id from, const json& told) {
-    // Others with the key tell nothing that people see.
-    if (here.state() != nullptr && here.state()->find(from) == nullptr) return;
-    const auto status = decode_status(told);
+void status_exchange::announce_shutdown(bool stopping) {
+    shutting_down_ = stopping;
+    publish();
+}
+
+void status_exchange::on_link(node_id to, const net::hello& remote) {
+    rounds_.met(to, remote.asks_for_status);
+    if (!host_.stopped() && cluster_.find(to) != nullptr) peers_.send(to, message_of(own()));
+    if (!remote.asks_for_status) round_timer_.cancel();  // the pause may be too long for it
+}
+
+void status_exchange::receive(node_id from, const json& message) {
+    // Only members may report what operators see, whoever else has the key.
+    if (cluster_.state() != nullptr && cluster_.find(from) == nullptr) return;
+    const auto status = decode_status(message);
     if (!status || status->id != from) return;
-    here.board.put(*status, platform::boot_now());
-    if (status->shutting_down && here.leads()) here.server->observe_soon();
-    if (here.archive) here.archive->learn(status->archived_history);
-    here.proofs.meet(from, {status->certificate, status->certificate_begin});
+    sources_.board.put(*status, platform::boot_now());
+    if (status->shutting_down && cluster_.leads()) server_->observe_soon();
+    if (sources_.archive) sources_.archive->learn(status->archived_history);
+    sources_.proofs.meet(from, {status->certificate, status->certificate_begin});
 }
 
-task<void> renew_statuses(node_parts& here) {
-    if (here.stopped || here.state() == nullptr) co_return;
+task<bool> status_exchange::refresh(node_id of, duration limit) {
+    const api::own_status_request request;
+    const auto reply = co_await peers_.call(of, request, limit);
+    if (reply) receive(of, reply->status);
+    co_return reply.answered;
+}
+
+task<void> status_exchange::refresh_outdated() {
+    if (host_.stopped() || cluster_.state() == nullptr) co_return;
     std::vector<task<bool>> asked;
-    for (const node_id id : here.board.outdated(*here.state(), here.id(), platform::boot_now()))
-        asked.push_back(ask_for_status(here, id, status_answer_limit));
+    for (const node_id id :
+         sources_.board.outdated(*cluster_.state(), cluster_.id(), platform::boot_now()))
+        asked.push_back(refresh(id, status_answer_limit));
     if (!asked.empty()) co_await all_of(std::move(asked));
 }
 

@@ -1,28 +1,70 @@
-// How the members tell each other their status: each its changes, and the rest when asked.
+// This node's status, and how the members exchange theirs: each sends its changes, and the rest
+// when it is asked. Event loop only.
 #pragma once
 
-#include <nlohmann/json.hpp>
+#include <functional>
+#include <vector>
 
-#include "async/asio.hpp"
-#include "core/time.hpp"
-#include "core/types.hpp"
+#include "commands/table.hpp"
+#include "operations/join/joining.hpp"
+#include "security/proofs.hpp"
+#include "server/archive_keeper.hpp"
+#include "server/server_host.hpp"
+#include "services/services.hpp"
+#include "status/legacy.hpp"
+#include "status/status_board.hpp"
+#include "status/status_rounds.hpp"
 
 namespace repld {
 
-class node_parts;
+// The features whose state is part of the status.
+struct status_sources {
+    status_board& board;
+    host_proofs& proofs;
+    const join_state& joining;
+    const server_host* server;  // null on a witness, like `archive`
+    archive_keeper* archive;
+    bool has_guard;
+    std::function<std::vector<waiting_switchover>()> waiting_switchovers;
+};
 
-// To every member at once, and for this node's own board.
-void publish_status(node_parts& here);
-// At the end of an interval: to those who are due (status_rounds.hpp), and for the own board.
-void tell_status(node_parts& here);
-// To one member whose link has just come up.
-void send_status(node_parts& here, node_id to);
-// The status that a member has told.
-void take_status(node_parts& here, node_id from, const nlohmann::json& told);
-// False: it has not answered in time.
-task<bool> ask_for_status(node_parts& here, node_id of, duration limit);
-// Asks members whose last status has grown old, before somebody sees the board. It takes a moment
-// at most: one that does not answer stays as it was.
-task<void> renew_statuses(node_parts& here);
+class status_exchange {
+public:
+    status_exchange(const node_services& services, status_sources sources);
+    void add_commands(command_table& table);
+    // Sends the status at the end of each interval to those who are due (status_rounds.hpp), and
+    // then calls `after_round`.
+    task<void> run(std::function<void()> after_round);
+
+    [[nodiscard]] node_status own() const;
+    // To every member, and to this node's own board.
+    void publish();
+    // The same, but unless `urgent` it first collects further changes for a moment.
+    void publish_change(bool urgent);
+    // R21: whether the status says that commits need not wait for this server.
+    void announce_shutdown(bool stopping);
+
+    void on_link(node_id to, const net::hello& remote);
+    void receive(node_id from, const json& message);
+    // See peer_service::refresh_status() and refresh_statuses().
+    task<bool> refresh(node_id of, duration limit);
+    task<void> refresh_outdated();
+
+private:
+    void add_server_status(const node_view& view, node_status& s) const;
+    void send_round();
+
+    cluster_service& cluster_;
+    peer_service& peers_;
+    event_service& events_;
+    host_service& host_;
+    server_service* server_;
+    status_sources sources_;
+    status_rounds rounds_;
+    asio::steady_timer round_timer_;
+    asio::steady_timer change_timer_;
+    bool change_waits_ = false;
+    bool shutting_down_ = false;
+};
 
 }  // namespace repld

@@ -23,7 +23,7 @@ node_status without_figures(node_status s) {
 
 // Precondition: `to` asks for a status that has grown old.
 bool uses_figures(const member& to, const node_status& own) {
-    if (to.role == node_role::witness || own.role == "witness") return false;
+    if (to.role == node_role::witness || own.is_witness()) return false;
     return own.leads || to.id == own.leader;
 }
 
@@ -45,7 +45,7 @@ std::vector<node_id> status_rounds::due(const node_status& own, const cluster_st
                                         boot_time now) {
     const bool all =
         has_rested(now - told_at_, witness_status_rest) || without_figures(own) != told_;
-    const bool data = own.role != "witness" && has_rested(now - told_data_at_, status_rest);
+    const bool data = !own.is_witness() && has_rested(now - told_data_at_, status_rest);
     std::vector<node_id> ids;
     for (const member& m : known.members)
         if (m.id != own.id && (all || (data && m.role == node_role::data) ||

@@ -90,7 +90,7 @@ TEST_CASE("pause, operations and warnings begin and end", "[cli]") {
               s["warnings"] = {{{"text", "no guard"}}};
           }) == lines{"WARNING: no guard"});
     json before = shown();
-    before["warnings"] = {"old"};
+    before["warnings"] = {{{"text", "old"}}};
     before["operation"] = {{"from", "n1"}, {"to", "n2"}, {"phase", "stopping"}, {"id", "7"}};
     const auto ended = changes_between(before, shown());
     REQUIRE(ended.size() == 2);

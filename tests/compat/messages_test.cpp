@@ -8,8 +8,8 @@
 #include "protocol/message_codec.hpp"
 #include "protocol/state_codec.hpp"
 #include "released.hpp"
+#include "services/event_message.hpp"
 #include "status/status_board.hpp"
-#include "status/told_event.hpp"
 
 using namespace repld;
 using nlohmann::json;

@@ -8,7 +8,7 @@
 #include "hooks/hook_host.hpp"
 #include "platform/boottime.hpp"
 #include "process/proc_table.hpp"
-#include "status/told_event.hpp"
+#include "services/event_message.hpp"
 
 using namespace repld;
 using namespace std::chrono_literals;

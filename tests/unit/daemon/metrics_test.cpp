@@ -27,18 +27,10 @@ metrics_facts standby_metrics() {
     f.received = lsn{0x3000148};
     f.lag_seconds = 0.0;
     f.guard_works = true;
-    f.shown = {{"quorum", {{"reached", 3}, {"has_quorum", true}}},
-               {"nodes",
-                {{{"name", "n1"},
-                  {"reachable", true},
-                  {"last_seen_seconds", 0.2},
-                  {"streaming", false},
-                  {"lag_bytes", 0}},
-                 {{"name", "w"},
-                  {"reachable", false},
-                  {"last_seen_seconds", nullptr},
-                  {"streaming", false},
-                  {"lag_bytes", nullptr}}}}};
+    f.shown.emplace();
+    f.shown->quorum = {.reached = 3, .has_quorum = true};
+    f.shown->nodes = {{.name = "n1", .streaming = false, .lag_bytes = 0, .last_seen_seconds = 0.2},
+                      {.name = "w", .reachable = false, .streaming = false}};
     return f;
 }
 

@@ -168,22 +168,26 @@ TEST_CASE("patroni: commits wait for each standby, or for some of them") {
 }
 
 TEST_CASE("patroni: what Patroni's users look for is beside what cluster show prints") {
-    json shown = {{"cluster", "main"}, {"leader", "n1"}, {"nodes", json::array()}};
-    const auto add = [&](const char* name, const char* role, json conninfo, json lag) {
-        shown["nodes"].push_back({{"id", shown["nodes"].size() + 1},
-                                  {"name", name},
-                                  {"role", role},
-                                  {"state", "running"},
-                                  {"streaming", role == std::string("standby")},
-                                  {"timeline", 2},
-                                  {"lag_bytes", std::move(lag)},
-                                  {"conninfo", std::move(conninfo)}});
-    };
-    add("n1", "primary", "host=10.0.0.1 port=5433", 0);
-    add("n2", "standby", "host=10.0.0.2", nullptr);
-    add("w", "witness", nullptr, nullptr);
+    api::cluster_report shown{{"main", "n1"}};
+    using enum api::member_role;
+    shown.nodes = {{.id = 1,
+                    .name = "n1",
+                    .role = primary,
+                    .state = "running",
+                    .streaming = false,
+                    .timeline = 2,
+                    .lag_bytes = 0,
+                    .conninfo = "host=10.0.0.1 port=5433"},
+                   {.id = 2,
+                    .name = "n2",
+                    .role = standby,
+                    .state = "running",
+                    .streaming = true,
+                    .timeline = 2,
+                    .conninfo = "host=10.0.0.2"},
+                   {.id = 3, .name = "w", .role = witness, .state = "running"}};
     const json document = cluster_document(shown, state_of(0));
-    CHECK(document["nodes"] == shown["nodes"]);
+    CHECK(document["nodes"] == api::encode(shown.nodes));
     CHECK(document["scope"] == "main");
     REQUIRE(document["members"].size() == 2);
     CHECK(document["members"][0] == json{{"name", "n1"},

@@ -3,7 +3,7 @@
 #include <set>
 
 #include "catch.hpp"
-#include "status/operations.hpp"
+#include "status/cluster_show.hpp"
 
 using namespace repld;
 using namespace std::chrono_literals;
@@ -61,10 +61,22 @@ status_board healthy(boot_time at) {
     return board;
 }
 
+// As replctl gets it.
+struct shown_json {
+    nlohmann::json body;
+    bool problems = false;
+};
+
+shown_json show(const status_board& board, const cluster_state& state, const node_view& view,
+                node_id self, boot_time now) {
+    const api::cluster_report report = describe_cluster(board, state, view, self, now);
+    return {api::encode(report), report.has_problems()};
+}
+
 }  // namespace
 
 TEST_CASE("a whole cluster is shown as the contract says, without problems") {
-    const auto shown = healthy(boot_time{10s}).show(three(), leading(), 1, boot_time{10s + 200ms});
+    const auto shown = show(healthy(boot_time{10s}), three(), leading(), 1, boot_time{10s + 200ms});
     CHECK_FALSE(shown.problems);
     const auto& b = shown.body;
     CHECK(b["cluster"] == "main");
@@ -94,7 +106,7 @@ TEST_CASE("a whole cluster is shown as the contract says, without problems") {
 }
 
 TEST_CASE("a node that is silent is unreachable, whatever it said last") {
-    const auto shown = healthy(boot_time{10s}).show(three(), leading(), 1, boot_time{60s});
+    const auto shown = show(healthy(boot_time{10s}), three(), leading(), 1, boot_time{60s});
     CHECK(shown.problems);
     CHECK(shown.body["nodes"][1]["reachable"] == false);
     CHECK(shown.body["nodes"][1]["state"] == "unreachable");
@@ -108,7 +120,7 @@ TEST_CASE("a node that says little is not silent while its link is alive") {
     const status_board told = healthy(boot_time{10s});
     for (const node_id id : {1U, 2U, 9U})
         board.put(*told.find(id), id == 1 ? boot_time{60s} : boot_time{10s});
-    const auto nodes = board.show(three(), leading(), 1, boot_time{60s}).body["nodes"];
+    const auto nodes = show(board, three(), leading(), 1, boot_time{60s}).body["nodes"];
     CHECK(nodes[1]["state"] == "running");
     CHECK(nodes[1]["last_seen_seconds"].get<double>() == Approx(1.0));
     CHECK(nodes[2]["state"] == "unreachable");
@@ -121,7 +133,8 @@ TEST_CASE("a node that says little is not silent while its link is alive") {
     // What it said is as old as it is, whatever the link does.
     CHECK(board.age(2, boot_time{60s}) == duration(50s));
     sign = boot_time{50s};
-    CHECK(board.show(three(), leading(), 1, boot_time{60s}).body["nodes"][1]["reachable"] == false);
+    CHECK(show(board, three(), leading(), 1, boot_time{60s}).body["nodes"][1]["reachable"] ==
+          false);
 }
 
 TEST_CASE("asked before people look: data nodes with an old status, and who has told none") {
@@ -182,7 +195,7 @@ TEST_CASE("no leader is a problem that says what is known") {
     node_view v = leading();
     v.leader = 0;
     v.state = "no majority would promise (1 of 3 voters)";
-    const auto shown = healthy(boot_time{10s}).show(three(), v, 2, boot_time{10s});
+    const auto shown = show(healthy(boot_time{10s}), three(), v, 2, boot_time{10s});
     CHECK(shown.problems);
     CHECK(shown.body["leader"].is_null());
     CHECK(shown.body["quorum"]["has_quorum"] == false);
@@ -196,10 +209,10 @@ TEST_CASE("a standby that does not stream is a problem, a spare is not") {
     n2.reason = "cannot rejoin: because";
     board.put(n2, boot_time{10s});
     cluster_state s = three();
-    CHECK(board.show(s, leading(), 1, boot_time{10s}).body["warnings"].dump().find("because") !=
+    CHECK(show(board, s, leading(), 1, boot_time{10s}).body["warnings"].dump().find("because") !=
           std::string::npos);
     s.voters = {1};
-    const auto shown = healthy(boot_time{10s}).show(s, leading(), 1, boot_time{10s});
+    const auto shown = show(healthy(boot_time{10s}), s, leading(), 1, boot_time{10s});
     CHECK_FALSE(shown.problems);
     CHECK(shown.body["notes"].dump().find("spare") != std::string::npos);
 }
@@ -230,7 +243,7 @@ TEST_CASE("a status travels whole, and a broken one is refused") {
 TEST_CASE("a voter that is shown as not reachable is not counted as reached") {
     status_board board = healthy(boot_time{10s});
     board.put(node_of(9, "witness"), boot_time{5s});
-    const auto shown = board.show(three(), leading(), 1, boot_time{10s});
+    const auto shown = show(board, three(), leading(), 1, boot_time{10s});
     CHECK(shown.body["nodes"][2]["reachable"] == false);
     CHECK(shown.body["quorum"]["reached"] == 2);
 }
@@ -305,7 +318,7 @@ TEST_CASE("a guard that is switched off or lost is told of, the latter as a prob
         second.guard = guard;
         board.put(*decode_status(encode(second)), boot_time(10s));
         board.put(node_of(9, "witness"), boot_time(10s));
-        return board.show(three(), leading(), 1, boot_time(10s));
+        return show(board, three(), leading(), 1, boot_time(10s));
     };
     CHECK(shown("").body["warnings"].empty());
     const auto off = shown("off");
@@ -335,26 +348,26 @@ TEST_CASE("the upstream that a standby has, and the one that it is to have") {
     n3.id = 3;
     n3.reason = "not from \"n2\" as wished: it does not answer";
     board.put(n3, boot_time{10s});
-    const auto line = board.show(s, leading(), 1, boot_time{10s}).body["nodes"][3];
+    const auto line = show(board, s, leading(), 1, boot_time{10s}).body["nodes"][3];
     CHECK(line["upstream"] == "n1");
     CHECK(line["upstream_wished"] == "n2");
     CHECK(line["reason"] == n3.reason);
     s.members.back().upstream = 1;  // the leader is the primary for everybody
     CHECK(
-        board.show(s, leading(), 1, boot_time{10s}).body["nodes"][3]["upstream_wished"].is_null());
+        show(board, s, leading(), 1, boot_time{10s}).body["nodes"][3]["upstream_wished"].is_null());
 }
 
 TEST_CASE("the password of a client key that is in the register is shown to nobody") {
     cluster_state state = three();
     state.members[1].conninfo = "host=10.0.0.2 sslkey=/k sslpassword=Zebra";
-    const auto shown = status_board{}.show(state, leading(), 1, boot_time{1h});
+    const auto shown = show(status_board{}, state, leading(), 1, boot_time{1h});
     CHECK(shown.body.dump().find("Zebra") == std::string::npos);
     CHECK(shown.body.dump().find("sslkey=/k") != std::string::npos);
 }
 
 TEST_CASE("every node shows a switchover that its leader has not begun, and what it waits for") {
     status_board board = healthy(boot_time{10s});
-    const auto shown = [&board] { return board.show(three(), leading(), 2, boot_time{10s}).body; };
+    const auto shown = [&board] { return show(board, three(), leading(), 2, boot_time{10s}).body; };
     CHECK(shown()["waiting_operations"] == nlohmann::json::array());
     node_status n1 = *board.find(1);
     CHECK_FALSE(encode(n1).contains("waiting"));  // each second's message

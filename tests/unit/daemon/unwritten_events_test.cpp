@@ -1,4 +1,4 @@
-#include "events/unwritten_events.hpp"
+#include "events/event_commands.hpp"
 
 #include "catch.hpp"
 

@@ -6,18 +6,18 @@
 #include <functional>
 #include <string>
 
-#include "async/asio.hpp"
 #include "checks/reach.hpp"
+#include "security/secret_changes.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class local_node;
-class secrets_writer;
-
 class login_watch {
 public:
-    // `on_news`: called when the trouble of this node has changed.
-    login_watch(local_node& here, secrets_writer& secrets, std::function<void()> on_news);
+    // `update_entry`: brings this node's entry in the member list up to date after each check, and
+    // returns why it could not.
+    login_watch(const node_services& services, secrets_writer& secrets,
+                std::function<task<std::string>()> update_entry);
     task<void> run();
     void soon() {
         requested_ = true;
@@ -28,19 +28,26 @@ public:
     // Why this node's new settings could not be entered in the list of members.
     [[nodiscard]] const std::string& entry_trouble() const { return entry_trouble_; }
 
+    // Called when one of the two has changed.
+    std::function<void()> on_change = [] {};
+
 private:
     task<void> wait_for_next_check(duration limit);
-    task<std::string> look_at_login();
-    task<std::string> stand_back();
-    task<tried> try_login(node_id to, std::string password);
+    task<std::string> check_login();
+    task<std::string> stop_if_replaced();
+    task<api::probe_result> try_login(node_id to, std::string password);
     task<bool> take_other_password(node_id to);
     task<bool> take_operator_password(node_id to);
     task<bool> take_password(node_id to, std::string password);
     task<bool> ask_for_password();
 
-    local_node& here_;
+    cluster_service& cluster_;
+    peer_service& peers_;
+    event_service& events_;
+    host_service& host_;
+    server_service* server_;
     secrets_writer& secrets_;
-    std::function<void()> on_news_;
+    std::function<task<std::string>()> update_entry_;
     asio::steady_timer timer_;
     bool requested_ = false;
     std::string trouble_;

@@ -1,0 +1,197 @@
+#include "probes/login.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <set>
+
+#include "api/secrets.hpp"
+#include "postgres/client/conninfo.hpp"
+#include "postgres/client/passfile.hpp"
+
+namespace repld {
+
+namespace {
+
+constexpr duration relogin_interval = std::chrono::seconds(20);
+// Of a witness among many, which has no login to try.
+constexpr duration shared_interval = std::chrono::minutes(1);
+constexpr duration recheck_interval = std::chrono::seconds(2);
+constexpr duration freeze_limit = std::chrono::seconds(5);
+constexpr duration relogin_limit = std::chrono::seconds(2);
+constexpr duration password_ask_limit = std::chrono::seconds(3);
+
+}  // namespace
+
+login_watch::login_watch(const node_services& services, secrets_writer& secrets,
+                         std::function<task<std::string>()> update_entry)
+    : cluster_(services.cluster),
+      peers_(services.peers),
+      events_(services.events),
+      host_(services.host),
+      server_(services.server),
+      secrets_(secrets),
+      update_entry_(std::move(update_entry)),
+      timer_(host_.loop) {}
+
+task<void> login_watch::run() {
+    unsigned failures = 0;
+    while (!host_.stopped()) {
+        std::string login;
+        if (server_) login = co_await check_login();
+        failures = login.empty() ? 0 : failures + 1;
+        // A single refusal may come from a server that was going down.
+        if (failures == 1) login.clear();
+        std::string entry = co_await stop_if_replaced();
+        if (entry.empty()) entry = co_await update_entry_();
+        if (login != trouble_ || entry != entry_trouble_) {
+            trouble_ = std::move(login);
+            entry_trouble_ = std::move(entry);
+            on_change();
+            peers_.publish_status();
+        }
+        const bool soon = failures == 1 || cluster_.leader() == 0;
+        const duration usual = host_.shares_process() ? shared_interval : relogin_interval;
+        const duration pause = soon ? recheck_interval : usual;
+        co_await wait_for_next_check(pause);
+    }
+}
+
+// A changed password may be the reason why a standby does not stream or cannot be rewound, so such
+// a node does not wait for long.
+task<void> login_watch::wait_for_next_check(duration limit) {
+    const boot_time due = platform::boot_now() + limit;
+    for (requested_ = false; !requested_ && !host_.stopped();) {
+        const duration left = due - platform::boot_now();
+        if (!server_ || left <= recheck_interval) {
+            timer_.expires_after(left);
+            co_await timer_.async_wait(as_result);
+            co_return;
+        }
+        co_await host_.beat.next(timer_, recheck_interval);
+        if (!cluster_.leads() && !server_->last().core.streaming) co_return;
+    }
+}
+
+// R24: cuts the standby off if another host has taken this node's place. Otherwise it would take
+// that host's slot, and confirm commits under its name. The place is taken if more members say so
+// than let this node in. One member is not enough: it may not have heard yet that this node is the
+// newer one. Returns the trouble; empty: none.
+task<std::string> login_watch::stop_if_replaced() {
+    const auto links = peers_.links();
+    const auto refused =
+        std::count_if(links.begin(), links.end(), [](const net::link_status& link) {
+            return !link.up && (link.failure_kind == error_kind::another_installation ||
+                                link.failure_kind == error_kind::declared_lost);
+        });
+    const auto admitted = std::count_if(links.begin(), links.end(),
+                                        [](const net::link_status& link) { return link.up; });
+    const bool replaced = refused > admitted;
+    if (!replaced || cluster_.leads() || host_.joining()) co_return std::string();
+    if (server_ && server_->last().core.state == server_state::standby &&
+        !server_->last().primary_conninfo.empty()) {
+        const auto frozen = co_await server_->instance().freeze(freeze_limit);
+        if (!frozen) co_return "could not end its streaming: " + frozen.error().message;
+    }
+    co_return std::string(
+        "another installation has taken the place of this one; its PostgreSQL follows nobody");
+}
+
+// With the password of this node, or another.
+task<api::probe_result> login_watch::try_login(node_id to, std::string password) {
+    auto conninfo = postgres::conninfo::parse(host_.conninfo.upstream(to));
+    if (!conninfo) co_return api::probe_result{false, conninfo.error().message};
+    conninfo->set("application_name", probe_application_name);
+    if (!password.empty()) conninfo->set("password", password);
+    co_return co_await probe_server(conninfo->to_string(), sql_kind::query,
+                                    cluster_.state()->data_identifier(), relogin_limit);
+}
+
+// The problem, or nothing. A password that works is kept.
+task<std::string> login_watch::check_login() {
+    const auto seen = server_->last().core;
+    const bool up = seen.state == server_state::primary || seen.state == server_state::standby;
+    if (!cluster_.is_member() || host_.joining() || (!up && cluster_.leads()) ||
+        cluster_.state()->switchover || cluster_.leader() == 0)
+        co_return std::string();
+    const bool follows = seen.streaming && seen.upstream != 0 && seen.upstream != UINT32_MAX;
+    const node_id to = cluster_.leads() ? cluster_.id()
+                       : follows        ? seen.upstream
+                                        : cluster_.leader();
+    const auto one = co_await try_login(to, {});
+    // The leader does not need this connection, but it shows whether the password is still valid.
+    if (one.ok || (cluster_.leads() && !one.wrong_password)) co_return std::string();
+    bool works = false;
+    if (one.wrong_password) works = co_await take_operator_password(to);
+    if (!works) works = co_await take_other_password(to);
+    bool another = false;
+    if (!works && !cluster_.leads()) another = co_await ask_for_password();
+    if (another) works = co_await take_other_password(to);
+    // A server that is down has a more important problem, which is reported elsewhere.
+    if (works || (!up && !one.wrong_password)) co_return std::string();
+    co_return fmt::format("could not log in to {} anew: {}", cluster_.quoted_name(to), one.failure);
+}
+
+task<bool> login_watch::take_other_password(node_id to) {
+    const auto other = secrets_.current().other_password();
+    if (!other) co_return false;
+    co_return co_await take_password(to, *other);
+}
+
+// repld's passfile hides the operator's, which a tool that rotates the password has updated. The
+// role has one password on all members, so the entry for any of them counts.
+task<bool> login_watch::take_operator_password(node_id to) {
+    const auto own = postgres::conninfo::parse(host_.config.postgres->conninfo);
+    if (!own || !secrets_.current().password()) co_return false;
+    std::function<result<std::string>()> read = [own = *own] {
+        return result<std::string>(postgres::read_passfile(own));
+    };
+    const auto file = co_await host_.disk.run(std::move(read), relogin_limit);
+    if (!file || cluster_.state() == nullptr) co_return false;
+    std::set<std::string> passwords;
+    for (const member& each : cluster_.state()->members)
+        if (const auto server = postgres::conninfo::parse(each.conninfo);
+            server && !each.conninfo.empty())
+            passwords.insert(postgres::find_password(*file, *server).value_or(""));
+    for (const std::string& password : passwords) {
+        if (!is_fit_password(password) || password == secrets_.current().password()) continue;
+        const bool taken = co_await take_password(to, password);
+        if (taken) co_return true;
+    }
+    co_return false;
+}
+
+// Keeps the password if it works.
+task<bool> login_watch::take_password(node_id to, std::string password) {
+    const auto login = co_await try_login(to, password);
+    if (!login.ok) co_return false;
+    std::function<result<void>(host_secrets&)> exchange = [role = host_.conninfo.remote_role(),
+                                                           password](host_secrets& s) {
+        const auto offered = s.offer_password(role, password);
+        return offered ? s.exchange_passwords(role) : offered;
+    };
+    const auto taken = co_await secrets_.make(std::move(exchange));
+    if (!taken) {
+        events_.log.warning("could not keep the password that works: " + taken.error().message);
+        co_return false;
+    }
+    events_.log.info(fmt::format("the password of role \"{}\" was changed; this node has it now",
+                                 host_.conninfo.remote_role()));
+    co_await secrets_.name_passfile();
+    co_return true;
+}
+
+// Asks the leader for the password, if this node does not have it yet.
+task<bool> login_watch::ask_for_password() {
+    const api::current_password_request request;
+    const auto reply = co_await peers_.call(cluster_.leader(), request, password_ask_limit);
+    if (!reply || reply->password.empty() || secrets_.current().password() == reply->password)
+        co_return false;
+    std::function<result<void>(host_secrets&)> offer = [current = *reply](host_secrets& s) {
+        return s.offer_password(current.role, current.password);
+    };
+    const auto kept = co_await secrets_.make(std::move(offer));
+    co_return kept.has_value();
+}
+
+}  // namespace repld

@@ -1,0 +1,52 @@
+// The leader's requests to every data node, before its server stops and after it is back.
+#pragma once
+
+#include "api/command.hpp"
+#include "core/types.hpp"
+
+namespace repld::api {
+
+struct poolers_prepared {
+    std::size_t count = 0;  // of the poolers that will be paused
+    std::string aborts{};   // why `when_busy` cancels the operation; empty: it does not
+
+    void fields(auto& field) {
+        field("count", count);
+        field("aborts", aborts);
+    }
+};
+
+struct prepare_poolers_request {
+    static constexpr command_spec command{.name = "poolers prepare", .callers = caller::member};
+    using response = poolers_prepared;
+
+    nonce operation = 0;  // the switchover; 0: a restart in place
+
+    void fields(auto& field) { field.required("operation", operation); }
+};
+
+struct poolers_paused {
+    std::size_t paused = 0;
+    std::string given_up{};  // why some are not paused; empty: all are
+    bool aborts = false;     // and that cancels the operation
+
+    void fields(auto& field) {
+        field("paused", paused);
+        field("given_up", given_up);
+        field("aborts", aborts);
+    }
+};
+
+struct pause_poolers_request : no_fields {
+    // Each pooler has a shorter limit of its own.
+    static constexpr command_spec command{
+        .name = "poolers pause", .callers = caller::member, .limit = std::chrono::seconds(65)};
+    using response = poolers_paused;
+};
+
+struct resume_poolers_request : no_fields {
+    static constexpr command_spec command{.name = "poolers resume", .callers = caller::member};
+    using response = no_fields;
+};
+
+}  // namespace repld::api

@@ -1,0 +1,110 @@
+// `cluster token`, `cluster password` and `cluster key`, and what the daemons exchange for them.
+#pragma once
+
+#include "api/command.hpp"
+
+namespace repld::api {
+
+struct token_response {
+    std::string token{};
+    std::string address{};
+    std::int64_t expires_seconds = 0;
+
+    void fields(auto& field) {
+        field("token", token);
+        field("address", address);
+        field("expires_seconds", expires_seconds);
+    }
+};
+
+struct token_request {
+    static constexpr command_spec command{.name = "cluster token", .needs = condition::none};
+    using response = token_response;
+
+    std::int64_t expires_seconds = 3600;
+
+    void fields(auto& field) { field("expires_seconds", expires_seconds); }
+};
+
+struct rotation_response {
+    std::string role{};  // only for a password
+    bool dry_run = false;
+    std::vector<std::string> steps{};
+    std::string text{};
+
+    void fields(auto& field) {
+        field.if_set("role", role);
+        field("dry_run", dry_run);
+        field("steps", steps);
+        field("text", text);
+    }
+};
+
+struct password_request {
+    static constexpr command_spec command{.name = "cluster password",
+                                          .callers = caller::cluster,
+                                          .runs_on = place::leader,
+                                          .limit = std::chrono::seconds(32)};
+    using response = rotation_response;
+
+    bool dry_run = false;
+    std::string password{};  // empty: generate one
+
+    void fields(auto& field) {
+        field("dry_run", dry_run);
+        field.if_set("password", password);
+    }
+};
+
+struct key_request {
+    static constexpr command_spec command{.name = "cluster key",
+                                          .callers = caller::cluster,
+                                          .runs_on = place::leader,
+                                          .limit = std::chrono::seconds(32)};
+    using response = rotation_response;
+
+    bool dry_run = false;
+
+    void fields(auto& field) { field("dry_run", dry_run); }
+};
+
+enum class rotation_step { accept_key, use_key, accept_only, offer_password, use_password };
+constexpr auto wire_names(rotation_step) {
+    return std::array{"accept key", "use key", "accept only", "offer password", "use password"};
+}
+
+// From the leader to each node.
+struct rotation_step_request {
+    static constexpr command_spec command{.name = "node secrets", .callers = caller::member};
+    using response = no_fields;
+
+    rotation_step step{};
+    std::string key{};
+    std::string role{};
+    std::string password{};
+
+    void fields(auto& field) {
+        field.required("do", step);
+        field.if_set("key", key);
+        field.if_set("role", role);
+        field.if_set("password", password);
+    }
+};
+
+struct current_password {
+    std::string role{};
+    std::string password{};
+
+    void fields(auto& field) {
+        field("role", role);
+        field("password", password);
+    }
+};
+
+// From a node that has missed a change, to the leader.
+struct current_password_request : no_fields {
+    static constexpr command_spec command{.name = "cluster secrets", .callers = caller::member};
+    using response = current_password;
+};
+
+}  // namespace repld::api
