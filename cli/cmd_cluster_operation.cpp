@@ -33,7 +33,8 @@ void show_status(const session& s, const json& status, bool operation_only) {
         rows.add({"Leader", text_of(status, "leader")});
         rows.add({"Paused", pause.is_object() ? "by " + text_of(pause, "by") : std::string("no")});
     }
-    const std::vector<std::string> operations = operation_texts(status);
+    const std::vector<std::string> operations =
+        operation_texts(decode_printable<api::cluster_summary>(status));
     for (const std::string& one : operations) rows.add({"Operation", one});
     if (operations.empty()) rows.add({"Operation", std::string("none")});
     s.out.print(rows);

@@ -5,7 +5,7 @@
 #include "api/codec.hpp"
 #include "checks/server_checks.hpp"
 #include "platform/boottime.hpp"
-#include "poolers/pooler_checks.hpp"
+#include "poolers/pooler.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/datadir/layout.hpp"
@@ -162,8 +162,9 @@ task<api::server_facts> collect_instance_facts(const host_service& host, server_
 }
 
 task<api::server_facts> collect_pooler_facts(const host_service& host) {
-    const json found = co_await pooler_facts(host.config.poolers);
-    co_return api::decode<api::server_facts>(found).value_or(api::server_facts());
+    api::server_facts facts;
+    facts.poolers = co_await repld::collect_pooler_facts(host.config.poolers);
+    co_return facts;
 }
 
 }  // namespace

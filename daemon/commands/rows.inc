@@ -11,11 +11,6 @@ COMMAND("standby promote", api_promote, person, led, here)
 COMMAND("standby replay", api_replay, person, in_cluster, here)
 COMMAND("unsent wal", api_unsent_wal, member, in_cluster, here)
 
-// events
-COMMAND("cluster cleanup", api_cleanup, people, led, leader, 70s)
-COMMAND("cluster event", api_events, person | reader, none, here)
-COMMAND("node events", api_node_events, member, in_cluster, here)
-
 // membership
 COMMAND("cluster create", api_create, person, none, here)
 COMMAND("cluster force-quorum", api_force_quorum, person, in_cluster, here)
@@ -51,25 +46,7 @@ COMMAND("wal close", api_close_wal, member, in_cluster, leader, 75s)
 COMMAND("server facts", api_server_facts, people, in_cluster, here)
 COMMAND("standby switchover", api_switchover, people, led, leader, 24h, settle_switchover)
 
-// poolers
-COMMAND("poolers pause", api_pause_poolers, member, in_cluster, here, 65s)
-COMMAND("poolers prepare", api_prepare_poolers, member, in_cluster, here)
-COMMAND("poolers resume", api_resume_poolers, member, in_cluster, here)
-
-// probes
-COMMAND("cluster addresses", api_cluster_addresses, person, in_cluster, here)
-COMMAND("node addresses", api_node_addresses, member, in_cluster, here)
-
-// security
-COMMAND("cluster key", api_rotate_key, people, in_cluster, leader, 32s)
-COMMAND("cluster password", api_password, people, in_cluster, leader, 32s)
-COMMAND("cluster secrets", api_cluster_secrets, member, in_cluster, here)
-COMMAND("cluster token", api_token, person, none, here)
-COMMAND("node secrets", api_node_secrets, member, in_cluster, here)
 
 // status
-COMMAND("cluster show", api_show, people | reader, none, here)
 COMMAND("cluster status", api_cluster_status, person, none, here)
-COMMAND("daemon status", api_daemon_status, person | reader, none, here, 15s, nullptr, true)
 COMMAND("node status", api_node_status, person, in_cluster, here)
-COMMAND("own status", api_own_status, member, in_cluster, here)

@@ -1,23 +1,10 @@
-// What this node knows: `cluster show`, `cluster status`, `daemon status`.
+// `cluster status`.
 #include "commands/table.hpp"
 #include "runtime/node_parts.hpp"
 #include "status/node_status.hpp"
 #include "status/status_exchange.hpp"
 
 namespace repld {
-
-task<json> api_show(node_parts& here, command_call) {
-    co_await renew_statuses(here);
-    co_return show_response(here);
-}
-
-task<json> api_own_status(node_parts& here, command_call) {
-    co_return answer({{"status", encode(own_status(here))}});
-}
-
-task<json> api_daemon_status(node_parts& here, command_call) {
-    co_return answer(daemon_status(here));
-}
 
 task<json> api_cluster_status(node_parts& here, command_call) {
     const json all = daemon_status(here);

@@ -9,7 +9,8 @@
 namespace repld {
 
 struct host_maintenance {
-    host_maintenance(maintenance_context services, pooler_keeper& poolers, command_table& commands)
+    host_maintenance(maintenance_context services, pooler_coordinator& poolers,
+                     command_table& commands)
         : context(std::move(services)),
           paused_primary(context),
           stops(context, poolers, paused_primary),

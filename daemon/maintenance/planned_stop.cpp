@@ -7,7 +7,7 @@
 #include "core/quorum.hpp"
 #include "maintenance/paused_primary.hpp"
 #include "platform/boottime.hpp"
-#include "poolers/pooler_keeper.hpp"
+#include "poolers/pooler_coordinator.hpp"
 #include "postgres/server/start_gate.hpp"
 #include "services/limits.hpp"
 

@@ -11,7 +11,7 @@
 namespace repld {
 
 class paused_primary_restart;
-class pooler_keeper;
+class pooler_coordinator;
 
 enum class stop_cause {
     restart,        // the server is expected back soon: apt, systemctl restart
@@ -20,7 +20,7 @@ enum class stop_cause {
 
 class planned_stop {
 public:
-    planned_stop(const maintenance_context& node, pooler_keeper& poolers,
+    planned_stop(const maintenance_context& node, pooler_coordinator& poolers,
                  paused_primary_restart& paused_primary)
         : node_(node), poolers_(poolers), paused_primary_(paused_primary) {}
 
@@ -48,7 +48,7 @@ private:
     task<void> outlast_primary();
 
     const maintenance_context& node_;
-    pooler_keeper& poolers_;
+    pooler_coordinator& poolers_;
     paused_primary_restart& paused_primary_;
     bool preparing_ = false;
     bool host_shuts_down_ = false;

@@ -51,14 +51,14 @@ task<void> node_daemon::leave(std::string why) {
     ending_.leaving = true;
     // After the request nobody renews the lease, and the next daemon needs the rest of it.
     const bool primary = node_.leads() && node_.core.core().view().writable;
-    if (primary) co_await node_.poolers.end();
+    if (primary) co_await node_.own_poolers.end();
     // Once this process has ended, only the guard watches the lease. The server stays writable only
     // if the guard has confirmed that.
     step_down order{std::move(why)};  // named: g++ 12 destroys an unnamed aggregate twice here
     const auto left = co_await node_.core.request(std::move(order), step_down_limit);
     if (!left)
         node_.log.warning("ends before its PostgreSQL was up again: " + left.error().message);
-    if (!primary) co_await node_.poolers.end();
+    if (!primary) co_await node_.own_poolers.end();
     co_await node_.slots.release();
     co_await deliver_last_messages(node_);
     stop();
@@ -75,7 +75,7 @@ task<void> node_daemon::leave_with_host() {
     order.host_ends = true;
     const auto left = co_await node_.core.request(order, step_down_limit);
     if (!left) node_.log.warning("could not give up everything in time: " + left.error().message);
-    co_await node_.poolers.end();
+    co_await node_.own_poolers.end();
     if (node_.server) co_await node_.server->look();
     if (node_.server && node_.server->last().core.state != server_state::stopped) {
         const auto stopped =

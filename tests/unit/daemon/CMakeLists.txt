@@ -29,6 +29,7 @@ repld_unit(daemon
   other_slots_test.cpp
   patroni_answers_test.cpp
   planned_moment_test.cpp
+  pooler_coordinator_test.cpp
   pooler_record_test.cpp
   refused_login_test.cpp
   request_rights_test.cpp

@@ -1,6 +1,8 @@
 #include "commands/request_rights.hpp"
 
+#include "api/secrets.hpp"
 #include "api/settings.hpp"
+#include "api/status.hpp"
 #include "catch.hpp"
 #include "commands/legacy.hpp"
 
@@ -26,6 +28,12 @@ net::request_origin peer(node_id id, nonce identity) {
 const api::command_spec* find_command(const std::string& name) {
     for (const api::command_spec* spec : {
              &api::settings_request::command,
+             &api::password_request::command,
+             &api::rotation_step_request::command,
+             &api::current_password_request::command,
+             &api::show_request::command,
+             &api::daemon_status_request::command,
+             &api::own_status_request::command,
          })
         if (spec->name == name) return spec;
     return find_untyped_command(name);
