@@ -1,8 +1,10 @@
 // `replctl cluster ...`: create, token, show, event, settings.
+#include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
 #include <memory>
 
+#include "api/membership.hpp"
 #include "api/settings.hpp"
 #include "cmd_cluster_show.hpp"
 #include "commands.hpp"
@@ -13,13 +15,9 @@
 namespace repld::cli {
 namespace {
 
-struct create_options {
-    std::string name;
-    std::vector<std::string> settings;
-    bool adopt_marked = false;
-    std::vector<std::string> lost;
-    bool if_needed = false;
-    bool dry_run = false;
+struct create_options : api::create_request {
+    std::string cluster_name;
+    std::vector<std::string> assignments;  // KEY=VALUE
 };
 
 struct token_options {
@@ -38,50 +36,42 @@ exit_code usage_error(session& s, std::string message, std::string hint) {
     return exit_code::usage;
 }
 
-void show_created(const session& s, const json& result, bool dry_run) {
-    const std::string cluster = text_of(result, "cluster");
-    std::string text = dry_run ? "would create cluster \"" : "created cluster \"";
-    text += cluster + "\" of PostgreSQL system " + text_of(result, "system_identifier") + "\n";
-    for (const auto& step : array_of(result, "steps")) text += "  - " + text_of(step) + "\n";
-    const json& lines = array_of(result, "pg_hba");
-    if (!lines.empty()) {
+void show_created(const session& s, const api::create_response& created, bool dry_run) {
+    if (created.already_done) return s.out.print(printable(created.text) + "\n");
+    std::string text = fmt::format("{} cluster \"{}\" of PostgreSQL system {}\n",
+                                   dry_run ? "would create" : "created", printable(created.cluster),
+                                   printable(created.system_identifier));
+    for (const auto& step : created.steps) text += fmt::format("  - {}\n", printable(step));
+    if (!created.pg_hba.empty())
         text +=
             "\nOther hosts need these lines in the pg_hba.conf of this server (reload it then):\n";
-        for (const auto& line : lines) text += "  " + text_of(line) + "\n";
-    }
+    for (const auto& line : created.pg_hba) text += fmt::format("  {}\n", printable(line));
     if (!dry_run) text += "\nTo add a host, type here: replctl cluster token\n";
     s.out.print(text);
 }
 
 exit_code run_create(session& s, const create_options& options) {
-    json settings = json::object();
-    for (const auto& pair : options.settings) {
+    api::create_request question = options;
+    if (!options.cluster_name.empty()) question.name = options.cluster_name;
+    for (const auto& pair : options.assignments) {
         const std::size_t equals = pair.find('=');
         if (equals == 0 || equals == std::string::npos) {
-            return usage_error(s, "invalid value \"" + pair + "\" of --set",
+            return usage_error(s, fmt::format("invalid value \"{}\" of --set", pair),
                                "It has the form KEY=VALUE, as in --set lease_duration=4s.");
         }
         const std::string key = pair.substr(0, equals);
-        if (settings.contains(key)) {
-            return usage_error(s, "setting \"" + key + "\" is given twice", "Give it once.");
-        }
-        settings[key] = pair.substr(equals + 1);
+        if (!question.settings.emplace(key, pair.substr(equals + 1)).second)
+            return usage_error(s, fmt::format("setting \"{}\" is given twice", key),
+                               "Give it once.");
     }
-    request question{"cluster create", effect::changes};
-    question.args = {{"settings", std::move(settings)}, {"dry_run", options.dry_run}};
-    if (!options.name.empty()) question.args["name"] = options.name;
-    if (options.adopt_marked) question.args["adopt_marked"] = true;
-    if (options.if_needed) question.args["if_needed"] = true;
-    if (!options.lost.empty()) question.args["lost"] = options.lost;
     progress_display display(isatty(STDERR_FILENO) == 1);
-    auto [code, answer] = ask(s, question, {changing_limit, silence_limit}, &display);
+    const auto [code, answer, result] =
+        ask(s, question, effect::changes, {changing_limit, silence_limit}, &display);
     if (!answer) return code;
     if (s.out.format == output_format::as_json) {
-        s.out.print(pretty(answer->result));
-    } else if (was_already_done(answer->result)) {
-        s.out.print(text_of(answer->result, "text") + "\n");
+        s.out.print(pretty(result));
     } else {
-        show_created(s, answer->result, options.dry_run);
+        show_created(s, *answer, options.dry_run);
     }
     return code;
 }
@@ -193,9 +183,11 @@ void add_create(CLI::App* group, command& chosen) {
                             "Make the PostgreSQL of this host the primary of a new cluster.",
                             "replctl cluster create --name main --set lease_duration=4s");
     auto options = std::make_shared<create_options>();
-    app->add_option("--name", options->name, "name of the cluster (the daemon has a default)")
+    app->add_option("--name", options->cluster_name,
+                    "name of the cluster (the daemon has a default)")
         ->type_name("NAME");
-    app->add_option("--set", options->settings, "first value of a cluster-wide setting; repeatable")
+    app->add_option("--set", options->assignments,
+                    "first value of a cluster-wide setting; repeatable")
         ->type_name("KEY=VALUE")
         ->expected(1)
         ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);

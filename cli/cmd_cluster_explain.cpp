@@ -1,4 +1,7 @@
 // `replctl cluster explain`: the leader and the reason for it, or the obstacles, in sentences.
+#include <spdlog/fmt/fmt.h>
+
+#include "api/failover.hpp"
 #include "commands.hpp"
 #include "text.hpp"
 
@@ -9,43 +12,44 @@ namespace {
 constexpr duration explain_limit = std::chrono::seconds(15);
 constexpr std::size_t decisions_shown = 3;
 
-void show_text(const session& s, const json& result) {
-    std::string text = "Cluster " + text_of(result, "cluster") + ", as seen by " +
-                       text_of(result, "source") + "\n";
-    for (const auto& line : array_of(result, "sentences")) text += "  " + text_of(line) + "\n";
-    for (const auto& node : array_of(result, "nodes")) {
-        text += "\n" + text_of(node, "name") + " (id " + text_of(node, "id") + ")\n";
-        for (const auto& line : array_of(node, "sentences")) text += "  " + text_of(line) + "\n";
+void show_text(const session& s, const api::explain_response& explained) {
+    std::string text = fmt::format("Cluster {}, as seen by {}\n", printable(explained.cluster),
+                                   printable(explained.source));
+    for (const auto& line : explained.sentences) text += fmt::format("  {}\n", printable(line));
+    for (const api::node_explanation& node : explained.nodes) {
+        text += fmt::format("\n{} (id {})\n", printable(node.name), node.id);
+        for (const auto& line : node.sentences) text += fmt::format("  {}\n", printable(line));
         std::size_t shown = 0;
-        for (const auto& decision : array_of(node, "decisions")) {
+        for (const api::decision& decision : node.decisions) {
             if (!s.out.verbose && shown == decisions_shown) break;
             if (shown++ == 0) text += "  Last decisions:\n";
-            text += "    " + seconds_text(number_of(decision, "age_seconds").value_or(0)) +
-                    " ago: " + text_of(decision, "text") + "\n";
+            text += fmt::format("    {} ago: {}\n", seconds_text(decision.age_seconds),
+                                printable(decision.text));
         }
     }
     s.out.print(text);
 }
 
-void show_explained_csv(const session& s, const json& result) {
+void show_explained_csv(const session& s, const api::explain_response& explained) {
     table rows({"node", "age_seconds", "text"});
-    for (const auto& line : array_of(result, "sentences")) rows.add({"", "", text_of(line)});
-    for (const auto& node : array_of(result, "nodes")) {
-        const std::string name = text_of(node, "name");
-        for (const auto& line : array_of(node, "sentences")) rows.add({name, "", text_of(line)});
-        for (const auto& decision : array_of(node, "decisions"))
-            rows.add({name, text_of(decision, "age_seconds"), text_of(decision, "text")});
+    for (const auto& line : explained.sentences) rows.add({"", "", printable(line)});
+    for (const api::node_explanation& node : explained.nodes) {
+        const std::string name = printable(node.name);
+        for (const auto& line : node.sentences) rows.add({name, "", printable(line)});
+        for (const api::decision& decision : node.decisions)
+            rows.add({name, text_of(json(decision.age_seconds)), printable(decision.text)});
     }
     s.out.print(rows);
 }
 
 exit_code run_explain(session& s) {
-    auto [code, answer] = ask(s, {"cluster explain"}, {explain_limit});
+    const auto [code, answer, result] =
+        ask(s, api::explain_request{}, effect::reads, {explain_limit});
     if (!answer) return code;
     switch (s.out.format) {
-        case output_format::as_json: s.out.print(pretty(answer->result)); break;
-        case output_format::as_csv: show_explained_csv(s, answer->result); break;
-        case output_format::as_table: show_text(s, answer->result); break;
+        case output_format::as_json: s.out.print(pretty(result)); break;
+        case output_format::as_csv: show_explained_csv(s, *answer); break;
+        case output_format::as_table: show_text(s, *answer); break;
     }
     return code;
 }

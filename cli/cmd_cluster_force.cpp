@@ -1,25 +1,22 @@
 // `replctl cluster force-quorum`: a primary although a majority is lost for good.
 #include <memory>
 
+#include "api/failover.hpp"
 #include "commands.hpp"
 #include "confirm.hpp"
 #include "outcome_view.hpp"
-#include "text.hpp"
 
 namespace repld::cli {
 namespace {
 
 constexpr duration force_limit = std::chrono::seconds(75);
 
-struct force_options {
-    std::vector<std::string> lost;
+struct force_options : api::force_quorum_request {
     bool yes = false;
-    bool dry_run = false;
 };
 
 exit_code run_force(session& s, const force_options& options) {
-    request question{"cluster force-quorum", effect::changes};
-    question.args = {{"lost", options.lost}, {"dry_run", options.dry_run}};
+    const request question = to_request(options, effect::changes);
     if (!options.yes && !options.dry_run) {
         const exit_code sure = confirm_consequences(s, question, "Forcing a quorum means:");
         if (sure != exit_code::done) return sure;

@@ -1,55 +1,56 @@
 // `replctl node join` and `replctl witness join`: make this host a member of a cluster.
+#include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
 #include <iostream>
 #include <memory>
 
+#include "api/join.hpp"
 #include "commands.hpp"
 #include "config/typed_text.hpp"
-#include "copy_options.hpp"
 #include "if_needed.hpp"
 #include "platform/files.hpp"
+#include "shared_options.hpp"
+#include "text.hpp"
 
 namespace repld::cli {
 namespace {
 
-struct join_options {
-    std::string address;
-    std::string token;
+struct join_options : api::join_options {
+    std::string typed_token;
     std::string token_file;
-    copy_options copy;
-    std::string upstream;
-    bool replace = false;
-    bool replace_member = false;
-    bool if_needed = false;
-    bool dry_run = false;
 };
 
 enum class member_kind { data, witness };
 
-void show_joined(const session& s, const json& result, bool dry_run) {
-    std::string text = text_of(result, "text");
-    if (text.empty()) {
-        text = (dry_run ? "would join cluster \"" : "joined cluster \"") +
-               text_of(result, "cluster") + "\" as node \"" + text_of(result, "node") + "\"";
-        const std::string upstream = text_of(result, "upstream");
-        if (!upstream.empty()) text += ", following \"" + upstream + "\"";
-    }
-    s.out.print(text + "\n");
-    for (const auto& step : array_of(result, "steps")) s.out.print("  - " + text_of(step) + "\n");
+std::string upstream_of(const api::join_response& joined) {
+    return printable(joined.upstream.value_or(std::nullopt).value_or(""));
 }
 
-void show_joined_csv(const session& s, const json& result) {
+void show_joined(const session& s, const api::join_response& joined, bool dry_run) {
+    std::string text = printable(joined.text);
+    if (text.empty()) {
+        text = fmt::format("{} cluster \"{}\" as node \"{}\"", dry_run ? "would join" : "joined",
+                           printable(joined.cluster), printable(joined.node));
+        if (const std::string upstream = upstream_of(joined); !upstream.empty())
+            text += fmt::format(", following \"{}\"", upstream);
+    }
+    s.out.print(text + "\n");
+    if (!joined.steps) return;
+    for (const auto& step : *joined.steps) s.out.print(fmt::format("  - {}\n", printable(step)));
+}
+
+void show_joined_csv(const session& s, const api::join_response& joined) {
     table rows({"node", "cluster", "upstream"});
-    rows.add({text_of(result, "node"), text_of(result, "cluster"), text_of(result, "upstream")});
+    rows.add({printable(joined.node), printable(joined.cluster), upstream_of(joined)});
     s.out.print(rows);
 }
 
 // Empty if none was given. Spaces, line breaks and quotes come from pasting.
 result<std::string> read_token(const join_options& options) {
     constexpr std::size_t token_file_max = 4096;
-    if (options.token.empty() && options.token_file.empty()) return std::string();
-    std::string text = options.token;
+    if (options.typed_token.empty() && options.token_file.empty()) return std::string();
+    std::string text = options.typed_token;
     if (options.token_file == "-") {
         std::getline(std::cin, text);
     } else if (!options.token_file.empty()) {
@@ -69,7 +70,8 @@ result<std::string> read_token(const join_options& options) {
     return text;
 }
 
-exit_code run_join(session& s, member_kind kind, const join_options& options) {
+template <class Request>
+exit_code run_join(session& s, const join_options& options) {
     const auto address = parse_address(config::trimmed_text(options.address));
     if (!address) {
         s.out.fail(address.error());
@@ -82,24 +84,19 @@ exit_code run_join(session& s, member_kind kind, const join_options& options) {
         return exit_code::usage;
     }
     const bool v6 = address->host.find(':') != std::string::npos;
-    request question{kind == member_kind::data ? "node join" : "witness join", effect::changes};
-    question.args = {{"address", (v6 ? "[" + address->host + "]" : address->host) + ":" +
-                                     std::to_string(address->port)},
-                     {"replace", options.replace},
-                     {"dry_run", options.dry_run}};
-    if (options.replace_member) question.args["replace_member"] = true;
-    put_copy_options(options.copy, question.args);
-    if (token && !token->empty()) question.args["token"] = *token;
-    if (options.if_needed) question.args["if_needed"] = true;
-    if (!token) question.args["token_error"] = token.error().message;
-    if (!options.upstream.empty()) question.args["upstream"] = options.upstream;
+    Request question{options};
+    question.address =
+        fmt::format("{}:{}", v6 ? "[" + address->host + "]" : address->host, address->port);
+    if (token && !token->empty()) question.token = *token;
+    if (!token) question.token_error = token.error().message;
     progress_display display(isatty(STDERR_FILENO) == 1);
-    auto [code, answer] = ask(s, question, {changing_limit, silence_limit}, &display);
+    const auto [code, answer, result] =
+        ask(s, question, effect::changes, {changing_limit, silence_limit}, &display);
     if (!answer) return code;
     switch (s.out.format) {
-        case output_format::as_json: s.out.print(pretty(answer->result)); break;
-        case output_format::as_csv: show_joined_csv(s, answer->result); break;
-        case output_format::as_table: show_joined(s, answer->result, options.dry_run); break;
+        case output_format::as_json: s.out.print(pretty(result)); break;
+        case output_format::as_csv: show_joined_csv(s, *answer); break;
+        case output_format::as_table: show_joined(s, *answer, options.dry_run); break;
     }
     return code;
 }
@@ -110,7 +107,7 @@ void add_join(CLI::App* group, command& chosen, member_kind kind, const char* me
     auto options = std::make_shared<join_options>();
     app->add_option("ADDRESS", options->address, "peer address of any member, host:port")
         ->required();
-    app->add_option("--token", options->token,
+    app->add_option("--token", options->typed_token,
                     "from `replctl cluster token`; not needed where the key file is here already")
         ->type_name("TOKEN");
     app->add_option(
@@ -132,7 +129,10 @@ void add_join(CLI::App* group, command& chosen, member_kind kind, const char* me
     add_if_needed(app, options->if_needed, "this node is a member of that cluster");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     app->callback([options, kind, &chosen] {
-        chosen = [options, kind](session& s) { return run_join(s, kind, *options); };
+        chosen = [options, kind](session& s) {
+            return kind == member_kind::data ? run_join<api::node_join_request>(s, *options)
+                                             : run_join<api::witness_join_request>(s, *options);
+        };
     });
 }
 

@@ -3,35 +3,31 @@
 
 #include <memory>
 
+#include "api/control.hpp"
 #include "commands.hpp"
 #include "outcome_view.hpp"
+#include "text.hpp"
 
 namespace repld::cli {
 namespace {
 
-struct service_options {
-    std::string action;
-    bool list = false;
-    bool checkpoint = false;
-    bool failover = false;
-    bool force = false;
-    bool dry_run = false;
-};
-
-void show_actions(const session& s, const json& result) {
+exit_code list_actions(session& s, const api::service_request& question) {
+    const auto [code, answer, result] = ask(s, question, effect::reads, {reading_limit});
+    if (!answer) return code;
     if (s.out.format == output_format::as_json) {
         s.out.print(pretty(result));
-        return;
+        return code;
     }
     table rows(s.out.format == output_format::as_csv
                    ? std::vector<std::string>{"action", "command"}
                    : std::vector<std::string>{"Action", "What it runs"});
-    for (const auto& action : array_of(result, "actions"))
-        rows.add({text_of(action, "action"), text_of(action, "command")});
+    for (const api::service_command& one : answer->actions)
+        rows.add({printable(one.action), printable(one.command)});
     s.out.print(rows);
+    return code;
 }
 
-exit_code run_service(session& s, const service_options& options) {
+exit_code run_service(session& s, const api::service_request& options) {
     if (options.list == !options.action.empty()) {
         s.out.fail(
             {errc::usage,
@@ -40,23 +36,11 @@ exit_code run_service(session& s, const service_options& options) {
              "Give --action start, stop, restart or reload."});
         return exit_code::usage;
     }
-    if (options.list) {
-        request question{"node service"};
-        question.args = {{"list", true}};
-        auto [code, answer] = ask(s, question, {reading_limit});
-        if (answer) show_actions(s, answer->result);
-        return code;
-    }
-    request question{"node service", effect::changes};
-    question.args = {{"action", options.action},
-                     {"checkpoint", options.checkpoint},
-                     {"failover", options.failover},
-                     {"force", options.force},
-                     {"dry_run", options.dry_run}};
+    if (options.list) return list_actions(s, options);
     progress_display display(isatty(STDERR_FILENO) == 1);
     // The daemon reports while a stop or a start makes progress, and not during a checkpoint.
     const duration patience = std::chrono::minutes(options.checkpoint ? 13 : 3);
-    return ask_and_show(s, question, {patience, patience}, &display);
+    return ask_and_show(s, to_request(options, effect::changes), {patience, patience}, &display);
 }
 
 }  // namespace
@@ -66,7 +50,7 @@ void add_node_service(CLI::App* group, command& chosen) {
                             "Start, stop, restart or reload the PostgreSQL of this node, where it "
                             "does no harm.",
                             "replctl node service --action restart --dry-run");
-    auto options = std::make_shared<service_options>();
+    auto options = std::make_shared<api::service_request>();
     app->add_option("--action", options->action, "start, stop, restart or reload")
         ->type_name("ACTION");
     app->add_flag("--list-actions", options->list, "show the command of each action on this host");

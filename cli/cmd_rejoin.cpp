@@ -4,99 +4,58 @@
 
 #include <memory>
 
+#include "api/control.hpp"
 #include "commands.hpp"
 #include "confirm.hpp"
-#include "copy_options.hpp"
-#include "core/units.hpp"
 #include "outcome_view.hpp"
-#include "text.hpp"
+#include "shared_options.hpp"
 
 namespace repld::cli {
 namespace {
 
-struct rejoin_options {
-    std::string allow;
-    std::string upstream;
-    std::string wait;
-    copy_options copy;
-    bool force = false;
+template <class Request>
+struct rejoin_options : Request {
+    std::string wait_text;
+    std::string upstream_text;
     bool yes = false;
-    bool dry_run = false;
 };
 
-// False: an option is wrong, and the error has been printed.
-bool add_wait(session& s, request& question, const rejoin_options& options) {
-    if (options.wait.empty()) return true;
-    const auto span = parse_duration(options.wait);
-    const auto seconds = span ? std::chrono::duration_cast<std::chrono::seconds>(*span).count() : 0;
-    question.args["wait_seconds"] = seconds;
-    if (seconds >= 1) return true;
-    s.out.fail({errc::usage, "invalid value \"" + printable(options.wait) + "\" of --wait",
-                span ? "It is shorter than one second." : span.error().message,
-                "Give a number with a unit, such as 10s or 2min."});
-    return false;
-}
-
-exit_code carry_out(session& s, const request& question) {
+template <class Request>
+exit_code run_rejoin(session& s, rejoin_options<Request> options) {
+    if (!read_seconds(s, "--wait", options.wait_text, options.wait)) return exit_code::usage;
     progress_display display(isatty(STDERR_FILENO) == 1);
-    return ask_and_show(s, question, {changing_limit, silence_limit}, &display);
+    return ask_and_show(s, to_request<Request>(options, effect::changes),
+                        {changing_limit, silence_limit}, &display);
 }
 
-exit_code run_rejoin(session& s, const std::string& command, const rejoin_options& options) {
-    request question{command, effect::changes};
-    question.args = {{"dry_run", options.dry_run}};
-    if (!options.allow.empty()) question.args["allow"] = options.allow;
-    if (!options.upstream.empty()) question.args["upstream"] = options.upstream;
-    if (!add_wait(s, question, options)) return exit_code::usage;
-    return carry_out(s, question);
-}
-
-// A person sees the steps before the question.
-exit_code run_clone(session& s, const rejoin_options& options) {
-    request question{"standby clone", effect::changes};
-    question.args = {{"dry_run", true}, {"force", options.force}};
-    put_copy_options(options.copy, question.args);
-    if (!add_wait(s, question, options)) return exit_code::usage;
+// The operator sees the steps before the question.
+exit_code run_clone(session& s, const rejoin_options<api::clone_request>& options) {
     if (!options.yes && !options.dry_run) {
-        question.what = effect::reads;
-        auto [code, answer] = ask(s, question, {reading_limit});
-        if (!answer) return code;
-        std::string text = "Cloning means:";
-        for (const auto& step : array_of(answer->result, "steps")) text += "\n - " + text_of(step);
-        if (const auto sure = confirm(s, text, text_of(answer->result, "node")); !sure) {
-            s.out.fail(sure.error());
-            return exit_code_of(sure.error().code);
-        }
-        question.what = effect::changes;
+        api::clone_request rehearsal = options;
+        rehearsal.dry_run = true;
+        if (!read_seconds(s, "--wait", options.wait_text, rehearsal.wait)) return exit_code::usage;
+        const auto shown = ask(s, rehearsal, effect::reads, {reading_limit});
+        if (!shown.answer) return shown.code;
+        const exit_code sure = confirm_lines(
+            s, "Cloning means:", shown.answer->steps.value_or(std::vector<std::string>()),
+            shown.answer->node);
+        if (sure != exit_code::done) return sure;
     }
-    question.args["dry_run"] = options.dry_run;
-    return carry_out(s, question);
+    return run_rejoin(s, options);
 }
 
-void add_wait_option(CLI::App* app, rejoin_options& options) {
-    app->add_option("-w,--wait", options.wait,
+template <class Request>
+void add_wait_option(CLI::App* app, rejoin_options<Request>& options) {
+    app->add_option("-w,--wait", options.wait_text,
                     "how long to wait until it streams, work on its data not counted (default "
                     "1min)")
         ->type_name("TIME");
     app->add_flag("--dry-run", options.dry_run, "show the steps, change nothing");
 }
 
-exit_code run_register(session& s, const std::string& command) {
-    return ask_and_show(s, {command}, {reading_limit});
-}
-
-// One word, or none for "status".
-struct replay_options {
-    std::string action = "status";
-    bool dry_run = false;
-};
-
-exit_code run_replay(session& s, const replay_options& options) {
-    const bool reads = options.action == "status";
-    request question{"standby replay", reads ? effect::reads : effect::changes};
-    question.args = {{"action", options.action}};
-    if (!reads) question.args["dry_run"] = options.dry_run;
-    return ask_and_show(s, question, {changing_limit});
+exit_code run_replay(session& s, const api::replay_request& question) {
+    const effect what = question.changes() ? effect::changes : effect::reads;
+    return ask_and_show(s, to_request(question, what), {changing_limit});
 }
 
 }  // namespace
@@ -104,7 +63,7 @@ exit_code run_replay(session& s, const replay_options& options) {
 void add_standby_replay(CLI::App* group, command& chosen) {
     auto* app = add_command(group, "replay", "Pause or resume the replay of WAL on this standby.",
                             "replctl standby replay pause");
-    auto options = std::make_shared<replay_options>();
+    auto options = std::make_shared<api::replay_request>();
     app->add_option("ACTION", options->action, "pause, resume or status (default: status)");
     app->add_flag("--dry-run", options->dry_run, "show the steps, change nothing");
     app->callback(
@@ -116,15 +75,14 @@ void add_node_rejoin(CLI::App* group, command& chosen) {
         group, "rejoin",
         "Bring this node back under the primary now: start, follow, rewind or clone, as needed.",
         "replctl node rejoin --allow rewind --dry-run");
-    auto options = std::make_shared<rejoin_options>();
+    auto options = std::make_shared<rejoin_options<api::rejoin_request>>();
     app->add_option("--allow", options->allow,
                     "rewind or clone: how far it may go this one time (default: the setting "
                     "rejoin)")
         ->type_name("RUNG");
     add_wait_option(app, *options);
-    app->callback([options, &chosen] {
-        chosen = [options](session& s) { return run_rejoin(s, "node rejoin", *options); };
-    });
+    app->callback(
+        [options, &chosen] { chosen = [options](session& s) { return run_rejoin(s, *options); }; });
 }
 
 void add_standby_rejoin(CLI::App* group, command& chosen) {
@@ -132,21 +90,22 @@ void add_standby_rejoin(CLI::App* group, command& chosen) {
         add_command(group, "follow",
                     "Make sure that this standby streams as agreed; --upstream: from another node.",
                     "replctl standby follow --upstream n2");
-    auto following = std::make_shared<rejoin_options>();
+    auto following = std::make_shared<rejoin_options<api::follow_request>>();
     follow
-        ->add_option("--upstream,--upstream-node-id", following->upstream,
+        ->add_option("--upstream,--upstream-node-id", following->upstream_text,
                      "from now on stream from this standby while it serves; \"primary\": from the "
                      "primary again")
         ->type_name("NODE");
     add_wait_option(follow, *following);
     follow->callback([following, &chosen] {
-        chosen = [following](session& s) { return run_rejoin(s, "standby follow", *following); };
+        if (!following->upstream_text.empty()) following->upstream = following->upstream_text;
+        chosen = [following](session& s) { return run_rejoin(s, *following); };
     });
 
     auto* clone = add_command(
         group, "clone", "Copy this standby afresh while it runs; the old data are kept aside.",
         "replctl standby clone --dry-run");
-    auto cloning = std::make_shared<rejoin_options>();
+    auto cloning = std::make_shared<rejoin_options<api::clone_request>>();
     add_copy_options(clone, cloning->copy);
     clone->add_flag("-F,--force", cloning->force, "also if commits will wait for this node");
     clone->add_flag("--yes", cloning->yes, "do not ask; for scripts");
@@ -156,12 +115,15 @@ void add_standby_rejoin(CLI::App* group, command& chosen) {
 }
 
 void add_register(CLI::App* group, command& chosen, const char* role) {
-    const std::string name = std::string(role) + " register";
-    auto* app = add_command(
-        group, "register", "Show whether this node is registered, or how to register it.",
-        role == std::string("primary") ? "replctl primary register" : "replctl standby register");
-    app->callback(
-        [name, &chosen] { chosen = [name](session& s) { return run_register(s, name); }; });
+    const bool primary = role == std::string_view("primary");
+    auto* app = add_command(group, "register",
+                            "Show whether this node is registered, or how to register it.",
+                            primary ? "replctl primary register" : "replctl standby register");
+    const request question = primary ? to_request(api::register_primary_request{})
+                                     : to_request(api::register_standby_request{});
+    app->callback([question, &chosen] {
+        chosen = [question](session& s) { return ask_and_show(s, question, {reading_limit}); };
+    });
 }
 
 }  // namespace repld::cli

@@ -5,8 +5,8 @@
 #include <cstdio>
 #include <iostream>
 
-#include "commands.hpp"
-#include "json_view.hpp"
+#include "api/failover.hpp"
+#include "text.hpp"
 
 namespace repld::cli {
 
@@ -27,19 +27,23 @@ result<void> confirm(const session& s, const std::string& question, const std::s
     return {};
 }
 
-exit_code confirm_consequences(session& s, const request& question, const std::string& heading) {
-    request rehearsal{question.command, effect::reads};
-    rehearsal.args = question.args;
-    rehearsal.args["dry_run"] = true;
-    auto [code, answer] = ask(s, rehearsal, {reading_limit});
-    if (!answer) return code;
+exit_code confirm_lines(session& s, const std::string& heading,
+                        const std::vector<std::string>& lines, const std::string& node) {
     std::string text = heading;
-    for (const auto& line : array_of(answer->result, "consequences"))
-        text += "\n - " + text_of(line);
-    const auto sure = confirm(s, text, text_of(answer->result, "node"));
+    for (const std::string& line : lines) text += "\n - " + printable(line);
+    const auto sure = confirm(s, text, printable(node));
     if (sure) return exit_code::done;
     s.out.fail(sure.error());
     return exit_code_of(sure.error().code);
+}
+
+exit_code confirm_consequences(session& s, const request& question, const std::string& heading) {
+    request rehearsal{question.command, effect::reads, question.args};
+    rehearsal.args["dry_run"] = true;
+    const auto [code, answer] = ask(s, rehearsal, {reading_limit});
+    if (!answer) return code;
+    const auto shown = read_result<api::promotion_response>(*answer);
+    return confirm_lines(s, heading, shown.consequences, shown.node);
 }
 
 }  // namespace repld::cli

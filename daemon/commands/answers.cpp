@@ -6,12 +6,6 @@ json answer(json result, int exit_code) {
     return api::encode_response({exit_code}, std::move(result));
 }
 
-json already_done(json result, const std::string& text) {
-    result["already_done"] = true;
-    result["text"] = text + "; nothing to do";
-    return answer(std::move(result));
-}
-
 json refuse(const error& e) {
     return api::encode_failure(e);
 }

@@ -7,8 +7,6 @@
 namespace repld {
 
 [[nodiscard]] json answer(json result, int exit_code = 0);
-// Success for a request with "if_needed" that found nothing to do.
-[[nodiscard]] json already_done(json result, const std::string& text);
 [[nodiscard]] json refuse(const error& e);
 using api::exit_code_of;
 

@@ -1,16 +1,42 @@
-// Requests of replctl and of other daemons. The contract with replctl is in cli/README.md.
+// Checks a request of replctl or of another daemon, and runs its handler here or on the leader. The
+// contract with replctl is in cli/README.md.
 #pragma once
 
-#include "async/asio.hpp"
-#include "commands/answers.hpp"
-#include "net/rpc.hpp"
+#include <functional>
+#include <string>
+
+#include "async/disk_worker.hpp"
+#include "commands/table.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class node_parts;
+class dispatcher {
+public:
+    // Consumes the join token with that name for this host. False: it is used up, or has expired.
+    using token_check = std::function<bool(const std::string& token, const member& joiner)>;
 
-// {"command", "args"} -> the answer of the command, or why there is none.
-task<json> answer_request(node_parts& here, json request, net::request_origin origin,
-                          net::progress_sink progress);
+    dispatcher(const command_table& table, const node_services& services, token_check use_token);
+
+    // {"command", "args"} -> an encoded api::reply.
+    task<json> answer(json request, net::request_origin origin, net::progress_sink progress);
+
+private:
+    task<json> run(const command_entry& command, json arguments, net::request_origin origin,
+                   net::progress_sink progress);
+    task<result<void>> admit(const command_entry& command, json& arguments,
+                             const net::request_origin& origin);
+    task<std::string> operator_name(std::uint32_t user);
+    [[nodiscard]] result<void> check_token(const command_entry& command, const json& arguments,
+                                           const net::request_origin& origin) const;
+
+    const command_table& table_;
+    cluster_service& cluster_;
+    peer_service& peers_;
+    host_service& host_;
+    const server_service* server_;
+    token_check use_token_;
+    async::disk_worker user_lookup_;  // a directory service can hang for long
+};
 
 }  // namespace repld

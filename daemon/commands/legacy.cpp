@@ -1,7 +1,9 @@
 #include "commands/legacy.hpp"
 
+#include "commands/legacy_calls.hpp"
 #include "commands/table.hpp"
 #include "runtime/node_parts.hpp"
+#include "services/limits.hpp"
 
 namespace repld {
 
@@ -9,8 +11,6 @@ namespace repld {
 #include "commands/rows.inc"
 #undef COMMAND
 std::optional<error> settle_pause(const node_parts& here, json& args);
-std::optional<error> settle_switchover(const node_parts& here, json& args);
-std::optional<error> settle_voter(const node_parts& here, json& args);
 
 namespace untyped {
 
@@ -21,7 +21,6 @@ using enum api::condition;
 constexpr unsigned person = local;
 constexpr unsigned people = cluster;
 constexpr unsigned member = api::caller::member;
-constexpr unsigned anybody = member | reader | joining;
 constexpr api::place here = api::place::receiver;
 constexpr api::place leader = api::place::leader;
 
@@ -63,6 +62,39 @@ const api::command_spec* find_untyped_command(const std::string& name) {
     for (const untyped::row& row : untyped::rows)
         if (row.spec.name == name) return &row.spec;
     return nullptr;
+}
+
+task<json> api_create(node_parts& here, command_call call) {
+    return here.commands.find("cluster create")->run({.arguments = std::move(call.args)});
+}
+
+task<json> api_clone(node_parts& here, command_call call) {
+    std::string by = call.args.value("by", std::string());
+    return here.commands.find("standby clone")->run({.by = by, .arguments = std::move(call.args)});
+}
+
+task<survey> survey_members(local_node& here) {
+    return survey_members(here.services.cluster, here.services.peers);
+}
+
+task<json> cancel_planned(node_parts& here, json operation, json args) {
+    const bool dry_run = args.value("dry_run", false);
+    const std::string what =
+        "the planned switchover to \"" + operation["to"].get<std::string>() + "\"";
+    const planned_switchover plan = *here.state()->planned;
+    if (!dry_run) {
+        forget_planned order{plan.id};
+        const auto gone = co_await here.core.request(std::move(order), commit_limit);
+        if (!gone) co_return refuse(gone.error());
+        here.tell({severity::notice,
+                   "switchover_cancelled",
+                   what + " was cancelled by " + args.value("by", std::string()),
+                   {}});
+    }
+    co_return answer({{"operation", std::move(operation)},
+                      {"aborted", !dry_run},
+                      {"dry_run", dry_run},
+                      {"text", (dry_run ? "would cancel " : "cancelled ") + what}});
 }
 
 }  // namespace repld

@@ -1,17 +1,4 @@
-// Members as people name them.
+// Moved.
 #pragma once
 
-#include <string>
-
-#include "core/cluster_state.hpp"
-#include "core/result.hpp"
-
-namespace repld {
-
-// Finds a member by its name, else by its number. Null: there is none.
-[[nodiscard]] const member* member_called(const cluster_state& s, const std::string& name);
-[[nodiscard]] error no_such_member(const cluster_state& s, const std::string& name);
-// "primary" or a member's name; 0: the present primary.
-[[nodiscard]] result<node_id> upstream_called(const cluster_state& s, const std::string& name);
-
-}  // namespace repld
+#include "api/names.hpp"

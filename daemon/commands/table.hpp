@@ -18,8 +18,9 @@ namespace repld {
 struct command_entry {
     api::command_spec spec;
     std::function<task<json>(request_context)> run;
-    std::function<std::optional<error>(json& arguments)> prepare{};  // may be empty
-    bool (*is_read_only)(const json& arguments) = nullptr;           // may be null
+    std::function<std::optional<error>(json& arguments)> prepare{};            // may be empty
+    std::function<std::optional<json>(const json& arguments)> answer_early{};  // may be empty
+    bool (*is_read_only)(const json& arguments) = nullptr;                     // may be null
 };
 
 struct invalid_arguments {
@@ -61,6 +62,20 @@ public:
                 api::apply_changes(arguments, before, api::encode(request));
                 return refusal;
             };
+    }
+
+    // Registers `check(bound..., request) -> std::optional<Response>` for an operator's request. A
+    // response ends it even before the command's condition is enforced.
+    // Precondition: the command was added.
+    template <class Request, class Check, class... Bound>
+    void answer_early(Check check, Bound... bound) {
+        at(Request::command.name).answer_early =
+            [function = std::bind_front(std::move(check), std::move(bound)...)](
+                const json& arguments) -> std::optional<json> {
+            const auto response = function(parse<Request>(arguments));
+            if (!response) return std::nullopt;
+            return api::encode_reply(api::reply_to<Request>(*response));
+        };
     }
 
     // Precondition: the name is new.

@@ -1,17 +1,30 @@
-// The conditions for a new cluster on this host.
+// `cluster create`: adopts the PostgreSQL that runs here as the primary of a new cluster, without a
+// restart. Everything before the first write of the register can be repeated.
 #pragma once
 
 #include <string>
 
-#include "async/asio.hpp"
-#include "core/result.hpp"
+#include "api/membership.hpp"
+#include "commands/table.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class node_parts;
+class host_proofs;
+class secrets_writer;
 
-// Success if `cluster create` may make a cluster of this name here, as far as that depends on the
-// node and its guard. Errors: refused, usage.
-[[nodiscard]] task<result<void>> may_create_cluster(node_parts& here, std::string name);
+struct create_context : node_services {
+    const host_proofs& proofs;
+    secrets_writer& secrets;
+};
+
+void add_create_command(command_table& table, const create_context& ctx);
+
+// Whether a cluster of this name may be created here, as far as that depends on the node and its
+// guard. Errors: refused, usage.
+[[nodiscard]] task<result<void>> may_create_cluster(const node_services& ctx, std::string name);
+
+task<api::reply<api::create_response>> found_cluster(const create_context& ctx,
+                                                     api::create_request request);
 
 }  // namespace repld

@@ -1,120 +1,309 @@
 #include "membership/leave.hpp"
 
-#include <algorithm>
-#include <set>
+#include <spdlog/fmt/fmt.h>
 
-#include "commands/table.hpp"
+#include <algorithm>
+
+#include "api/membership.hpp"
+#include "api/names.hpp"
+#include "membership/peers.hpp"
 #include "operations/join/joining.hpp"
-#include "operations/paused_server.hpp"
-#include "platform/boottime.hpp"
+#include "postgres/client/connection.hpp"
 #include "postgres/format/member_mark.hpp"
 #include "postgres/server/server_files.hpp"
-#include "runtime/node_parts.hpp"
+#include "security/proofs.hpp"
 #include "services/limits.hpp"
+#include "slots/slots.hpp"
 
 namespace repld {
 
 namespace {
 
+using leave_reply = api::reply<api::leave_response>;
+
+constexpr duration removal_limit = std::chrono::seconds(30);
+constexpr duration removal_news_limit = std::chrono::seconds(5);
+constexpr duration slot_poll_interval = std::chrono::milliseconds(50);
+constexpr duration slot_limit = std::chrono::seconds(5);
 constexpr duration last_freeze_limit = std::chrono::seconds(15);
-constexpr duration hear_of_removal = std::chrono::seconds(5);
 constexpr duration files_limit = std::chrono::seconds(5);
 
-void tell_what_stays(const node_parts& here, json& notices) {
-    const config::peer_section& peer = here.config.peer;
-    const std::string proof = here.proofs.secrets().key()
-                                  ? "the cluster key (" + peer.key_file.string()
-                                  : "the private key (" + peer.private_key_file.string();
-    notices.push_back(proof + ") and the state directory (" + here.config.paths.state.string() +
-                      ")" + (here.server ? ", and the database and role of repld," : "") +
-                      " stay on this host; docs/footprint.md says how to remove them");
+// A former member holds its slot as long as it streams, so its walsender is terminated first.
+task<result<void>> drop_slot_of(const leave_context& ctx, node_id id) {
+    postgres::local_server& server = ctx.server->instance();
+    const std::string slot = "FROM pg_catalog.pg_replication_slots WHERE slot_name = " +
+                             postgres::quote_literal(postgres::slot_name(id));
+    const std::string terminate = fmt::format(
+        "SELECT count(pg_catalog.pg_terminate_backend(active_pid))::text {} AND active", slot);
+    const std::string drop = fmt::format(
+        "SELECT count(pg_catalog.pg_drop_replication_slot(slot_name))::text {} AND NOT active",
+        slot);
+    const std::string count = fmt::format("SELECT count(*)::text {}", slot);
+    const boot_time deadline = platform::boot_now() + slot_limit;
+    asio::steady_timer pause(ctx.host.loop);
+    for (;;) {
+        const auto terminated = co_await server.query_value(terminate, look_limit);
+        if (!terminated) co_return terminated.error();
+        const auto dropped = co_await server.query_value(drop, look_limit);
+        const auto left = co_await server.query_value(count, look_limit);
+        if (left && *left == "0") co_return result<void>();
+        if (platform::boot_now() >= deadline) {
+            ctx.slots.soon();
+            if (!dropped) co_return dropped.error();
+            co_return error{errc::timed_out, "it is in use"};
+        }
+        pause.expires_after(slot_poll_interval);
+        co_await pause.async_wait(as_result);
+    }
+}
+
+// Whether logical subscribers would wait for that member's slot. False on a server that lacks the
+// setting or does not answer.
+task<bool> is_synchronized_slot(postgres::local_server& server, node_id id) {
+    std::string sql =
+        "SELECT count(*)::text FROM pg_catalog.unnest(pg_catalog.string_to_array("
+        "pg_catalog.current_setting('synchronized_standby_slots', true), ',')) AS slot WHERE "
+        "pg_catalog.btrim(slot, ' \"') = " +
+        postgres::quote_literal(postgres::slot_name(id));
+    const auto found = co_await server.query_value(std::move(sql), look_limit);
+    co_return found.has_value() && *found != "0";
+}
+
+task<std::vector<std::string>> removal_steps(const leave_context& ctx, const member& target) {
+    std::vector<std::string> steps;
+    const cluster_state& state = *ctx.cluster.state();
+    if (state.is_voter(target.id)) steps.emplace_back("its vote is taken away");
+    if (state.sync && state.sync->members.contains(target.id))
+        steps.emplace_back("it leaves the synchronous standbys");
+    steps.emplace_back("it is removed from the list of members");
+    if (target.role == node_role::witness) co_return steps;
+    steps.emplace_back("its replication slots are dropped on every node");
+    // Asked before the removal, since slot_keeper may drop the slot before this command does.
+    const bool synchronized = co_await is_synchronized_slot(ctx.server->instance(), target.id);
+    if (synchronized)
+        steps.push_back(fmt::format(
+            "{} is taken out of synchronized_standby_slots, so that no logical subscriber waits "
+            "for it",
+            postgres::slot_name(target.id)));
+    steps.emplace_back(
+        "replication to it ends; its PostgreSQL stays a read-only standby until somebody promotes "
+        "it");
+    co_return steps;
+}
+
+error cannot_remove(const member& target, const char* detail, const char* hint) {
+    return {errc::refused, fmt::format("cannot remove \"{}\"", target.name), detail, hint};
+}
+
+error cannot_remove_primary(const cluster_state& state, const member& primary) {
+    const bool has_standby = std::ranges::count(state.members, node_role::data, &member::role) > 1;
+    return cannot_remove(
+        primary, "It is the primary.",
+        has_standby ? "Switch over to another node first."
+                    : "There is no other data node. To end this cluster and keep the server as it "
+                      "is, take the witness out first: \"replctl witness unregister\".");
+}
+
+task<leave_reply> remove_other_member(const leave_context& ctx, member target,
+                                      const api::leave_request& request, const std::string& by) {
+    const node_status* status = ctx.peers.status(target.id);
+    const bool streams = status != nullptr && status->streaming;
+    // repmgr's `primary unregister` is for a primary that has failed.
+    if (request.role == "primary" && streams && !request.force)
+        co_return cannot_remove(target, "It is no former primary but a standby that streams.",
+                                "Use \"replctl standby unregister\" or \"replctl node leave\".");
+    leave_reply reply = api::leave_response{
+        target.name, target.id, request.dry_run,
+        fmt::format("{} \"{}\" from the cluster{}", request.dry_run ? "would remove" : "removed",
+                    target.name, request.dry_run && streams ? "; it streams at present" : "")};
+    reply->steps = co_await removal_steps(ctx, target);
+    // Its archive_command belongs to the operator, and stays.
+    if (const std::string& mode = ctx.server->last().archive_mode;
+        target.role == node_role::data && !mode.empty() && mode != "off")
+        reply.notices.push_back(fmt::format(
+            "before you promote the PostgreSQL of \"{}\", give it an archive of its own, or "
+            "archive_mode = off and a restart; otherwise a restore from the cluster's archive "
+            "follows that server and lacks what the cluster writes",
+            target.name));
+    if (request.dry_run) co_return reply;
+
+    ctx.events.record(
+        {severity::notice, "", fmt::format("{} removes \"{}\"", by, target.name), {}});
+    ctx.addresses.keep_for(target.id, target.address, removal_limit + commit_limit);
+    const remove_member order{target.id, request.force};
+    auto removed = co_await ctx.cluster.request(order, commit_limit);
+    if (removed)
+        removed = co_await await_removal(ctx.cluster, target.id, removal_limit,
+                                         "See \"replctl cluster show\".");
+    if (!removed) co_return removed.error();
+    if (target.role == node_role::witness) co_return reply;
+    co_await ctx.slots.forget_synchronized();
+    const auto dropped = co_await drop_slot_of(ctx, target.id);
+    if (!dropped)
+        reply.notices.push_back(fmt::format("slot \"{}\" is still there and is tried again: {}",
+                                            postgres::slot_name(target.id),
+                                            dropped.error().message));
+    co_return reply;
+}
+
+std::string what_stays(const leave_context& ctx) {
+    const config::host_config& config = ctx.host.config;
+    const bool by_key = ctx.proofs.secrets().key().has_value();
+    return fmt::format(
+        "the {} key ({}) and the state directory ({}){} stay on this host; docs/footprint.md says "
+        "how to remove them",
+        by_key ? "cluster" : "private",
+        (by_key ? config.peer.key_file : config.peer.private_key_file).string(),
+        config.paths.state.string(),
+        ctx.server != nullptr ? ", and the database and role of repld," : "");
 }
 
 // Removes everything that would fence the server later, or keep WAL in it for no consumer.
-task<result<void>> free_server(node_parts& here) {
+task<result<void>> free_server(const node_services& ctx) {
     std::vector<std::string> none;
-    const auto dropped = co_await here.server->server().ensure_slots(std::move(none));
+    const auto dropped = co_await ctx.server->instance().ensure_slots(std::move(none));
     if (!dropped) co_return dropped.error();
-    std::function<result<void>()> files = [data = here.config.postgres->data_directory] {
+    std::function<result<void>()> files = [data = ctx.host.config.postgres->data_directory] {
         auto done = postgres::drop_spare_signal(data);
         if (auto gone = postgres::drop_reservations(data); done && !gone) done = gone;
         auto unmarked = postgres::remove_mark(data);
         return unmarked ? done : unmarked;
     };
-    co_return co_await here.server->server().on_disk(std::move(files), files_limit);
+    co_return co_await ctx.server->instance().on_disk(std::move(files), files_limit);
 }
 
-// Precondition: the cluster is paused. Slots and mark come back by themselves where this fails.
-task<result<void>> let_last_member_go(node_parts& here) {
-    const join_state::attempt held(here.joining);  // nobody makes them anew meanwhile
-    auto ended = co_await free_server(here);
-    co_await here.server->look();
-    remove_member last{here.config.node.id, false};
-    if (ended) ended = co_await here.core.request(last, commit_limit);
+// Precondition: the cluster is paused. If this fails, the slots and the mark are recreated.
+task<result<void>> remove_last_member(const leave_context& ctx) {
+    const join_state::attempt exclusive(ctx.joining);  // nothing recreates them meanwhile
+    auto ended = co_await free_server(ctx);
+    co_await ctx.server->observe();
+    const remove_member last{ctx.cluster.id(), false};
+    if (ended) ended = co_await ctx.cluster.request(last, commit_limit);
     co_return ended;
+}
+
+// The only member leaves: its cluster ends, and its server continues as a standalone primary.
+task<leave_reply> end_cluster(const leave_context& ctx, std::string by, bool dry_run) {
+    cluster_service& cluster = ctx.cluster;
+    const std::string name = cluster.state()->cluster;
+    if (const auto synchronous = cluster.state()->settings.synchronous; synchronous > 0)
+        co_return error{errc::refused, fmt::format("cannot end cluster \"{}\"", name),
+                        fmt::format("\"synchronous\" is {}: commits could wait for standbys that "
+                                    "nobody names any more.",
+                                    synchronous),
+                        "Set it to 0 first: \"replctl cluster settings synchronous 0\"."};
+    leave_reply reply =
+        api::leave_response{ctx.host.config.node.name, cluster.id(), dry_run,
+                            fmt::format("{} cluster \"{}\", whose last member this is",
+                                        dry_run ? "would end" : "ended", name)};
+    reply->steps = {"the cluster is paused: no lease is enforced any more",
+                    "its replication slots and its mark are removed",
+                    "PostgreSQL goes on as a primary of its own"};
+    if (dry_run) co_return reply;
+    const bool was_paused = cluster.state()->paused.has_value();
+    if (!was_paused) {
+        pause_note why{std::move(by), "its last member leaves", {}};
+        const auto paused = co_await ctx.pause(std::move(why));
+        if (!paused && !cluster.state()->paused) co_return paused.error();
+    }
+    const auto ended = co_await remove_last_member(ctx);
+    if (!ended) {
+        error why = ended.error();
+        const resume_cluster resume{};
+        if (!was_paused)
+            if (const auto undone = co_await cluster.request(resume, commit_limit); !undone)
+                why.hint = "The cluster is still paused: \"replctl cluster resume\".";
+        co_return why;
+    }
+    reply.notices.push_back(what_stays(ctx));
+    co_return reply;
+}
+
+// On the host that leaves, after the leader has removed it.
+task<void> release_own_server(const leave_context& ctx, std::vector<std::string>& notices) {
+    const auto has_left = [&ctx] { return ctx.cluster.durable().has_left(); };
+    co_await ctx.cluster.changes.until(has_left, platform::boot_now() + removal_news_limit);
+    const auto seen = co_await ctx.server->observe();
+    if (!has_left() || seen.core.state != server_state::standby) {
+        const auto frozen = co_await ctx.server->instance().freeze(last_freeze_limit);
+        notices.push_back(fmt::format(
+            "replication to this host has ended{}; its PostgreSQL is let go as soon as this node "
+            "has heard that it is no member any more and has seen it run as a standby",
+            frozen ? "" : ", but not its streaming: " + frozen.error().message));
+        co_return;
+    }
+    if (!seen.core.marked.empty())
+        if (const std::string wrong = co_await ctx.slots.let_server_go(); !wrong.empty())
+            notices.push_back("not everything was taken back in its PostgreSQL: " + wrong);
+    notices.emplace_back(
+        "replication to this host has ended: its PostgreSQL is a read-only standby without a "
+        "primary until you promote it (pg_ctl promote); \"replctl node join\" brings it back into "
+        "a cluster");
+}
+
+api::leave_response nothing_to_remove(const std::string& name, const std::string& why) {
+    return {.node = name, .text = why + "; nothing to do", .already_done = true};
+}
+
+// --if-needed, repeated on the node that left. No leader would listen to it.
+std::optional<api::leave_response> has_left_already(const node_services& ctx,
+                                                    const api::leave_request& request) {
+    const std::string& own = ctx.host.config.node.name;
+    const bool means_own = request.node.empty() || request.node == own ||
+                           request.node == fmt::to_string(ctx.cluster.id());
+    if (!request.if_needed || !means_own || !ctx.cluster.durable().has_left()) return std::nullopt;
+    return nothing_to_remove(own, "this node has already left");
+}
+
+task<leave_reply> run_leave(const leave_context& ctx, api::leave_request request,
+                            const request_context& call) {
+    const std::string own = ctx.host.config.node.name;
+    if (request.node.empty()) request.node = own;
+    if (!ctx.cluster.leads()) {
+        auto reply =
+            co_await ctx.peers.forward_to_leader(request, call, removal_limit + commit_limit);
+        if (request.node != own || call.forwarded || request.dry_run || !reply.succeeded())
+            co_return reply;
+        reply.notices.push_back(what_stays(ctx));
+        if (ctx.server != nullptr) co_await release_own_server(ctx, reply.notices);
+        co_return reply;
+    }
+    const cluster_state& state = *ctx.cluster.state();
+    const member* target = member_called(state, request.node);
+    if (target == nullptr && request.if_needed)
+        co_return nothing_to_remove(request.node,
+                                    fmt::format("there is no member \"{}\"", request.node));
+    if (target == nullptr) co_return no_such_member(state, request.node);
+    const bool witness = target->role == node_role::witness;
+    if (witness && !request.role.empty() && request.role != "witness")
+        co_return cannot_remove(*target, "It is a witness.", "Use \"replctl witness unregister\".");
+    if (!witness && request.role == "witness")
+        co_return cannot_remove(*target, "It is a data node.",
+                                "Use \"replctl standby unregister\".");
+    if (target->id != ctx.cluster.id())
+        co_return co_await remove_other_member(ctx, *target, request, call.by);
+    if (state.members.size() > 1 || !request.role.empty())
+        co_return cannot_remove_primary(state, *target);
+    co_return co_await end_cluster(ctx, call.by, request.dry_run);
 }
 
 }  // namespace
 
-task<json> end_cluster_here(node_parts& here, std::string by, bool dry_run) {
-    const std::string cluster = here.state()->cluster;
-    if (here.state()->settings.synchronous > 0)
-        co_return refuse({errc::refused, "cannot end cluster \"" + cluster + "\"",
-                          "\"synchronous\" is " +
-                              std::to_string(here.state()->settings.synchronous) +
-                              ": commits could wait for standbys that nobody names any more.",
-                          "Set it to 0 first: \"replctl cluster settings synchronous 0\"."});
-    json result = {
-        {"node", here.config.node.name}, {"id", here.config.node.id}, {"dry_run", dry_run}};
-    result["steps"] = json::array({"the cluster is paused: no lease is enforced any more",
-                                   "its replication slots and its mark are removed",
-                                   "PostgreSQL goes on as a primary of its own"});
-    result["text"] = (dry_run ? "would end cluster \"" : "ended cluster \"") + cluster +
-                     "\", whose last member this is";
-    if (dry_run) co_return answer(std::move(result));
-    const bool was_paused = here.state()->paused.has_value();
-    if (!was_paused) {
-        pause_note why{std::move(by), "its last member leaves", {}};
-        const auto paused = co_await pause_for_work(here, std::move(why));
-        if (!paused && !here.state()->paused) co_return refuse(paused.error());
-    }
-    const auto ended = co_await let_last_member_go(here);
-    if (!ended) {
-        error why = ended.error();
-        resume_cluster resume;
-        if (!was_paused)
-            if (const auto undone = co_await here.core.request(resume, commit_limit); !undone)
-                why.hint = "The cluster is still paused: \"replctl cluster resume\".";
-        co_return refuse(why);
-    }
-    json reply = answer(std::move(result));
-    tell_what_stays(here, reply["notices"]);
-    co_return reply;
+task<result<void>> await_removal(cluster_service& cluster, node_id id, duration limit,
+                                 const char* hint) {
+    const std::string name = cluster.quoted_name(id);
+    const auto settled = [&] { return cluster.find(id) == nullptr || !cluster.leads(); };
+    co_await cluster.changes.until(settled, platform::boot_now() + limit);
+    if (cluster.find(id) == nullptr) co_return result<void>();
+    co_return error{errc::timed_out, fmt::format("{} is still a member", name),
+                    "Its removal is agreed and goes on as soon as neither a vote nor a synchronous "
+                    "commit depends on it.",
+                    hint};
 }
 
-task<void> leave_here(node_parts& here, json& reply) {
-    json& notices = reply["notices"];
-    tell_what_stays(here, notices);
-    if (!here.server) co_return;
-    const auto heard = [&here] { return here.core.core().durable().has_left(); };
-    co_await here.changes.until(heard, platform::boot_now() + hear_of_removal);
-    const auto seen = co_await here.server->look();
-    if (!here.core.core().durable().has_left() || seen.core.state != server_state::standby) {
-        const auto frozen = co_await here.server->server().freeze(last_freeze_limit);
-        notices.push_back(
-            "replication to this host has ended" +
-            (frozen ? std::string() : ", but not its streaming: " + frozen.error().message) +
-            "; its PostgreSQL is let go as soon as this node has heard that it is no member any "
-            "more and has seen it run as a standby");
-        co_return;
-    }
-    if (!seen.core.marked.empty())
-        if (const std::string wrong = co_await here.slots.let_server_go(); !wrong.empty())
-            notices.push_back("not everything was taken back in its PostgreSQL: " + wrong);
-    notices.push_back(
-        "replication to this host has ended: its PostgreSQL is a read-only standby without a "
-        "primary until "
-        "you promote it (pg_ctl promote); \"replctl node join\" brings it back into a cluster");
+void add_leave_command(command_table& table, const leave_context& ctx) {
+    table.add<api::leave_request>(run_leave, ctx);
+    table.answer_early<api::leave_request>(has_left_already, ctx);
 }
 
 }  // namespace repld

@@ -1,19 +1,31 @@
-// The work on a host that leaves.
+// `node leave` and the `unregister` commands. The core removes the member; this code drops its slot
+// on the primary, and releases the server on the host that leaves.
 #pragma once
 
-#include <string>
-
-#include "async/asio.hpp"
-#include "commands/answers.hpp"
+#include "commands/table.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class node_parts;
+class host_proofs;
+class join_state;
+class peer_list;
+class slot_keeper;
 
-// `node leave` typed on the host that leaves; the leader has removed it. Adds notices to the reply.
-task<void> leave_here(node_parts& here, json& reply);
+struct leave_context : node_services {
+    const host_proofs& proofs;
+    slot_keeper& slots;
+    peer_list& addresses;
+    join_state& joining;
+    // Pauses the cluster, and returns when it is certain whether that has happened.
+    std::function<task<result<void>>(pause_note)> pause;
+};
 
-// Typed on the only member: its cluster ends, and its server goes on as a primary of its owner's.
-task<json> end_cluster_here(node_parts& here, std::string by, bool dry_run);
+void add_leave_command(command_table& table, const leave_context& ctx);
+
+// Waits on the leader until that member, whose removal is agreed, is gone: neither a vote nor a
+// synchronous commit may depend on it (R22). `hint`: for the error after `limit`.
+task<result<void>> await_removal(cluster_service& cluster, node_id id, duration limit,
+                                 const char* hint);
 
 }  // namespace repld

@@ -6,18 +6,25 @@
 #include <string>
 #include <vector>
 
-#include "async/asio.hpp"
-#include "core/cluster_state.hpp"
-#include "core/time.hpp"
-#include "runtime/host_files.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class local_node;
+class join_tokens;
 
 class peer_list {
 public:
-    explicit peer_list(local_node& here) : here_(here) {}
+    // `own_name`: that of the configuration, which is corrected to the agreed one.
+    peer_list(const node_services& services, net::peer_mesh& mesh, join_tokens& tokens,
+              std::string& own_name)
+        : cluster_(services.cluster),
+          peers_(services.peers),
+          host_(services.host),
+          log_(services.events.log),
+          mesh_(mesh),
+          tokens_(tokens),
+          own_name_(own_name) {}
+
     enum class news { none, value, members };
     // What has changed in the agreed value since the last call.
     news follow(const cluster_state& s);
@@ -27,6 +34,8 @@ public:
     // Only a leader can change the list of members, and electing one takes links. So members are
     // also dialed at the address that they advertise, or that an operator or a peer names for them.
     void also_dial(node_id id, const std::string& address);
+    // For a host that has been admitted and does not know the cluster state yet.
+    void dial_only(node_id id, const std::string& address);
     // A link has come up: passes on the advertised addresses that the list of members lacks.
     void share_addresses();
     // R41: passes on to the core that a member refuses this node as lost and replaced.
@@ -44,7 +53,13 @@ private:
     void take_agreed_name(const cluster_state& s);
     task<void> forget(node_id id, duration time);
 
-    local_node& here_;
+    cluster_service& cluster_;
+    peer_service& peers_;
+    host_service& host_;
+    logging::logger& log_;
+    net::peer_mesh& mesh_;
+    join_tokens& tokens_;
+    std::string& own_name_;
     version_number version_ = 0;
     ballot under_{};
     std::map<node_id, nonce> members_;  // their installations

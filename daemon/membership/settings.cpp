@@ -1,7 +1,6 @@
 #include "membership/settings.hpp"
 
 #include "api/settings.hpp"
-#include "runtime/local_node.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
@@ -25,8 +24,9 @@ std::string setting_text(const cluster_settings& settings, const std::string& ke
     return {};
 }
 
-task<result<api::settings_response>> run_settings(local_node& here, api::settings_request request) {
-    const cluster_settings before = here.state()->settings;
+task<result<api::settings_response>> run_settings(cluster_service& cluster,
+                                                  api::settings_request request) {
+    const cluster_settings before = cluster.state()->settings;
     if (request.is_read_only()) co_return show_settings(before, request.key);
     const auto after = with_setting(before, request.key, *request.value);
     if (!after) co_return after.error();
@@ -35,7 +35,7 @@ task<result<api::settings_response>> run_settings(local_node& here, api::setting
     if (!dry_run) {
         change_settings change;
         change.changes = {{request.key, *request.value}};
-        const auto done = co_await here.core.request(std::move(change), commit_limit);
+        const auto done = co_await cluster.request(std::move(change), commit_limit);
         if (!done) co_return done.error();
     }
     const std::string value = setting_text(*after, request.key);
@@ -50,8 +50,8 @@ task<result<api::settings_response>> run_settings(local_node& here, api::setting
 
 }  // namespace
 
-void add_settings_command(command_table& table, local_node& here) {
-    table.add<api::settings_request>(run_settings, std::ref(here));
+void add_settings_command(command_table& table, cluster_service& cluster) {
+    table.add<api::settings_request>(run_settings, std::ref(cluster));
 }
 
 }  // namespace repld

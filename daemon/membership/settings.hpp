@@ -2,9 +2,10 @@
 #pragma once
 
 #include "commands/table.hpp"
+#include "services/cluster.hpp"
 
 namespace repld {
 
-void add_settings_command(command_table& table, local_node& here);
+void add_settings_command(command_table& table, cluster_service& cluster);
 
 }  // namespace repld

@@ -25,8 +25,8 @@ public:
     task<api::reply_to<Request>> call(node_id peer, const Request& request,
                                       duration limit = Request::command.limit,
                                       net::progress_sink progress = {}) {
-        json body = {{"command", Request::command.name}, {"args", api::encode(request)}};
-        return decoded<Request>(call(peer, std::move(body), limit, std::move(progress)));
+        return decoded<Request>(
+            call(peer, api::encode_request(request), limit, std::move(progress)));
     }
 
     // Asks the leader, which may be this node. If there is none at the moment, the request waits

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "core/error.hpp"
 #include "core/time.hpp"
 
 namespace repld::api {
@@ -56,6 +57,13 @@ struct command_spec {
 struct no_fields {
     void fields(auto&) {}
 };
+
+// The option --wait of commands that start an operation.
+inline constexpr std::chrono::seconds wait_default{60};
+[[nodiscard]] inline std::optional<error> check_wait(std::optional<std::chrono::seconds> wait) {
+    if (!wait || (wait->count() >= 1 && *wait <= std::chrono::hours(24))) return std::nullopt;
+    return error{errc::usage, "--wait lies between 1s and 1d"};
+}
 
 // The exit code of a command that ran and found problems; repmgr's number.
 inline constexpr int exit_problems = 25;

@@ -49,6 +49,11 @@ using reply_to = reply<typename Request::response>;
 // Fills `head` and returns the member "result", or the error of the peer or of the transport.
 result<json> split_reply(result<json> body, reply_base& head);
 
+template <class Request>
+[[nodiscard]] json encode_request(const Request& request) {
+    return {{"command", Request::command.name}, {"args", encode(request)}};
+}
+
 template <class Response>
 [[nodiscard]] json encode_reply(const reply<Response>& answer) {
     return answer ? encode_response(answer, encode(*answer))

@@ -1,26 +1,24 @@
 #include "operations/join/join_history.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 namespace repld {
 
-using json = nlohmann::json;
-
 namespace {
 
 parting on_strange_timeline(timeline_id timeline) {
-    return {"They are on timeline " + std::to_string(timeline) +
-                ", which the primary does not come from.",
+    return {fmt::format("They are on timeline {}, which the primary does not come from.", timeline),
             true};
 }
 
-postgres::server_history history_told(const json& lines) {
-    postgres::server_history told;
-    told.timeline = lines.front().value("timeline", timeline_id{0});
-    for (const json& line : lines)
-        if (const auto end = parse_lsn(line.value("end", std::string())))
-            told.earlier.push_back({line.value("timeline", timeline_id{0}), *end, {}});
-    return told;
+postgres::server_history parse_history(const timeline_list& lines) {
+    postgres::server_history history{lines.front().timeline, {}};
+    for (const api::history_entry& line : lines)
+        if (const auto end = parse_lsn(line.end))
+            history.earlier.push_back({line.timeline, *end, {}});
+    return history;
 }
 
 }  // namespace
@@ -29,10 +27,9 @@ bool ended_at_target(std::string_view reason) {
     return reason != "no recovery target specified";
 }
 
-json history_of(const postgres::server_history& primary,
-                const std::vector<timeline_entry>& agreed) {
-    json lines = json::array();
-    lines.push_back(json::object({{"timeline", primary.timeline}}));
+timeline_list history_of(const postgres::server_history& primary,
+                         const std::vector<timeline_entry>& agreed) {
+    timeline_list lines{{primary.timeline}};
     for (std::size_t i = 0; i < primary.earlier.size(); ++i) {
         const postgres::timeline_switch& left = primary.earlier[i];
         const timeline_id next =
@@ -41,38 +38,36 @@ json history_of(const postgres::server_history& primary,
         const bool adopted = std::any_of(agreed.begin(), agreed.end(), [next](const auto& e) {
             return e.restored && e.timeline == next;
         });
-        lines.push_back({{"timeline", left.timeline},
-                         {"end", to_string(left.end)},
-                         {"restored", adopted || ended_at_target(left.reason)}});
+        lines.push_back(
+            {left.timeline, to_string(left.end), adopted || ended_at_target(left.reason)});
     }
-    for (json& line : lines)
+    for (api::history_entry& line : lines)
         for (const timeline_entry& e : agreed)
-            if (line["timeline"] == e.timeline) line["by"] = to_string(e.by);
+            if (line.timeline == e.timeline) line.by = to_string(e.by);
     return lines;
 }
 
-parting where_reused(const json& history, const wal_position& last,
+parting where_reused(const timeline_list& history, const wal_position& last,
                      const std::vector<timeline_entry>& own) {
-    for (const json& line : history)
+    for (const api::history_entry& line : history)
         for (const timeline_entry& e : own)
-            if (e.timeline <= last.timeline &&
-                line.value("timeline", timeline_id{0}) == e.timeline &&
-                line.value("by", to_string(e.by)) != to_string(e.by))
-                return {"Timeline " + std::to_string(e.timeline) +
-                            " was used on both sides of a forced quorum.",
+            if (e.timeline <= last.timeline && line.timeline == e.timeline && !line.by.empty() &&
+                line.by != to_string(e.by))
+                return {fmt::format("Timeline {} was used on both sides of a forced quorum.",
+                                    e.timeline),
                         true};
     return {};
 }
 
-parting where_left(const json& history, const wal_position& last,
+parting where_left(const timeline_list& history, const wal_position& last,
                    const std::vector<postgres::timeline_switch>& earlier) {
     if (history.empty()) return {};
-    const postgres::server_history theirs = history_told(history);
+    const postgres::server_history theirs = parse_history(history);
     if (theirs.earlier.empty() && theirs.timeline > 1) {
         if (last.timeline == theirs.timeline) return {};
-        return {"They are on timeline " + std::to_string(last.timeline) +
-                    ", and the primary cannot tell where its timeline " +
-                    std::to_string(theirs.timeline) + " comes from.",
+        return {fmt::format("They are on timeline {}, and the primary cannot tell where its "
+                            "timeline {} comes from.",
+                            last.timeline, theirs.timeline),
                 true};
     }
     postgres::server_history own{last.timeline, earlier};
@@ -90,17 +85,14 @@ parting where_left(const json& history, const wal_position& last,
     // The primary is on an earlier timeline than these data, or on one of another server.
     if (!fork || fork->timeline == theirs.timeline) return on_strange_timeline(last.timeline);
     if (fork->timeline == last.timeline && last.end <= fork->at) return {};
-    const auto line = std::find_if(history.begin(), history.end(), [&](const json& each) {
-        return each.value("timeline", timeline_id{0}) == fork->timeline;
-    });
-    const bool restored = line != history.end() && line->value("restored", false);
+    const auto line = std::ranges::find(history, fork->timeline, &api::history_entry::timeline);
+    const bool restored = line != history.end() && line->restored;
     if (fork->timeline != last.timeline)
-        return {"They are on timeline " + std::to_string(last.timeline) +
-                    ", which left the primary's history at " +
-                    to_string(wal_position{fork->timeline, fork->at}) + ".",
+        return {fmt::format("They are on timeline {}, which left the primary's history at {}.",
+                            last.timeline, to_string(wal_position{fork->timeline, fork->at})),
                 restored};
-    return {"They go to " + to_string(last) + ", and the primary left that timeline at " +
-                to_string(fork->at) + ".",
+    return {fmt::format("They go to {}, and the primary left that timeline at {}.", to_string(last),
+                        to_string(fork->at)),
             restored};
 }
 

@@ -1,23 +1,25 @@
 #include "operations/join/join_server.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <filesystem>
 #include <functional>
 
-#include "checks/own_address.hpp"
-#include "operations/join/join_checks.hpp"
+#include "checks/reach.hpp"
+#include "checks/server_checks.hpp"
 #include "operations/join/join_history.hpp"
 #include "operations/rejoin/clone.hpp"
-#include "platform/boottime.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/silence.hpp"
-#include "postgres/datadir/clone_place.hpp"
+#include "postgres/datadir/layout.hpp"
+#include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/wal_salvage.hpp"
-#include "runtime/local_node.hpp"
 #include "schema/hba_lines.hpp"
+#include "security/proofs.hpp"
 
 namespace repld {
 
@@ -55,190 +57,225 @@ task<wal_position> data_end(postgres::local_server& server, const postgres::cont
     co_return found ? std::max(stored, *found) : stored;
 }
 
-task<parting> find_parting(postgres::local_server& server, json history, wal_position last) {
-    using switches = std::vector<postgres::timeline_switch>;
-    switches earlier;
-    if (last.timeline > 1) {
-        std::function<result<switches>()> read = [data = server.settings().data_directory,
-                                                  timeline = last.timeline] {
-            return postgres::timeline_history(data, timeline);
-        };
-        auto lines = co_await server.read_disk(std::move(read), disk_limit);
-        if (lines) earlier = std::move(*lines);
-    }
-    co_return where_left(history, last, earlier);
-}
-
 error primary_of_same_cluster() {
     return {errc::refused, "the PostgreSQL of this host is a primary of the same cluster",
             "It may hold data that the cluster does not have.",
             "Use --replace to set its data directory aside and clone."};
 }
 
-task<std::optional<error>> shut_out_by(std::string leader, std::string source_text,
-                                       std::string own_host) {
-    std::string as_copy = postgres::under_name(source_text, postgres::copy_name);
-    auto reached = co_await postgres::connection::open(std::move(as_copy), std::chrono::seconds(5));
-    if (reached) co_return std::nullopt;
-    own_host = schema::refused_host(reached.error().message + " " + reached.error().detail,
-                                    std::move(own_host));
-    std::string lines;
-    if (const auto theirs = postgres::conninfo::parse(source_text))
-        for (const auto& line :
-             schema::hba_lines(theirs->get("user").value_or("repld"),
-                               theirs->get("dbname").value_or("repld"), {own_host}))
-            lines += "\n  " + line;
-    error refusal{errc::refused, "could not connect to the primary \"" + leader + "\"",
-                  reached.error().message + " " + reached.error().detail,
-                  "Its listen_addresses must include the address of its conninfo, and its "
-                  "pg_hba.conf needs:" +
-                      lines};
-    refusal.sqlstate = reached.error().sqlstate;
-    co_return refusal;
-}
-
-// Data that a failover left behind are rewound as soon as this node is a member. Those that a
-// restore gave up are a person's to give up here, too.
-task<std::optional<error>> judge_history(local_node& here, const json& begin,
-                                         const postgres::control_data& control, join_steps& step) {
-    const auto seen = co_await here.server->look();
-    json history = begin.value("history", json::array());
-    const wal_position last = co_await data_end(here.server->server(), control, seen.core);
+// Data that a failover left behind is rewound as soon as this node is a member. Only an operator
+// may discard data that a restore abandoned.
+task<result<void>> check_history(const node_services& ctx, const api::admission& admitted,
+                                 const postgres::control_data& control, join_run& run) {
+    const auto seen = co_await ctx.server->observe();
+    const wal_position last = co_await data_end(ctx.server->instance(), control, seen.core);
     parting left;
-    if (here.core.core().durable().other_era)
-        left = where_reused(history, last, here.state()->timelines);
-    if (left.where.empty())
-        left = co_await find_parting(here.server->server(), std::move(history), last);
-    if (left.where.empty()) co_return std::nullopt;
+    if (ctx.cluster.durable().other_era)
+        left = where_reused(admitted.history, last, ctx.cluster.state()->timelines);
+    if (left.where.empty()) {
+        const auto earlier =
+            co_await earlier_timelines(ctx.server->instance(), last.timeline, disk_limit);
+        left = where_left(admitted.history, last, earlier);
+    }
+    if (left.where.empty()) co_return result<void>{};
     if (left.needs_person)
         co_return error{errc::refused, left_history, left.where,
                         "Use --replace to set them aside and clone."};
     if (seen.core.state == server_state::primary) co_return primary_of_same_cluster();
-    step.left = left.where;
-    co_return std::nullopt;
+    run.divergence = left.where;
+    co_return result<void>{};
 }
 
-// The server that runs here belongs to another cluster, or to none. It runs on until the copy is
-// complete.
-task<result<void>> clone_from(local_node& here, const json& begin, const json& args, bool running,
-                              join_steps& step) {
-    auto wish = clone_wish_of(here, args);
-    if (!wish) co_return wish.error();
-    const std::string leader = begin.at("leader").get<std::string>();
-    const std::string source = begin.value("source", leader);
-    step("cloning", wish->command.empty() ? "clones from " + source : "restores a backup");
-    wish->source = here.conninfo.streaming(
-        begin.value("source_conninfo", begin.at("conninfo").get<std::string>()));
-    // The leader has kept the WAL since it was asked; a standby has no slot for a stranger.
-    if (source == leader) wish->slot = postgres::slot_name(here.config.node.id);
-    clone_wish ready = std::move(*wish);
-    const auto copied = co_await copy_and_tell(here, std::move(ready), step.progress);
-    if (!copied) co_return copied;
-    if (!running) co_return co_await here.server->copies().place();
-    step("stopping", "stops the PostgreSQL that runs here");
-    co_return co_await here.server->copies().use();
-}
-
-}  // namespace
-
-task<result<void>> prepare_server(local_node& here, const json& begin, const json& args,
-                                  join_steps& step) {
-    const bool replace = args.value("replace", false);
-    const bool dry_run = args.value("dry_run", false);
-    // After a major upgrade the system identifier of the data differs from that of the cluster.
-    const char* const named =
-        begin.contains("data_identifier") ? "data_identifier" : "system_identifier";
-    const auto system_identifier = begin.at(named).get<std::uint64_t>();
-    const std::string leader = begin.at("leader").get<std::string>();
-    const std::string source_text =
-        here.conninfo.streaming(begin.at("conninfo").get<std::string>());
-    if (source_text.empty())
-        co_return error{errc::protocol, "the primary's conninfo cannot be read"};
-    const auto& directory = here.config.postgres->data_directory;
-    auto& server = here.server->server();
-    const auto empty = co_await empty_directory(server);
+// Sets run.keeps_data if the data directory holds data of this cluster that can be used.
+task<result<void>> check_data_directory(const node_services& ctx, const api::admission& admitted,
+                                        join_run& run) {
+    const auto empty = co_await empty_directory(ctx.server->instance());
     if (!empty) co_return empty.error();
-    bool clone = *empty;
-    if (!clone) {
-        const auto control = co_await postgres::read_control_data(
-            here.config.postgres->bin_directory, directory, std::chrono::seconds(10));
-        const bool same = control && control->system_identifier == system_identifier;
-        if (!same && !replace)
-            co_return error{
-                errc::refused,
-                control ? "the data directory holds another PostgreSQL cluster"
-                        : "the data directory is not empty and holds no PostgreSQL cluster that "
-                          "can be read",
-                "\"" + directory.string() + "\"" +
-                    (control
-                         ? " has system identifier " + std::to_string(control->system_identifier) +
-                               ", the cluster has " + std::to_string(system_identifier) + "."
-                         : ": " + control.error().message),
-                "Use --replace to set it aside and clone; nothing in it is deleted."};
-        if (same && !replace) {
-            const auto refused = co_await judge_history(here, begin, *control, step);
-            if (refused) co_return *refused;
-        }
-        clone = !same || replace;
-        step.uses_data = !clone;
-    }
-    // Checked before anything is copied: with such settings the new server would let nobody in.
-    json copied = clone ? begin.value("copied_settings", json::object()) : json::object();
-    const auto wrong = co_await wrong_standby_settings(here, std::move(copied), clone);
-    if (wrong) co_return *wrong;
-    json copied_from = clone && clone_wish_of(here, args)->command.empty() ? begin : json();
-    std::function<void(std::string, std::string)> told = std::ref(step);
-    const auto closed = co_await closed_folders(here, std::move(copied_from), std::move(told));
-    if (closed) co_return *closed;
-    // The source must accept this host before anything here is changed. In a dry run there is no
-    // password.
-    const auto shut = co_await shut_out_by(leader, source_text, here.config.peer.advertise.host);
-    if (shut && !(dry_run && postgres::is_wrong_password(*shut))) co_return *shut;
-    if (dry_run) {
-        if (step.left.empty())
-            step.told.push_back(clone ? "would clone from " + begin.value("source", leader)
-                                      : "would follow " + leader + " with the data that is here");
-        else
-            step.told.push_back("would join, and then rejoin " + leader +
-                                " by itself: " + left_history + ". " + step.left);
+    if (*empty || run.request.replace) co_return result<void>{};
+    const config::postgres_section& postgres = *ctx.host.config.postgres;
+    const auto control = co_await postgres::read_control_data(postgres.bin_directory,
+                                                              postgres.data_directory, disk_limit);
+    const char* const hint = "Use --replace to set it aside and clone; nothing in it is deleted.";
+    const std::string directory = postgres.data_directory.string();
+    if (!control)
+        co_return error{
+            errc::refused,
+            "the data directory is not empty and holds no PostgreSQL cluster that can be read",
+            fmt::format("\"{}\": {}", directory, control.error().message), hint};
+    const std::uint64_t expected = admitted.data_identifier.value_or(admitted.system_identifier);
+    if (control->system_identifier != expected)
+        co_return error{errc::refused, "the data directory holds another PostgreSQL cluster",
+                        fmt::format("\"{}\" has system identifier {}, the cluster has {}.",
+                                    directory, control->system_identifier, expected),
+                        hint};
+    const auto usable = co_await check_history(ctx, admitted, *control, run);
+    run.keeps_data = run.needs_wal = usable.has_value();
+    co_return usable;
+}
+
+// With some settings the new standby would let nobody in. Configuration files outside the data
+// directory stay as they are on this host, so their values count for a clone too.
+task<result<void>> check_standby_settings(postgres::local_server& server,
+                                          const api::admission& admitted, bool clone) {
+    std::function<result<api::setting_values>()> read =
+        [clone, data = server.settings().data_directory]() -> result<api::setting_values> {
+        for (const auto& file : postgres::conf_candidates(data))
+            if (!clone || file.parent_path() != data)
+                if (auto own = postgres::read_conf(file, checked_settings())) return own;
+        return api::setting_values();
+    };
+    const auto own = co_await server.read_disk(std::move(read), disk_limit);
+    api::setting_values values;
+    if (clone && admitted.copied_settings) values = *admitted.copied_settings;
+    if (own) values.insert(own->begin(), own->end());
+    for (const setting_finding& f : check_settings(values, server_role::standby))
+        if (f.fatal)
+            co_return error{errc::refused, "this host could not join as a standby",
+                            fmt::format("There {}.", f.text), f.hint};
+    co_return result<void>{};
+}
+
+// Unreadable directories would hinder a later rewind, or a copy of this host.
+task<void> warn_of_directories(postgres::local_server& server, join_run& run) {
+    api::server_facts facts;
+    facts.data_directory = server.settings().data_directory.string();
+    std::function<result<postgres::foreign_folders>()> find = [data = facts.data_directory] {
+        return postgres::find_foreign_folders(data);
+    };
+    const auto found = co_await server.read_disk(std::move(find), disk_limit);
+    if (!found) co_return;
+    facts.unreadable_directories = found->closed;
+    if (const auto remark = check_directories(facts))
+        run.step("folders", fmt::format("{}. {}", remark->text, remark->hint));
+}
+
+// In a dry run there is no password yet.
+task<result<void>> check_primary_accepts(const host_service& host, std::string leader,
+                                         std::string conninfo, bool dry_run) {
+    std::string as_copy = postgres::under_name(conninfo, postgres::copy_name);
+    auto reached = co_await postgres::connection::open(std::move(as_copy), std::chrono::seconds(5));
+    if (reached || (dry_run && postgres::is_wrong_password(reached.error())))
         co_return result<void>{};
-    }
-    const auto before = co_await here.server->look();
-    if (const auto own = co_await try_own_address(here, before.postmaster != 0); own.wrong)
-        co_return *own.wrong;
-    if (clone) {
-        const auto cloned = co_await clone_from(here, begin, args, before.postmaster != 0, step);
-        if (!cloned) co_return cloned.error();
-    }
-    auto seen = co_await here.server->look();
+    const auto cause = fmt::format("{} {}", reached.error().message, reached.error().detail);
+    std::string hint =
+        "Its listen_addresses must include the address of its conninfo, and its pg_hba.conf needs:";
+    if (const auto theirs = postgres::conninfo::parse(conninfo))
+        for (const auto& line : schema::hba_lines(
+                 theirs->get("user").value_or("repld"), theirs->get("dbname").value_or("repld"),
+                 {schema::refused_host(cause, host.config.peer.advertise.host)}))
+            hint += "\n  " + line;
+    co_return error{errc::refused, fmt::format("could not connect to the primary \"{}\"", leader),
+                    cause, hint};
+}
+
+// A server that runs here belongs to another cluster, or to none. It keeps running until the copy
+// is complete.
+task<result<void>> clone_for_join(const join_context& ctx, const api::admission& admitted,
+                                  clone_wish options, bool running, join_run& run) {
+    const std::string source = admitted.source.value_or(admitted.leader);
+    run.step("cloning", options.command.empty() ? "clones from " + source : "restores a backup");
+    options.source =
+        ctx.host.conninfo.streaming(admitted.source_conninfo.value_or(admitted.conninfo));
+    // The leader has kept the WAL since it was asked; a standby has no slot for a stranger.
+    if (source == admitted.leader) options.slot = postgres::slot_name(ctx.cluster.id());
+    const auto copied =
+        co_await copy_with_progress(*ctx.copies, std::move(options), run.call.progress);
+    if (!copied) co_return copied;
+    if (!running) co_return co_await ctx.copies->place();
+    run.step("stopping", "stops the PostgreSQL that runs here");
+    co_return co_await ctx.copies->use();
+}
+
+task<result<void>> start_and_follow(const join_context& ctx, std::string leader,
+                                    std::string conninfo, join_run& run) {
+    postgres::local_server& server = ctx.server->instance();
+    auto seen = co_await ctx.server->observe();
     if (seen.core.state == server_state::primary) co_return primary_of_same_cluster();
     if (seen.core.state == server_state::stopped) {
-        step("starting", "starts PostgreSQL as a standby");
+        run.step("starting", "starts PostgreSQL as a standby");
         const auto started = co_await server.start_as_standby(std::chrono::seconds(120));
         if (!started) co_return started.error();
     }
-    // The server could not stream. As a member it is rewound or cloned, as the setting "rejoin"
-    // allows.
-    if (!step.left.empty()) co_return result<void>{};
-    step("following", "follows " + leader);
-    std::string streamed = postgres::with_bounded_silence(source_text);
+    // It could not stream. As a member it is rewound or cloned, as the setting "rejoin" allows.
+    if (!run.divergence.empty()) co_return result<void>{};
+    run.step("following", "follows " + leader);
+    std::string bounded = postgres::with_bounded_silence(conninfo);
     const auto followed =
-        co_await server.follow(std::move(streamed), postgres::slot_name(here.config.node.id));
+        co_await server.follow(std::move(bounded), postgres::slot_name(ctx.cluster.id()));
     if (!followed) co_return followed.error();
-    asio::steady_timer poll(here.loop);
-    const boot_time until = platform::boot_now() + stream_limit;
-    while (platform::boot_now() < until) {
-        seen = co_await here.server->look();
+    asio::steady_timer poll(ctx.host.loop);
+    const boot_time deadline = platform::boot_now() + stream_limit;
+    while (platform::boot_now() < deadline) {
+        seen = co_await ctx.server->observe();
         if (seen.core.streaming) {
-            const auto own = co_await try_own_address(here, true);
+            const auto own =
+                co_await check_own_address(ctx.host, ctx.proofs.secrets().passfile(), true);
             if (own.wrong) co_return *own.wrong;
             co_return result<void>{};
         }
         poll.expires_after(std::chrono::milliseconds(50));
         co_await poll.async_wait(as_result);
     }
-    co_return error{errc::failed_undone, "this node does not stream from \"" + leader + "\"",
-                    seen.core.reason, "The log of its PostgreSQL tells why."};
+    co_return error{errc::failed_undone,
+                    fmt::format("this node does not stream from \"{}\"", leader), seen.core.reason,
+                    "The log of its PostgreSQL tells why."};
+}
+
+std::string dry_run_step(const api::admission& admitted, const join_run& run) {
+    if (!run.divergence.empty())
+        return fmt::format("would join, and then rejoin {} by itself: {}. {}", admitted.leader,
+                           left_history, run.divergence);
+    if (run.keeps_data)
+        return fmt::format("would follow {} with the data that is here", admitted.leader);
+    return "would clone from " + admitted.source.value_or(admitted.leader);
+}
+
+}  // namespace
+
+task<std::vector<postgres::timeline_switch>> earlier_timelines(postgres::local_server& server,
+                                                               timeline_id timeline,
+                                                               duration limit) {
+    using switches = std::vector<postgres::timeline_switch>;
+    if (timeline <= 1) co_return switches();
+    std::function<result<switches>()> read = [data = server.settings().data_directory, timeline] {
+        return postgres::timeline_history(data, timeline);
+    };
+    const auto lines = co_await server.read_disk(std::move(read), limit);
+    co_return lines.value_or(switches());
+}
+
+task<result<void>> prepare_server(const join_context& ctx, const api::admission& admitted,
+                                  join_run& run) {
+    const std::string conninfo = ctx.host.conninfo.streaming(admitted.conninfo);
+    if (conninfo.empty()) co_return error{errc::protocol, "the primary's conninfo cannot be read"};
+    const auto options = clone_options_of(*ctx.host.config.postgres, run.request.copy);
+    if (!options) co_return options.error();
+
+    // Nothing is changed before all of these have passed.
+    auto done = co_await check_data_directory(ctx, admitted, run);
+    const bool clone = !run.keeps_data;
+    if (done) done = co_await check_standby_settings(ctx.server->instance(), admitted, clone);
+    if (!done) co_return done;
+    if (clone && options->command.empty() && admitted.no_copy)
+        co_return error{errc::refused, "the primary cannot be copied",
+                        fmt::format("There {}.", admitted.no_copy->text), admitted.no_copy->hint};
+    co_await warn_of_directories(ctx.server->instance(), run);
+    done = co_await check_primary_accepts(ctx.host, admitted.leader, conninfo, run.request.dry_run);
+    if (!done) co_return done;
+    if (run.request.dry_run) {
+        run.steps.push_back(dry_run_step(admitted, run));
+        co_return done;
+    }
+    const auto before = co_await ctx.server->observe();
+    const bool running = before.postmaster != 0;
+    const auto own = co_await check_own_address(ctx.host, ctx.proofs.secrets().passfile(), running);
+    if (own.wrong) co_return *own.wrong;
+
+    // The next attempt would use the copied data.
+    run.needs_wal = true;
+    if (clone) done = co_await clone_for_join(ctx, admitted, *options, running, run);
+    if (!done) co_return done;
+    co_return co_await start_and_follow(ctx, admitted.leader, conninfo, run);
 }
 
 }  // namespace repld

@@ -5,36 +5,48 @@
 #include <string>
 #include <vector>
 
-#include "async/asio.hpp"
-#include "commands/answers.hpp"
-#include "joining.hpp"
-#include "logging/log.hpp"
-#include "net/rpc.hpp"
-#include "runtime/local_node.hpp"
+#include "api/join.hpp"
+#include "operations/join/join.hpp"
+#include "operations/join/joining.hpp"
+#include "postgres/rewind/rewind_fork.hpp"
 
 namespace repld {
 
-// Tells each step of a join: to replctl, to the log, and as the state of this node.
-struct join_steps {
-    join_state::attempt& attempt;
-    net::progress_sink progress;
+// One attempt to join, and what it has found out so far.
+struct join_run {
+    join_run(const api::join_options& options, const request_context& caller,
+             logging::logger& logger, join_state& state)
+        : request(options), call(caller), log(logger), attempt(state) {}
+
+    const api::join_options& request;
+    const request_context& call;
     logging::logger& log;
-    std::vector<std::string> told{};
-    // The point where the data left the history by a failover: the new member rejoins by itself.
-    std::string left{};
-    bool uses_data = false;  // the data on this host need the WAL that the leader keeps for them
-    void operator()(std::string word, std::string text) {
-        attempt.enter(word);
-        told.push_back(text);
+    join_state::attempt attempt;
+    std::vector<std::string> steps{};
+    // Where a failover left the local data behind, if it did. The new member then rejoins by
+    // itself.
+    std::string divergence{};
+    bool keeps_data = false;  // the local data is used as it is
+    bool needs_wal = false;   // data on this host needs the WAL that the leader keeps for it
+
+    // Reports to replctl and to the log, and makes `name` the state of this node.
+    void step(const std::string& name, const std::string& text) {
+        attempt.enter(name);
+        steps.push_back(text);
         log.info("join: " + text);
-        progress({{"step", std::move(word)}, {"text", std::move(text)}});
+        call.report(name, text);
     }
 };
 
 inline constexpr const char* left_history = "the data of this host left the history of the cluster";
 
-// `begin`: the leader's answer; `args`: the arguments of the command.
-task<result<void>> prepare_server(local_node& here, const json& begin, const json& args,
-                                  join_steps& step);
+// The timelines before `timeline`, from that server's history file. Empty if the disk does not
+// answer.
+task<std::vector<postgres::timeline_switch>> earlier_timelines(postgres::local_server& server,
+                                                               timeline_id timeline,
+                                                               duration limit);
+
+task<result<void>> prepare_server(const join_context& ctx, const api::admission& admitted,
+                                  join_run& run);
 
 }  // namespace repld

@@ -1,13 +1,12 @@
 #include "operations/rejoin/clone.hpp"
 
-#include "async/spawn.hpp"
+#include <spdlog/fmt/fmt.h>
+
+#include "api/names.hpp"
 #include "checks/server_checks.hpp"
-#include "checks/server_facts.hpp"
-#include "commands/names.hpp"
 #include "core/server_copy.hpp"
-#include "platform/boottime.hpp"
 #include "postgres/clone/clone_restore.hpp"
-#include "runtime/local_node.hpp"
+#include "postgres/clone/staging.hpp"
 
 namespace repld {
 
@@ -18,59 +17,87 @@ constexpr duration copy_facts_limit = std::chrono::seconds(3);
 constexpr int copies_again_max = 2;
 constexpr duration next_leader_limit = std::chrono::minutes(1);
 
+// Null: nothing is known against it.
+const char* why_too_stale(const api::server_facts& facts, const cluster_settings& settings) {
+    if (!facts.answered()) return "It does not answer.";
+    if (facts.apply_delay_ms > 0 || facts.replay_paused)
+        return "Its replay is delayed or paused, and a copy of it would be as old.";
+    if (std::cmp_greater(facts.replay_bytes_behind.value_or(0), settings.max_lag_bytes))
+        return "It replays more than max_lag behind, and a copy of it would be as old.";
+    return nullptr;
+}
+
+task<void> make_copy(server_copies& copies, clone_wish options,
+                     std::shared_ptr<std::optional<result<void>>> outcome,
+                     std::shared_ptr<asio::steady_timer> waiter) {
+    auto made = co_await copies.make(std::move(options));
+    outcome->emplace(std::move(made));
+    waiter->cancel();
+}
+
+task<result<void>> copy_once(const node_services& ctx, server_copies& copies,
+                             const api::copy_options& options, net::progress_sink progress) {
+    auto clone = clone_options_of(*ctx.host.config.postgres, options);
+    if (!clone) co_return clone.error();
+    clone->upstream = ctx.host.conninfo.upstream(ctx.cluster.leader());
+    // Without a host libpq would connect to the local server.
+    if (clone->upstream.empty())
+        co_return error{errc::refused, "cannot copy this node now", "No primary is known.",
+                        "See \"replctl cluster show\"."};
+    clone->source = clone->upstream;
+    if (!options.from.empty()) {
+        auto source = co_await conninfo_to_copy(ctx, options.from);
+        if (!source) co_return source.error();
+        clone->source = std::move(*source);
+    }
+    clone_wish ready = std::move(*clone);
+    co_return co_await copy_with_progress(copies, std::move(ready), std::move(progress));
+}
+
 }  // namespace
 
-result<clone_wish> clone_wish_of(const local_node& here, const json& args) {
-    clone_wish wish;
-    const bool named = !args.value("from", std::string()).empty();
-    wish.verify = args.value("verify", false);
-    wish.by_links = args.value("by_links", false);
-    wish.command = args.value("command", std::string());
-    if (named && !wish.command.empty())
+result<clone_wish> clone_options_of(const config::postgres_section& postgres,
+                                    const api::copy_options& options) {
+    clone_wish clone{
+        .command = options.command, .verify = options.verify, .by_links = options.by_links};
+    if (!options.from.empty() && !clone.command.empty())
         return error{errc::usage, "a copy comes from a member or from a command, not from both"};
-    if (wish.command.empty() && !named && !wish.verify)
-        wish.command = here.config.postgres->clone_command;
-    for (const json& each : args.value("tablespaces", json::array())) {
-        auto mapping = postgres::parse_mapping(each.get<std::string>());
+    if (clone.command.empty() && options.from.empty() && !clone.verify)
+        clone.command = postgres.clone_command;
+    for (const std::string& text : options.tablespaces) {
+        auto mapping = postgres::parse_mapping(text);
         if (!mapping) return mapping.error();
-        wish.tablespaces.insert(std::move(*mapping));
+        clone.tablespaces.insert(std::move(*mapping));
     }
-    if (wish.command.empty()) return wish;
-    const auto line = postgres::restore_command_line(wish.command, "/");
+    if (clone.command.empty()) return clone;
+    const auto line = postgres::restore_command_line(clone.command, "/");
     if (!line) return line.error();
-    return wish;
+    return clone;
 }
 
-task<result<std::string>> conninfo_to_copy(local_node& here, std::string name) {
-    const member* m = here.state()->find(name);
-    if (m == nullptr || m->role != node_role::data) co_return no_such_member(*here.state(), name);
+task<result<std::string>> conninfo_to_copy(const node_services& ctx, std::string name) {
+    const cluster_service& cluster = ctx.cluster;
+    const member* m = cluster.state()->find(name);
+    if (m == nullptr || m->role != node_role::data)
+        co_return no_such_member(*cluster.state(), name);
     const node_id id = m->id;
-    if (id == here.config.node.id)
-        co_return error{errc::usage, "a node cannot be copied from itself"};
-    if (id == here.leader()) co_return here.conninfo.upstream(id);
-    json request = {{"command", "server facts"}, {"args", json::object()}};
-    const auto told = co_await here.mesh.call(id, std::move(request), copy_facts_limit, {});
-    const json facts = told ? told->value("result", json::object()) : json::object();
-    std::string why;
-    if (!facts.contains("limits"))
-        why = "It does not answer.";
-    else if (number_in(facts, "apply_delay_ms").value_or(0) > 0 ||
-             facts.value("replay_paused", false))
-        why = "Its replay is delayed or paused, and a copy of it would be as old.";
-    else if (number_in(facts, "replay_bytes_behind").value_or(0) >
-             static_cast<double>(here.state()->settings.max_lag_bytes))
-        why = "It replays more than max_lag behind, and a copy of it would be as old.";
-    if (const auto closed = why_no_copy(facts); closed && why.empty())
-        co_return error{errc::refused, "cannot copy " + here.quoted_name(id), closed->text + ".",
-                        closed->hint};
-    if (!why.empty())
-        co_return error{errc::refused, "cannot copy " + here.quoted_name(id) + " now", why,
-                        "Copy the primary (without --from), or another standby."};
-    co_return here.conninfo.upstream(id);
+    if (id == cluster.id()) co_return error{errc::usage, "a node cannot be copied from itself"};
+    if (id == cluster.leader()) co_return ctx.host.conninfo.upstream(id);
+    const api::server_facts_request request{};
+    const auto reply = co_await ctx.peers.call(id, request, copy_facts_limit);
+    const api::server_facts facts = reply.value_or(api::server_facts{});
+    if (const char* why = why_too_stale(facts, cluster.state()->settings))
+        co_return error{errc::refused, fmt::format("cannot copy {} now", cluster.quoted_name(id)),
+                        why, "Copy the primary (without --from), or another standby."};
+    if (const auto obstacle = check_copy_source(facts))
+        co_return error{errc::refused, fmt::format("cannot copy {}", cluster.quoted_name(id)),
+                        obstacle->text + ".", obstacle->hint};
+    co_return ctx.host.conninfo.upstream(id);
 }
 
-json copy_report(const local_node& here) {
-    const copy_progress copied = here.server->copies().progress();
+void report_copy(const server_copies& copies, const net::progress_sink& progress) {
+    if (!progress) return;
+    const copy_progress copied = copies.progress();
     json report = {{"step", "clone"},
                    {"text", copied.text.empty() ? "begins to copy" : copied.text},
                    {"bytes_done", copied.done},
@@ -78,67 +105,39 @@ json copy_report(const local_node& here) {
     if (copied.total > 0)
         report["percent"] =
             100.0 * static_cast<double>(copied.done) / static_cast<double>(copied.total);
-    return report;
+    progress(std::move(report));
 }
 
-task<result<void>> copy_and_tell(local_node& here, clone_wish wish, net::progress_sink progress) {
-    const auto done = std::make_shared<std::optional<result<void>>>();
-    const auto ended = std::make_shared<asio::steady_timer>(here.loop);
-    async::spawn(
-        here.loop.get_executor(),
-        [](server_copies* copies, clone_wish how, std::shared_ptr<std::optional<result<void>>> to,
-           std::shared_ptr<asio::steady_timer> waker) -> task<void> {
-            auto made = co_await copies->make(std::move(how));
-            to->emplace(std::move(made));
-            waker->cancel();
-        }(&here.server->copies(), std::move(wish), done, ended));
-    while (!*done) {
-        ended->expires_after(copy_report_interval);
-        if (*done) break;
-        co_await ended->async_wait(as_result);
-        if (!*done && progress) progress(copy_report(here));
+task<result<void>> copy_with_progress(server_copies& copies, clone_wish options,
+                                      net::progress_sink progress) {
+    const auto executor = co_await asio::this_coro::executor;
+    const auto outcome = std::make_shared<std::optional<result<void>>>();
+    const auto timer = std::make_shared<asio::steady_timer>(executor);
+    async::spawn(executor, make_copy(copies, std::move(options), outcome, timer));
+    while (!*outcome) {
+        timer->expires_after(copy_report_interval);
+        co_await timer->async_wait(as_result);
+        if (!*outcome) report_copy(copies, progress);
     }
-    co_return std::move(**done);
+    co_return std::move(**outcome);
 }
-
-namespace {
-
-task<result<void>> copy_once(local_node& here, json args, net::progress_sink progress) {
-    auto wish = clone_wish_of(here, args);
-    if (!wish) co_return wish.error();
-    wish->upstream = here.conninfo.upstream(here.leader());
-    // Without a host libpq would connect to the server of this one.
-    if (wish->upstream.empty())
-        co_return error{errc::refused, "cannot copy this node now", "No primary is known.",
-                        "See \"replctl cluster show\"."};
-    wish->source = wish->upstream;
-    if (const auto from = args.value("from", std::string()); !from.empty()) {
-        auto source = co_await conninfo_to_copy(here, from);
-        if (!source) co_return source.error();
-        wish->source = std::move(*source);
-    }
-    clone_wish ready = std::move(*wish);
-    co_return co_await copy_and_tell(here, std::move(ready), std::move(progress));
-}
-
-}  // namespace
 
 // A copy may take hours. It is made again if another node was promoted meanwhile.
-task<result<void>> copy_member(local_node& here, json args, net::progress_sink progress) {
-    auto copied = co_await copy_once(here, args, progress);
-    for (int more = copies_again_max; more > 0 && copied; --more) {
-        if (here.server->copies().is_current()) break;
-        const auto led = [&here] { return here.leader() != 0 || here.stopped; };
-        co_await here.changes.until(led, platform::boot_now() + next_leader_limit);
+task<result<void>> copy_member(const node_services& ctx, server_copies& copies,
+                               api::copy_options options, net::progress_sink progress) {
+    auto copied = co_await copy_once(ctx, copies, options, progress);
+    for (int more = copies_again_max; more > 0 && copied && !copies.is_current(); --more) {
+        const auto led = [&ctx] { return ctx.cluster.leader() != 0 || ctx.host.stopped(); };
+        co_await ctx.cluster.changes.until(led, platform::boot_now() + next_leader_limit);
         // It was elected itself. The core refuses the rest, and a primary never copies itself.
-        if (!is_copied_again(here.id(), here.leader())) break;
-        here.log.warning("copies this node again: another one was promoted meanwhile");
-        copied = co_await copy_once(here, args, progress);
+        if (!is_copied_again(ctx.cluster.id(), ctx.cluster.leader())) break;
+        ctx.events.log.warning("copies this node again: another one was promoted meanwhile");
+        copied = co_await copy_once(ctx, copies, options, progress);
     }
-    if (!copied) co_await here.server->copies().drop_outdated();
-    if (copied || copied.error().code == errc::refused || copied.error().code == errc::usage)
-        co_return copied;
-    error why = copied.error();
+    if (copied) co_return copied;
+    co_await copies.drop_outdated();
+    const error& why = copied.error();
+    if (why.code == errc::refused || why.code == errc::usage) co_return copied;
     co_return error{errc::failed_undone, "could not copy this node afresh",
                     why.message + (why.detail.empty() ? "" : ": " + why.detail),
                     why.hint.empty() ? "Its PostgreSQL runs as before." : why.hint};

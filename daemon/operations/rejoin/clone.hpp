@@ -4,25 +4,25 @@
 
 #include <string>
 
-#include "commands/answers.hpp"
-#include "core/result.hpp"
-#include "net/rpc.hpp"
-#include "server/server_host.hpp"
+#include "api/rejoin.hpp"
+#include "server/server_copies.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class local_node;
-
-// The options of a copy, without its source. A member that is named overrides the clone command of
+// The options of a copy, without its source. A named member overrides the clone command of
 // repld.yaml. Errors: usage, configuration.
-[[nodiscard]] result<clone_wish> clone_wish_of(const local_node& here, const json& args);
-// Whether a standby may be copied instead of the primary: the copy is as old as its replay, and the
-// WAL after that must still be there.
-task<result<std::string>> conninfo_to_copy(local_node& here, std::string name);
-[[nodiscard]] json copy_report(const local_node& here);
-// Reported once a second, even if the copying itself reports nothing for hours.
-task<result<void>> copy_and_tell(local_node& here, clone_wish wish, net::progress_sink progress);
+[[nodiscard]] result<clone_wish> clone_options_of(const config::postgres_section& postgres,
+                                                  const api::copy_options& options);
+// The connection string of a member that may be copied. A copy of a standby is as old as its
+// replay, and the WAL after that must still exist.
+task<result<std::string>> conninfo_to_copy(const node_services& ctx, std::string name);
+void report_copy(const server_copies& copies, const net::progress_sink& progress);
+// Reports once a second, even if the copying itself reports nothing for hours.
+task<result<void>> copy_with_progress(server_copies& copies, clone_wish options,
+                                      net::progress_sink progress);
 // `standby clone`, before anything is done to the server. Errors: those of server_copies::make().
-task<result<void>> copy_member(local_node& here, json args, net::progress_sink progress);
+task<result<void>> copy_member(const node_services& ctx, server_copies& copies,
+                               api::copy_options options, net::progress_sink progress);
 
 }  // namespace repld

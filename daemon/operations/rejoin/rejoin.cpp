@@ -1,405 +1,444 @@
 #include "operations/rejoin/rejoin.hpp"
 
-#include <algorithm>
-#include <array>
+#include <spdlog/fmt/fmt.h>
+#include <sys/stat.h>
 
-#include "checks/server_facts.hpp"
-#include "core/units.hpp"
+#include <algorithm>
+#include <cerrno>
+
+#include "operations/join/joining.hpp"
 #include "operations/rejoin/clone.hpp"
-#include "operations/rejoin/rejoin_wait.hpp"
-#include "platform/boottime.hpp"
-#include "postgres/datadir/clone_place.hpp"
+#include "operations/rejoin/upstream.hpp"
+#include "platform/os_error.hpp"
+#include "postgres/clone/staging.hpp"
 #include "postgres/rewind/rewind.hpp"
 #include "postgres/rewind/rewind_run.hpp"
-#include "runtime/node_parts.hpp"
 #include "services/limits.hpp"
-#include "status/node_status.hpp"
 
 namespace repld {
 
-using rung = rejoin_outlook::rung;
-
 namespace {
 
-// One of the commands that bring this node back.
-struct way_back {
-    const char* command;  // as people type it
+using rejoin_method = rejoin_outlook::rung;
+using rejoin_reply = api::reply<api::rejoin_response>;
+
+// What distinguishes the three commands.
+struct rejoin_command {
+    const char* name;
     const char* verb;
-    rejoin_now wish;  // before --allow
+    rejoin_now order;  // before --allow
+    api::copy_options copy{};
+    bool force = false;
 };
-constexpr way_back by_rejoin{"node rejoin", "rejoin", {}};
-constexpr way_back by_clone{"standby clone", "clone", {std::nullopt, true}};
-constexpr way_back by_follow{"standby follow", "follow", {rejoin_policy::follow, false}};
 
 constexpr duration rejoin_report_interval = std::chrono::seconds(1);
 constexpr duration rejoin_disk_limit = std::chrono::seconds(2);
+constexpr duration data_directory_limit = std::chrono::seconds(10);
 constexpr duration count_limit = std::chrono::seconds(15);
-constexpr std::int64_t rejoin_seconds_max = 48 * 3600;
-// News of the cluster may still be on their way to this node.
+constexpr std::chrono::seconds rejoin_wait_max = std::chrono::hours(48);
+// For a transient state whose end no task of this node announces.
+constexpr duration transient_state_limit = std::chrono::seconds(5);
+constexpr duration outlook_interval = std::chrono::milliseconds(200);
+// News of the cluster may still be on its way to this node.
 constexpr duration halted_for = std::chrono::seconds(1);
+constexpr const char* no_rewind_reason = "neither wal_log_hints nor data checksums are on here";
 
-const char* word_of(rung r) {
-    switch (r) {
-        case rung::none: return "none";
-        case rung::start: return "start";
-        case rung::follow: return "follow";
-        case rung::rewind: return "rewind";
-        case rung::clone: return "clone";
-        case rung::refused: return "refused";
-    }
-    return "refused";
+bool replaces_data(rejoin_method method) {
+    return method == rejoin_method::rewind || method == rejoin_method::clone;
 }
 
-// Events of the core that say that this node did not come back.
-bool is_failure(const note& n) {
-    constexpr std::array names{"rejoin_failed", "rejoin_given_up", "follow_failed", "start_failed"};
-    return std::find(names.begin(), names.end(), n.name) != names.end();
-}
-std::string loss_text(const json& lost) {
-    if (!lost.is_object() || lost["bytes"].is_null())
-        return "how much of its own WAL is given up is not known yet";
-    std::string text =
-        "gives up " + std::to_string(lost["bytes"].get<std::uint64_t>()) + " bytes of its own WAL";
-    if (!lost["transactions"].is_null())
-        text +=
-            " with " + std::to_string(lost["transactions"].get<std::uint64_t>()) + " transactions";
-    return text;
-}
-
-// Half rewound: it is only rewound again, or cloned.
-task<bool> half_rewound(node_parts& here) {
-    const auto marked = std::make_shared<bool>(false);
-    std::function<result<void>()> look = [marked, state = here.config.paths.state] {
-        *marked = postgres::rewind_interrupted(state);
-        return result<void>();
-    };
-    const auto looked = co_await here.server->server().on_disk(std::move(look), rejoin_disk_limit);
-    co_return looked.has_value() && *marked;
-}
-
-// Whether the settings of the server allow pg_rewind, as far as they are known.
-task<std::string> why_not_rewind(node_parts& here) {
-    const bool half = co_await half_rewound(here);
-    if (half) co_return std::string();
-    const postgres::observation& seen = here.server->last();
-    if (!seen.in_recovery || seen.server_version == 0 || seen.wal_log_hints || seen.data_checksums)
-        co_return std::string();
-    co_return std::string("neither wal_log_hints nor data checksums are on here");
-}
-
-// The data that will be lost, as far as they can be counted beforehand.
-task<json> count_divergence(node_parts& here, rejoin_outlook found) {
-    json lost = {{"bytes", nullptr}, {"transactions", nullptr}};
-    if (!found.branch.end.valid() || !found.own.end.valid() || found.own.end < found.branch.end)
-        co_return lost;
-    lost["bytes"] = found.own.end.value - found.branch.end.value;
-    // Transactions can be counted only in WAL files of one timeline: the one that was left, or the
-    // next one.
-    const auto& ancestors = here.server->last().core.ancestors;
-    const bool same = found.own.timeline == found.branch.timeline;
-    const bool next = !ancestors.empty() && ancestors.back().timeline == found.branch.timeline;
-    const std::uint64_t segment = here.server->last().wal_segment_size;
-    if ((!same && !next) || segment == 0) co_return lost;
-    const wal_position from{found.own.timeline, found.branch.end};
-    const postgres::server_settings& s = here.server->server().settings();
-    const std::filesystem::path wal = s.data_directory / "pg_wal";
-    const auto counted =
-        co_await postgres::count_wal(s.bin_directory, wal, from, segment, count_limit);
-    if (counted && !counted->missing) lost["transactions"] = counted->commits;
-    co_return lost;
-}
-
-// The steps and the cost of this way of rejoining, for a person.
-task<json> describe_rejoin(node_parts& here, rejoin_outlook found, std::string source) {
-    json result = {
-        {"node", here.config.node.name},
-        {"rung", word_of(found.next)},
-        {"reason", found.reason},
-        {"leader", found.leader != 0 ? json(here.state()->find(found.leader)->name) : json()},
-        {"position", found.own.end.valid() ? json(to_string(found.own)) : json()},
-        {"left_at", found.branch.end.valid() ? json(to_string(found.branch)) : json()}};
-    json steps = json::array();
-    const std::string leader = here.quoted_name(found.leader);
-    std::function<repld::result<std::string>()> look = [data =
-                                                            here.config.postgres->data_directory] {
-        return repld::result<std::string>(postgres::clone_place(data).string());
-    };
-    const auto place = co_await here.server->server().read_disk(std::move(look), rejoin_disk_limit);
-    const std::string grown =
-        place ? *place : here.config.postgres->data_directory.string() + ".repld-clone";
-    const std::string copied =
-        "the data directory is copied from " + source + " to \"" + grown + "\"";
-    const std::string aside = "the old one is kept as \"" + grown.substr(0, grown.size() - 5) +
-                              "old-N\"; remove it when nobody needs it";
-    switch (found.next) {
-        case rung::none: steps.push_back("nothing has to be done"); break;
-        case rung::start:
-            steps.push_back(
-                "PostgreSQL is started as a standby; further steps follow where they are needed");
-            break;
-        case rung::follow:
-            steps.push_back("it is pointed at " + here.quoted_name(found.upstream) +
-                            " by a reload; nothing is lost");
-            break;
-        case rung::rewind: {
-            json lost = co_await count_divergence(here, found);
-            const std::string why_not = co_await why_not_rewind(here);
-            if (why_not.empty()) {
-                steps.push_back("PostgreSQL is stopped and rewound to the branch of " + leader);
-            } else {
-                result["rung"] = found.allowed == rejoin_policy::clone ? "clone" : "refused";
-                steps.push_back("it cannot be rewound: " + why_not);
-            }
-            if (found.allowed == rejoin_policy::clone) {
-                if (why_not.empty()) steps.push_back("if that fails:");
-                steps.push_back(copied + "; PostgreSQL is stopped when that is done");
-                steps.push_back(aside);
-            }
-            steps.push_back(loss_text(lost) + "; that WAL is kept in \"" +
-                            (here.config.paths.state / "divergent").string() + "\"");
-            result["lost"] = std::move(lost);
-            break;
-        }
-        case rung::clone:
-            steps.push_back(copied + ", while PostgreSQL of this node runs on");
-            steps.push_back("it is stopped only while the copy is put in its place");
-            steps.push_back(aside);
-            if (found.branch.end.valid()) {
-                json lost = co_await count_divergence(here, found);
-                steps.push_back(loss_text(lost));
-                result["lost"] = std::move(lost);
-            }
-            break;
-        case rung::refused: break;
-    }
-    result["steps"] = std::move(steps);
-    co_return result;
-}
-
-// "n2" streams from "n1" on timeline 3, 0 bytes behind.
-std::string verified_text(const node_parts& here) {
-    const postgres::observation& seen = here.server->last();
-    const std::uint64_t behind =
-        seen.wal_end > seen.replay ? seen.wal_end.value - seen.replay.value : 0;
-    return "\"" + here.config.node.name + "\" streams from " +
-           here.quoted_name(seen.core.upstream) + " on timeline " +
-           std::to_string(seen.received_timeline) + "; " +
-           (seen.replay_paused ? "replay is paused, with " : "") + std::to_string(behind) +
-           " bytes left to replay";
-}
-
-// Streaming, from the leader or as agreed from a standby, on the timeline that the members agreed
-// on.
-bool streams_as_it_should(const node_parts& here) {
-    const postgres::observation& seen = here.server->last();
-    return here.server->doing().empty() && seen.core.streaming && here.leader() != 0 &&
-           (seen.core.upstream == here.leader() ||
-            seen.core.upstream == here.core.core().view().upstream) &&
-           seen.received_timeline == here.state()->last_timeline();
-}
-
-task<json> rejoin_failed(node_parts& here, std::string text) {
-    const bool half = co_await half_rewound(here);
-    error why{half ? errc::needs_person : errc::failed_undone, "could not bring this node back",
-              text + ".",
-              half ? "The data directory is half rewound: \"replctl node rejoin --allow clone\" "
-                     "copies it afresh."
-                   : "repld retries as far as the setting \"rejoin\" allows. If the cause is "
-                     "permanent, run \"replctl standby clone\"."};
-    co_return refuse(why);
-}
-
-json rejoin_report(const node_parts& here) {
-    const std::string doing = here.server->doing();
-    if (!doing.empty() && here.server->copies().under_way()) return copy_report(here);
-    return {
-        {"step", doing.empty() ? "waiting" : doing},
-        {"text", doing.empty() ? "waits until it streams from " + here.quoted_name(here.leader())
-                               : "its PostgreSQL"}};
-}
-
-error why_refused(const way_back& way, const rejoin_outlook& found) {
-    std::string hint = "See \"replctl cluster explain\".";
-    if (found.branch.end.valid() && way.wish.allow == rejoin_policy::follow)
-        hint = "\"replctl node rejoin --allow rewind --dry-run\" shows the cost.";
-    else if (found.branch.end.valid())
-        hint = "For this one time: --allow rewind, or --allow clone.";
-    return {errc::refused, std::string("cannot ") + way.verb + " now",
-            "The reason: " + found.reason + ".", hint};
+// Whether the core would refuse the order even if a clone were allowed, so that no setting is the
+// reason.
+bool is_refused_anyway(const cluster_service& cluster, rejoin_now order) {
+    order.allow = rejoin_policy::clone;
+    return cluster.core().outlook(order).next == rejoin_method::refused;
 }
 
 // The setting `rejoin` forbids the next step, so the node takes none by itself.
-bool needs_permission(const node_parts& here) {
-    rejoin_now by_itself;
-    rejoin_now permitted;
-    permitted.allow = rejoin_policy::clone;
-    const node& core = here.core.core();
-    return core.outlook(by_itself).next == rung::refused &&
-           core.outlook(permitted).next != rung::refused;
+bool needs_permission(const cluster_service& cluster) {
+    return cluster.core().outlook({}).next == rejoin_method::refused &&
+           !is_refused_anyway(cluster, {});
+}
+
+// The core's answer to the order, once a transient state is over: a task on the server (for at most
+// `limit`), an election, a server that is starting or stopping.
+task<rejoin_outlook> await_outlook(const node_services& ctx, rejoin_now order, duration limit,
+                                   const request_context& call) {
+    const boot_time deadline = platform::boot_now() + limit;
+    boot_time idle_since = platform::boot_now();
+    asio::steady_timer pause(ctx.host.loop);
+    for (;;) {
+        co_await ctx.server->observe();
+        const rejoin_outlook found = ctx.cluster.core().outlook(order);
+        const boot_time now = platform::boot_now();
+        if (ctx.server->busy()) idle_since = now;
+        const bool may_pass = ctx.cluster.is_member() && !ctx.cluster.leads() &&
+                              !ctx.host.stopped() && is_refused_anyway(ctx.cluster, order);
+        if (!may_pass || now >= deadline || now - idle_since >= transient_state_limit)
+            co_return found;
+        call.report("waiting", found.reason);
+        pause.expires_after(outlook_interval);
+        co_await pause.async_wait(as_result);
+    }
+}
+
+// Creates the data directory for a clone if it is missing. True: it is still missing, because this
+// is a dry run. Errors: refused (it is missing and no clone was requested, or its parent is missing
+// too, as when a volume is not mounted), io, timed_out.
+task<result<bool>> prepare_data_directory(const node_services& ctx, bool clone, bool dry_run) {
+    // A clone that is being put in place renames the directory, and any task holds the disk thread.
+    if (ctx.cluster.leads() || ctx.server->busy()) co_return false;
+    std::function<result<bool>()> prepare = [data =
+                                                 ctx.server->instance().settings().data_directory,
+                                             clone, dry_run]() -> result<bool> {
+        std::error_code failed;
+        if (std::filesystem::exists(data, failed) || failed) return false;
+        const auto missing = fmt::format("data directory \"{}\" does not exist", data.string());
+        if (!std::filesystem::exists((data / "").parent_path().parent_path(), failed))
+            return error{
+                errc::refused, missing, "Its parent directory does not exist either.",
+                "Mount its volume, or create the parent directory for the user that runs repld."};
+        if (!clone)
+            return error{errc::refused, missing, "",
+                         "Run \"replctl standby clone\" to copy the primary."};
+        if (dry_run) return true;
+        if (::mkdir(data.c_str(), S_IRWXU) == 0) return false;
+        const int cause = errno;
+        return platform::os_error(fmt::format("could not create directory \"{}\"", data.string()),
+                                  cause);
+    };
+    co_return co_await ctx.server->instance().read_disk(std::move(prepare), data_directory_limit);
+}
+
+// Such data can only be rewound again, or cloned.
+task<bool> is_half_rewound(const node_services& ctx) {
+    const auto marked = std::make_shared<bool>(false);
+    std::function<result<void>()> check = [marked, state = ctx.host.config.paths.state] {
+        *marked = postgres::rewind_interrupted(state);
+        return result<void>();
+    };
+    const auto checked =
+        co_await ctx.server->instance().on_disk(std::move(check), rejoin_disk_limit);
+    co_return checked.has_value() && *marked;
+}
+
+task<api::lost_wal> count_lost_wal(server_service& server, rejoin_outlook found) {
+    api::lost_wal lost;
+    if (!found.branch.end.valid() || !found.own.end.valid() || found.own.end < found.branch.end)
+        co_return lost;
+    lost.bytes = found.own.end.value - found.branch.end.value;
+    // Transactions can be counted only in WAL files of one timeline: the one that was left, or the
+    // next one.
+    const auto& ancestors = server.last().core.ancestors;
+    const bool same = found.own.timeline == found.branch.timeline;
+    const bool next = !ancestors.empty() && ancestors.back().timeline == found.branch.timeline;
+    const std::uint64_t segment = server.last().wal_segment_size;
+    if ((!same && !next) || segment == 0) co_return lost;
+    const wal_position from{found.own.timeline, found.branch.end};
+    const postgres::server_settings& s = server.instance().settings();
+    const std::filesystem::path wal = s.data_directory / "pg_wal";
+    const auto counted =
+        co_await postgres::count_wal(s.bin_directory, wal, from, segment, count_limit);
+    if (counted && !counted->missing) lost.transactions = counted->commits;
+    co_return lost;
+}
+
+std::string loss_text(const api::lost_wal& lost) {
+    if (!lost.bytes) return "how much of its own WAL is given up is not known yet";
+    return fmt::format(
+        "gives up {} bytes of its own WAL{}", *lost.bytes,
+        lost.transactions ? fmt::format(" with {} transactions", *lost.transactions) : "");
+}
+
+// The steps and the cost of a rejoin. The method is `refused` if the server cannot be rewound and
+// may not be cloned.
+task<api::rejoin_response> describe_rejoin(const node_services& ctx, rejoin_outlook found,
+                                           std::string source) {
+    api::rejoin_response response{
+        .node = ctx.host.config.node.name, .method = found.next, .reason = found.reason};
+    if (found.leader != 0) response.leader = ctx.cluster.find(found.leader)->name;
+    if (found.own.end.valid()) response.position = to_string(found.own);
+    if (found.branch.end.valid()) response.left_at = to_string(found.branch);
+    const std::filesystem::path data = ctx.host.config.postgres->data_directory;
+    std::function<result<std::string>()> locate = [data]() -> result<std::string> {
+        return postgres::clone_place(data).string();
+    };
+    const auto located =
+        co_await ctx.server->instance().read_disk(std::move(locate), rejoin_disk_limit);
+    const std::string staging = located.value_or(data.string() + ".repld-clone");
+    const auto copied =
+        fmt::format("the data directory is copied from {} to \"{}\"", source, staging);
+    const auto aside =
+        fmt::format("the old one is kept as \"{}old-N\"; remove it when nobody needs it",
+                    staging.substr(0, staging.size() - std::string_view("clone").size()));
+    std::vector<std::string>& steps = response.steps.emplace();
+    switch (found.next) {
+        case rejoin_method::none: steps.emplace_back("nothing has to be done"); break;
+        case rejoin_method::start:
+            steps.emplace_back(
+                "PostgreSQL is started as a standby; further steps follow where they are needed");
+            break;
+        case rejoin_method::follow:
+            steps.push_back(fmt::format("it is pointed at {} by a reload; nothing is lost",
+                                        ctx.cluster.quoted_name(found.upstream)));
+            break;
+        case rejoin_method::rewind: {
+            response.lost = co_await count_lost_wal(*ctx.server, found);
+            const bool resumes = co_await is_half_rewound(ctx);
+            const bool may_clone = found.allowed == rejoin_policy::clone;
+            if (resumes || postgres::settings_allow_rewind(ctx.server->last())) {
+                steps.push_back("PostgreSQL is stopped and rewound to the branch of " +
+                                ctx.cluster.quoted_name(found.leader));
+                if (may_clone) steps.emplace_back("if that fails:");
+            } else {
+                response.method = may_clone ? rejoin_method::clone : rejoin_method::refused;
+                steps.push_back(fmt::format("it cannot be rewound: {}", no_rewind_reason));
+            }
+            if (may_clone) {
+                steps.push_back(copied + "; PostgreSQL is stopped when that is done");
+                steps.push_back(aside);
+            }
+            steps.push_back(fmt::format("{}; that WAL is kept in \"{}\"", loss_text(*response.lost),
+                                        (ctx.host.config.paths.state / "divergent").string()));
+            break;
+        }
+        case rejoin_method::clone:
+            steps.push_back(copied + ", while PostgreSQL of this node runs on");
+            steps.emplace_back("it is stopped only while the copy is put in its place");
+            steps.push_back(aside);
+            if (found.branch.end.valid()) {
+                response.lost = co_await count_lost_wal(*ctx.server, found);
+                steps.push_back(loss_text(*response.lost));
+            }
+            break;
+        case rejoin_method::refused: break;
+    }
+    co_return response;
+}
+
+std::string streaming_text(const node_services& ctx) {
+    const postgres::observation& seen = ctx.server->last();
+    return fmt::format("\"{}\" streams from {} on timeline {}; {}{} bytes left to replay",
+                       ctx.host.config.node.name, ctx.cluster.quoted_name(seen.core.upstream),
+                       seen.received_timeline, seen.replay_paused ? "replay is paused, with " : "",
+                       seen.wal_end > seen.replay ? seen.wal_end.value - seen.replay.value : 0);
+}
+
+// It streams from the leader or its chosen upstream, on the agreed timeline.
+bool streams_as_agreed(const node_services& ctx) {
+    const postgres::observation& seen = ctx.server->last();
+    const node_view view = ctx.cluster.view();
+    return !ctx.server->busy() && seen.core.streaming && view.leader != 0 &&
+           (seen.core.upstream == view.leader || seen.core.upstream == view.upstream) &&
+           seen.received_timeline == ctx.cluster.state()->last_timeline();
+}
+
+// The text of the first event with one of these names since that time.
+std::optional<std::string> find_event(const event_history& history, boot_time since,
+                                      std::initializer_list<std::string_view> names) {
+    for (const event_history::entry& one : history.decisions())
+        if (one.at >= since && std::ranges::find(names, one.what.name) != names.end())
+            return one.what.text;
+    return std::nullopt;
+}
+
+task<error> rejoin_failure(const node_services& ctx, std::string cause) {
+    const bool half = co_await is_half_rewound(ctx);
+    co_return error{half ? errc::needs_person : errc::failed_undone,
+                    "could not bring this node back", cause + ".",
+                    half ? "The data directory is half rewound: \"replctl node rejoin --allow "
+                           "clone\" copies it afresh."
+                         : "repld retries as far as the setting \"rejoin\" allows. If the cause is "
+                           "permanent, run \"replctl standby clone\"."};
+}
+
+void report_rejoin(const rejoin_context& ctx, const request_context& call) {
+    if (!ctx.server->busy())
+        call.report("waiting",
+                    "waits until it streams from " + ctx.cluster.quoted_name(ctx.cluster.leader()));
+    else if (ctx.copies->under_way())
+        report_copy(*ctx.copies, call.progress);
+    else
+        call.report(ctx.server->doing(), "its PostgreSQL");
+}
+
+error rejoin_refusal(const rejoin_command& command, const rejoin_outlook& found) {
+    const char* hint = "See \"replctl cluster explain\".";
+    if (found.branch.end.valid() && command.order.allow == rejoin_policy::follow)
+        hint = "\"replctl node rejoin --allow rewind --dry-run\" shows the cost.";
+    else if (found.branch.end.valid())
+        hint = "For this one time: --allow rewind, or --allow clone.";
+    return {errc::refused, fmt::format("cannot {} now", command.verb),
+            fmt::format("The reason: {}.", found.reason), hint};
 }
 
 // `patience` counts while nothing is done to the server: a copy takes as long as it takes.
-task<json> watch_rejoin(node_parts& here, json result, way_back way, rejoin_now wish,
-                        duration patience, net::progress_sink progress) {
-    co_await await_outlook(here, wish, patience, progress);
+task<rejoin_reply> execute_rejoin(const rejoin_context& ctx, api::rejoin_response response,
+                                  const rejoin_command& command, rejoin_now order,
+                                  duration patience, const request_context& call) {
+    cluster_service& cluster = ctx.cluster;
+    co_await await_outlook(ctx, order, patience, call);
     boot_time begun = platform::boot_now();
-    const auto ordered = co_await here.core.request(wish, commit_limit);
-    if (!ordered && wish.afresh) co_await here.server->copies().drop();
-    if (!ordered) co_return refuse(ordered.error());
+    const auto ordered = co_await cluster.request(order, commit_limit);
+    if (!ordered && order.afresh) co_await ctx.copies->drop();
+    if (!ordered) co_return ordered.error();
     boot_time deadline = begun + patience;
-    boot_time told_at{};
+    boot_time reported_at{};
     boot_time moved_at = begun;
-    bool rejoins = result["rung"] == "rewind" || result["rung"] == "clone";
     for (;;) {
         const boot_time now = platform::boot_now();
-        if (!here.server->doing().empty()) deadline = now + patience;
+        if (ctx.server->busy()) deadline = now + patience;
         const auto failed =
-            std::find_if(here.notes.decisions().begin(), here.notes.decisions().end(),
-                         [begun](const event_history::entry& told) {
-                             return told.at >= begun && is_failure(told.what);
-                         });
-        // Streaming that was seen before the task began is not its result.
-        const auto done =
-            std::find_if(here.notes.decisions().begin(), here.notes.decisions().end(),
-                         [begun](const event_history::entry& told) {
-                             return told.at >= begun && told.what.name == "node_rejoin";
-                         });
-        if (done != here.notes.decisions().end()) result["done"] = done->what.text;
-        if (failed != here.notes.decisions().end()) {
-            const std::string text = failed->what.text;
-            if (wish.afresh) co_await here.server->copies().drop_outdated();
-            co_return co_await rejoin_failed(here, text);
+            find_event(ctx.events.history, begun,
+                       {"rejoin_failed", "rejoin_given_up", "follow_failed", "start_failed"});
+        if (failed) {
+            if (order.afresh) co_await ctx.copies->drop_outdated();
+            co_return co_await rejoin_failure(ctx, *failed);
         }
-        if (streams_as_it_should(here) && (!rejoins || done != here.notes.decisions().end())) break;
+        // Streaming that was seen before the task began is not its result.
+        const auto done = find_event(ctx.events.history, begun, {"node_rejoin"});
+        if (done) response.done = done;
+        if (streams_as_agreed(ctx) && (done || !replaces_data(response.method))) break;
         // Only a server that runs shows where its WAL ends, and that it cannot just follow.
-        if (wish.afresh || !here.server->doing().empty() || !needs_permission(here)) moved_at = now;
+        if (order.afresh || ctx.server->busy() || !needs_permission(cluster)) moved_at = now;
         if (now - moved_at >= halted_for) {
-            const rejoin_outlook found = here.core.core().outlook(wish);
-            if (found.next == rung::refused) co_return refuse(why_refused(way, found));
-            begun = now;
-            const auto more = co_await here.core.request(wish, commit_limit);
-            if (!more) co_return refuse(more.error());
-            result["rung"] = word_of(found.next);
-            rejoins = found.next == rung::rewind || found.next == rung::clone;
-            moved_at = now;
+            const rejoin_outlook found = cluster.core().outlook(order);
+            if (found.next == rejoin_method::refused) co_return rejoin_refusal(command, found);
+            begun = moved_at = now;
+            const auto more = co_await cluster.request(order, commit_limit);
+            if (!more) co_return more.error();
+            response.method = found.next;
         }
         if (now >= deadline)
-            co_return refuse(
-                {errc::timed_out, "this node does not stream yet; it goes on",
-                 here.server->doing().empty() ? own_status(here).reason : here.server->doing(),
-                 "See \"replctl cluster show\"."});
-        if (progress && now - told_at >= rejoin_report_interval) {
-            told_at = now;
-            progress(rejoin_report(here));
+            co_return error{
+                errc::timed_out, "this node does not stream yet; it goes on",
+                ctx.server->busy() ? ctx.server->doing() : ctx.peers.own_status().reason,
+                "See \"replctl cluster show\"."};
+        if (now - reported_at >= rejoin_report_interval) {
+            reported_at = now;
+            report_rejoin(ctx, call);
         }
-        co_await here.changes.next(deadline);
+        co_await cluster.changes.next(deadline);
     }
-    result["text"] = verified_text(here);
-    result["steps"] = result.contains("done") ? json::array({result["done"]}) : json::array();
-    co_return answer(std::move(result));
+    response.text = streaming_text(ctx);
+    response.steps.emplace();
+    if (response.done) response.steps->push_back(*response.done);
+    co_return response;
+}
+
+// What a clone is copied from, for the list of steps.
+result<std::string> describe_source(const node_services& ctx, const rejoin_command& command,
+                                    node_id leader) {
+    if (!command.order.afresh) return ctx.cluster.quoted_name(leader);
+    if (!command.force)
+        if (const auto why = commits_would_wait(ctx.cluster, ctx.peers)) return *why;
+    const auto clone = clone_options_of(*ctx.host.config.postgres, command.copy);
+    if (!clone) return clone.error();
+    if (!command.copy.from.empty()) return fmt::format("\"{}\"", command.copy.from);
+    if (!clone->command.empty()) return std::string("a backup, by the clone command,");
+    return ctx.cluster.quoted_name(leader);
+}
+
+task<rejoin_reply> run_rejoin(const rejoin_context& ctx, rejoin_command command,
+                              const api::rejoin_options& request, const request_context& call) {
+    const std::chrono::seconds wait = request.wait.value_or(api::wait_default);
+    if (wait.count() < 1 || wait > rejoin_wait_max)
+        co_return error{errc::usage, "--wait lies between 1s and 2d"};
+    if (ctx.server == nullptr)
+        co_return error{errc::refused, "this node is a witness", "",
+                        "A witness has no PostgreSQL that could rejoin."};
+    if (ctx.joining.under_way())
+        co_return error{errc::refused, "this node is joining", ctx.joining.step()};
+    rejoin_now order = command.order;
+    if (request.allow == "rewind") order.allow = rejoin_policy::rewind;
+    if (request.allow == "clone") order.allow = rejoin_policy::clone;
+    if (!request.allow.empty() && !order.allow)
+        co_return error{errc::usage, fmt::format("--allow is \"rewind\" or \"clone\", not \"{}\"",
+                                                 request.allow)};
+    const auto missing = co_await prepare_data_directory(ctx, order.afresh, request.dry_run);
+    if (!missing) co_return missing.error();
+    rejoin_outlook found = ctx.cluster.core().outlook(order);
+    if (!*missing) found = co_await await_outlook(ctx, order, wait, call);
+    if (*missing && found.leader != 0) {
+        found.next = rejoin_method::clone;
+        found.reason = "its data directory does not exist";
+    }
+    if (found.next == rejoin_method::refused) co_return rejoin_refusal(command, found);
+    const auto source = describe_source(ctx, command, found.leader);
+    if (!source) co_return source.error();
+    api::rejoin_response response = co_await describe_rejoin(ctx, found, *source);
+    response.dry_run = request.dry_run;
+    if (response.method == rejoin_method::refused)
+        co_return error{errc::refused, "this node cannot be rewound",
+                        fmt::format("{}.", no_rewind_reason), "For this one time: --allow clone."};
+    const bool in_order = found.next == rejoin_method::none && streams_as_agreed(ctx);
+    if (in_order) response.steps.reset();
+    if (in_order || request.dry_run) {
+        const char* method =
+            wire_names(response.method).at(static_cast<std::size_t>(response.method));
+        response.text = found.next == rejoin_method::none
+                            ? streaming_text(ctx)
+                            : fmt::format("would {}: {}", method, found.reason);
+        co_return response;
+    }
+    ctx.events.record({severity::notice,
+                       "",
+                       fmt::format("{} asks for \"{}\" of this node", call.by, command.name),
+                       {}});
+    if (order.afresh) {
+        const auto copied = co_await copy_member(ctx, *ctx.copies, command.copy, call.progress);
+        if (!copied) co_return copied.error();
+    }
+    co_return co_await execute_rejoin(ctx, std::move(response), command, order, wait, call);
+}
+
+task<rejoin_reply> rejoin_node(const rejoin_context& ctx, const api::rejoin_request& request,
+                               const request_context& call) {
+    return run_rejoin(ctx, {api::rejoin_request::command.name, "rejoin", {}}, request, call);
+}
+
+// Without an upstream: the next step that loses nothing.
+task<rejoin_reply> follow_primary(const rejoin_context& ctx, const api::follow_request& request,
+                                  const request_context& call) {
+    if (request.upstream) return follow_chosen_upstream(ctx, request, call);
+    const rejoin_now order{rejoin_policy::follow, false};
+    return run_rejoin(ctx, {api::follow_request::command.name, "follow", order}, request, call);
 }
 
 }  // namespace
 
-std::optional<error> commits_would_wait(const local_node& here) {
-    const cluster_state& s = *here.state();
-    if (!s.sync || !s.sync->members.contains(here.config.node.id) || s.settings.synchronous == 0)
+task<rejoin_reply> clone_standby(const rejoin_context& ctx, const api::clone_request& request,
+                                 const request_context& call) {
+    const rejoin_now order{std::nullopt, true};
+    return run_rejoin(
+        ctx, {api::clone_request::command.name, "clone", order, request.copy, request.force},
+        request, call);
+}
+
+std::optional<error> commits_would_wait(const cluster_service& cluster, const peer_service& peers) {
+    const cluster_state& s = *cluster.state();
+    if (!s.sync || !s.sync->members.contains(cluster.id()) || s.settings.synchronous == 0)
         return std::nullopt;
     unsigned others = 0;
     for (const node_id id : s.sync->members) {
-        const node_status* seen = here.board.find(id);
-        if (id != here.config.node.id && id != here.leader() && seen != nullptr && seen->streaming)
+        const node_status* seen = peers.status(id);
+        if (id != cluster.id() && id != cluster.leader() && seen != nullptr && seen->streaming)
             ++others;
     }
     if (others >= s.settings.synchronous) return std::nullopt;
-    return error{errc::refused, "cannot clone this node now",
-                 "Commits wait for " + std::to_string(s.settings.synchronous) +
-                     " synchronous standby(s), and without this one only " +
-                     std::to_string(others) + " would be left.",
-                 "Use --force where that is meant, or lower \"synchronous\" first."};
+    return error{
+        errc::refused, "cannot clone this node now",
+        fmt::format("Commits wait for {} synchronous standby(s), and without this one only "
+                    "{} would be left.",
+                    s.settings.synchronous, others),
+        "Use --force where that is meant, or lower \"synchronous\" first."};
 }
 
-namespace {
-
-task<json> bring_back(node_parts& here, command_call call, way_back way) {
-    const bool dry_run = call.args.value("dry_run", false);
-    const auto allow = call.args.value("allow", std::string());
-    const auto wait = call.args.value("wait_seconds", wait_seconds_default);
-    if (wait < 1 || wait > rejoin_seconds_max)
-        co_return refuse({errc::usage, "--wait lies between 1s and 2d"});
-    if (!here.server)
-        co_return refuse({errc::refused, "this node is a witness", "",
-                          "A witness has no PostgreSQL that could rejoin."});
-    if (here.joining.under_way())
-        co_return refuse({errc::refused, "this node is joining", here.joining.step()});
-    rejoin_now wish = way.wish;
-    if (allow == "rewind") wish.allow = rejoin_policy::rewind;
-    if (allow == "clone") wish.allow = rejoin_policy::clone;
-    if (!allow.empty() && !wish.allow)
-        co_return refuse(
-            {errc::usage, "--allow is \"rewind\" or \"clone\", not \"" + allow + "\""});
-    const auto missing = co_await prepare_data_directory(here, wish, dry_run);
-    if (!missing) co_return refuse(missing.error());
-    rejoin_outlook found = here.core.core().outlook(wish);
-    if (!*missing)
-        found = co_await await_outlook(here, wish, std::chrono::seconds(wait), call.progress);
-    if (*missing && found.leader != 0) {
-        found.next = rung::clone;
-        found.reason = "its data directory does not exist";
-    }
-    if (found.next == rung::refused) co_return refuse(why_refused(way, found));
-    if (wish.afresh && !call.args.value("force", false))
-        if (const auto why = commits_would_wait(here)) co_return refuse(*why);
-    std::string source = here.quoted_name(found.leader);
-    if (wish.afresh) {
-        const auto how = clone_wish_of(here, call.args);
-        if (!how) co_return refuse(how.error());
-        if (!how->command.empty()) source = "a backup, by the clone command,";
-        if (const auto from = call.args.value("from", std::string()); !from.empty())
-            source = "\"" + from + "\"";
-    }
-    json result = co_await describe_rejoin(here, found, std::move(source));
-    result["dry_run"] = dry_run;
-    if (result["rung"] == "refused") {
-        const std::string reason = co_await why_not_rewind(here);
-        error why{errc::refused, "this node cannot be rewound", reason + ".",
-                  "For this one time: --allow clone."};
-        co_return refuse(why);
-    }
-    const bool in_order = found.next == rung::none && streams_as_it_should(here);
-    if (in_order || dry_run) {
-        result["text"] =
-            found.next == rung::none
-                ? verified_text(here)
-                : std::string("would ") + result["rung"].get<std::string>() + ": " + found.reason;
-        if (in_order) result.erase("steps");
-        co_return answer(std::move(result));
-    }
-    here.tell(
-        {severity::notice,
-         "",
-         call.args.value("by", std::string()) + " asks for \"" + way.command + "\" of this node",
-         {}});
-    if (wish.afresh) {
-        const auto copied = co_await copy_member(here, std::move(call.args), call.progress);
-        if (!copied) co_return refuse(copied.error());
-    }
-    co_return co_await watch_rejoin(here, std::move(result), way, wish, std::chrono::seconds(wait),
-                                    std::move(call.progress));
-}
-
-}  // namespace
-
-task<json> api_rejoin(node_parts& here, command_call call) {
-    return bring_back(here, std::move(call), by_rejoin);
-}
-
-task<json> api_clone(node_parts& here, command_call call) {
-    return bring_back(here, std::move(call), by_clone);
-}
-
-task<json> follow_by_hand(node_parts& here, command_call call) {
-    return bring_back(here, std::move(call), by_follow);
+void add_rejoin_commands(command_table& table, const rejoin_context& ctx) {
+    table.add<api::rejoin_request>(rejoin_node, ctx);
+    table.add<api::clone_request>(clone_standby, ctx);
+    table.add<api::follow_request>(follow_primary, ctx);
+    table.add<api::upstream_request>(record_upstream, std::ref(ctx.cluster), std::ref(ctx.events));
 }
 
 }  // namespace repld

@@ -1,19 +1,31 @@
-// This node brought back under the primary by hand, and the consequences of a stop of its server.
+// `node rejoin`, `standby clone` and `standby follow`.
 #pragma once
 
 #include <optional>
 
+#include "api/rejoin.hpp"
 #include "commands/table.hpp"
-#include "core/result.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class local_node;
+class join_state;
+class server_copies;
 
-// Commits that wait for this node would wait until it is back.
-[[nodiscard]] std::optional<error> commits_would_wait(const local_node& here);
+struct rejoin_context : node_services {
+    server_copies* copies;  // null on a witness
+    const join_state& joining;
+};
 
-// `standby follow` without an upstream that is named: the next step that loses nothing.
-[[nodiscard]] task<json> follow_by_hand(node_parts& here, command_call call);
+void add_rejoin_commands(command_table& table, const rejoin_context& ctx);
+
+// The arguments must outlive the task.
+task<api::reply<api::rejoin_response>> clone_standby(const rejoin_context& ctx,
+                                                     const api::clone_request& request,
+                                                     const request_context& call);
+
+// Why synchronous commits would wait while this node's server is down.
+[[nodiscard]] std::optional<error> commits_would_wait(const cluster_service& cluster,
+                                                      const peer_service& peers);
 
 }  // namespace repld

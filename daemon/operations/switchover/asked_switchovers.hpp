@@ -1,6 +1,6 @@
-// Switchovers that people have asked this node for, which leads, until the core has begun or
-// refused them. Before that the command waits for their target, and makes the checks; the core
-// knows nothing of them. `cluster abort` means them, too.
+// Switchovers that were requested from this leader and that the core has not begun or refused yet.
+// Until then the command waits for the target and makes the checks, and the core knows nothing of
+// them. `cluster abort` cancels them too.
 #pragma once
 
 #include <memory>
@@ -20,6 +20,8 @@ struct asked_switchover : waiting_switchover {
     };
     stage at = stage::waits;
     std::string aborted_by{};
+
+    [[nodiscard]] bool is_aborted() const { return at == stage::aborted; }
 };
 
 class asked_switchovers {

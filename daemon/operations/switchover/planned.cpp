@@ -1,9 +1,8 @@
 #include "operations/switchover/planned.hpp"
 
-#include "async/spawn.hpp"
-#include "operations/switchover/planned_moment.hpp"
-#include "platform/boottime.hpp"
-#include "runtime/local_node.hpp"
+#include <spdlog/fmt/fmt.h>
+
+#include "api/status.hpp"
 #include "schema/rows.hpp"
 #include "services/limits.hpp"
 
@@ -13,79 +12,103 @@ namespace {
 
 constexpr duration planned_interval = std::chrono::seconds(1);
 
-// Message, detail and hint of a refusal, as one line for the table of events.
-std::string reason_of(const json& reply) {
-    const json none = json::object();
-    const json& result = reply.contains("result") ? reply["result"] : none;
-    const json& why = reply.contains("error")      ? reply["error"]
-                      : result.contains("refused") ? result["refused"]
-                                                   : none;
-    std::string text = why.value("message", std::string("it was refused"));
-    if (const auto detail = why.value("detail", std::string()); !detail.empty())
-        text += ": " + detail;
-    return text;
+// Exact to the second.
+std::string time_text(duration since_1970) {
+    return schema::wall_clock_text(since_1970).substr(0, 19) + "Z";
+}
+
+std::string refusal_text(const api::reply<api::switchover_response>& reply) {
+    const api::refusal why = reply ? reply->refused.value_or(api::refusal{"it was refused"})
+                                   : api::refusal{reply.error().message, reply.error().detail};
+    return why.detail.empty() ? why.message : fmt::format("{}: {}", why.message, why.detail);
+}
+
+// Begins the switchover. Returns why the plan has to be dropped; empty: it does not.
+task<std::string> begin_if_due(const node_services& ctx, planned_switchover plan) {
+    const cluster_service& cluster = ctx.cluster;
+    const auto moment = judge_planned(plan, cluster.id(), platform::realtime_since_epoch());
+    if (moment == planned_moment::waits) co_return std::string();
+    const std::string what = fmt::format("the switchover to {} that {} planned for {}",
+                                         cluster.quoted_name(plan.to), plan.by, time_text(plan.at));
+    if (moment == planned_moment::missed)
+        co_return what + " was dropped: nobody could begin it within five minutes of its time";
+    if (moment == planned_moment::not_ours && plan.to == cluster.id())
+        co_return what + " was dropped: it is the primary already";
+    if (moment == planned_moment::not_ours)
+        co_return fmt::format("{} was dropped: {} is the primary now", what,
+                              cluster.quoted_name(cluster.id()));
+    const member* target = cluster.find(plan.to);
+    if (target == nullptr) co_return what + " was dropped: it is no member any more";
+    ctx.events.log.info("begins " + what);
+    const api::switchover_request request{
+        .to = target->name,
+        .force = plan.force,
+        .stop_limit = std::chrono::duration_cast<std::chrono::seconds>(plan.stop_limit),
+        .by = plan.by,
+        .planned = plan.id};
+    // On the leader it ends when the switchover does, by a limit of its own.
+    const auto reply = co_await ctx.peers.call_leader(request, peer_service::forward_limit);
+    // A switchover that has begun is not planned any more. Its own events say how it ends.
+    const auto& left = cluster.state()->planned;
+    if (!cluster.leads() || !left || left->id != plan.id) co_return std::string();
+    co_return fmt::format("{} was refused: {}", what, refusal_text(reply));
 }
 
 }  // namespace
 
-planned_watch::planned_watch(local_node& here) : here_(here), timer_(here.loop) {}
-
-std::string hour_text(duration since_1970) {
-    return schema::wall_clock_text(since_1970).substr(0, 19) + "Z";
+task<result<api::switchover_response>> schedule_switchover(const node_services& ctx, node_id to,
+                                                           api::switchover_request request,
+                                                           api::switchover_response response) {
+    constexpr std::chrono::seconds none{0};
+    cluster_service& cluster = ctx.cluster;
+    const std::string own = cluster.quoted_name(cluster.id());
+    const duration now = platform::realtime_since_epoch();
+    const duration at = request.in > none ? now + *request.in : request.at.value_or(none);
+    if (at <= now)
+        co_return error{errc::usage, "the time of a planned switchover has passed",
+                        fmt::format("It is {} on {}, which would begin it.", time_text(now), own)};
+    if (at > now + planned_ahead_max)
+        co_return error{errc::usage, "a switchover can be planned for the next 31 days"};
+    if (!request.dry_run) {
+        plan_switchover order;
+        order.plan.to = to;
+        order.plan.at = at;
+        order.plan.stop_limit = request.stop_limit.value_or(none);
+        order.plan.force = request.force;
+        order.plan.by = request.by;
+        const auto stored = co_await cluster.request(std::move(order), commit_limit);
+        if (!stored) co_return stored.error();
+        response.operation = api::encode(api::describe_switchover(*cluster.state()));
+        ctx.events.record({severity::notice,
+                           "switchover_planned",
+                           fmt::format("a switchover to {} is planned for {} by {}",
+                                       cluster.quoted_name(to), time_text(at), request.by),
+                           {}});
+    }
+    response.at = std::chrono::duration_cast<std::chrono::seconds>(at);
+    response.text =
+        fmt::format("{} the switchover from {} to {}", request.dry_run ? "would plan" : "planned",
+                    own, cluster.quoted_name(to));
+    co_return response;
 }
 
-task<void> planned_watch::run() {
-    while (!here_.stopped) {
-        co_await here_.beat.next(timer_, planned_interval);
+task<void> watch_planned_switchovers(node_services ctx) {
+    asio::steady_timer timer(ctx.host.loop);
+    while (!ctx.host.stopped()) {
+        co_await ctx.host.beat.next(timer, planned_interval);
         // The creator of a cluster leads before anything is agreed on.
-        if (here_.stopped || here_.leaving || !here_.leads() ||
-            !here_.core.core().view().writable || here_.state() == nullptr ||
-            !here_.state()->planned)
+        if (ctx.host.stopped() || ctx.host.leaving() || !ctx.cluster.leads() ||
+            !ctx.cluster.view().writable || ctx.cluster.state() == nullptr ||
+            !ctx.cluster.state()->planned)
             continue;
-        const planned_switchover plan = *here_.state()->planned;
-        co_await look_at(plan);
+        const planned_switchover plan = *ctx.cluster.state()->planned;
+        std::string why = co_await begin_if_due(ctx, plan);
+        if (why.empty()) continue;
+        // Reported only when it is certain that no node will begin it.
+        const forget_planned order{plan.id};
+        const auto gone = co_await ctx.cluster.request(order, commit_limit);
+        if (gone) ctx.events.record({severity::error, "switchover_dropped", std::move(why), {}});
     }
-}
-
-task<void> planned_watch::look_at(planned_switchover plan) {
-    const std::string what = "the switchover to " + here_.quoted_name(plan.to) + " that " +
-                             plan.by + " planned for " + hour_text(plan.at);
-    const auto moment = judge_planned(plan, here_.config.node.id, platform::realtime_since_epoch());
-    switch (moment) {
-        case planned_moment::waits: co_return;
-        case planned_moment::begins: break;
-        case planned_moment::missed:
-        case planned_moment::not_ours: {
-            std::string why = moment == planned_moment::missed
-                                  ? "nobody could begin it within five minutes of its time"
-                              : plan.to == here_.config.node.id
-                                  ? "it is the primary already"
-                                  : here_.quoted_name(here_.config.node.id) + " is the primary now";
-            co_return co_await drop(plan, what + " was dropped: " + why);
-        }
-    }
-    const member* target = here_.state()->find(plan.to);
-    if (target == nullptr)
-        co_return co_await drop(plan, what + " was dropped: it is no member any more");
-    here_.log.info("begins " + what);
-    json args = {{"to", target->name},
-                 {"by", plan.by},
-                 {"force", plan.force},
-                 {"stop_seconds", plan.stop_limit / std::chrono::seconds(1)},
-                 {"planned", plan.id}};
-    // It ends when the switchover does, by a limit of its own.
-    const json reply = co_await here_.ask_leader("standby switchover", std::move(args));
-    // A switchover that has begun is not planned any more. Its own events tell how it ends.
-    const auto& left = here_.state()->planned;
-    if (here_.leads() && left && left->id == plan.id)
-        co_await drop(plan, what + " was refused: " + reason_of(reply));
-}
-
-// Reported only when it is certain that no node will begin it.
-task<void> planned_watch::drop(planned_switchover plan, std::string why) {
-    forget_planned order{plan.id};
-    const auto gone = co_await here_.core.request(std::move(order), commit_limit);
-    if (gone) here_.tell({severity::error, "switchover_dropped", std::move(why), {}});
 }
 
 }  // namespace repld

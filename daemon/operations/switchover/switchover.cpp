@@ -1,437 +1,320 @@
-// `standby switchover` (R38): the daemon's half. It makes the checks. Then the core carries out the
-// plan, and this code only reports the progress. The switchover goes on if nobody listens.
-#include "checks/own_facts.hpp"
-#include "checks/own_reach.hpp"
+#include "operations/switchover/switchover.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+
+#include "api/names.hpp"
 #include "checks/server_facts.hpp"
-#include "commands/remedies.hpp"
-#include "commands/table.hpp"
 #include "core/quorum.hpp"
-#include "core/units.hpp"
-#include "operations/switchover/planned_command.hpp"
-#include "operations/switchover/switchover_checks.hpp"
+#include "core/upstream.hpp"
+#include "failover/remedies.hpp"
+#include "operations/switchover/planned.hpp"
 #include "operations/switchover/switchover_target.hpp"
-#include "platform/boottime.hpp"
-#include "poolers/pooler_checks.hpp"
-#include "postgres/datadir/foreign_folders.hpp"
-#include "runtime/node_parts.hpp"
+#include "poolers/pooler_coordinator.hpp"
+#include "server/server_host.hpp"
 #include "services/limits.hpp"
-#include "status/node_status.hpp"
-#include "status/status_exchange.hpp"
-#include "status/told_values.hpp"
 
 namespace repld {
 
 namespace {
 
-constexpr duration look_interval = std::chrono::milliseconds(100);
-constexpr std::int64_t stop_seconds_max = 600;
+using switchover_reply = api::reply<api::switchover_response>;
 
-std::int64_t milliseconds(duration d) {
-    return d / std::chrono::milliseconds(1);
+constexpr std::chrono::seconds stop_limit_max = std::chrono::minutes(10);
+
+std::chrono::milliseconds in_milliseconds(duration d) {
+    return std::chrono::duration_cast<std::chrono::milliseconds>(d);
 }
 
-// The refusal, with one line for each finding that prevents the switchover.
-error refused_by(const std::vector<finding>& findings, const std::string& target, bool force) {
-    error e{errc::refused, "cannot switch over to \"" + target + "\"", "", ""};
+// One line of detail for each finding that prevents the switchover.
+std::optional<api::refusal> refusal_by(const std::vector<finding>& findings,
+                                       const api::switchover_request& request) {
+    std::vector<std::string> lines;
+    std::string hint;
     for (const finding& f : findings) {
-        if (f.is != finding::verdict::refused && (f.is != finding::verdict::blocked || force))
+        if (f.is != finding::verdict::refused &&
+            (f.is != finding::verdict::blocked || request.force))
             continue;
-        e.detail += (e.detail.empty() ? "" : "\n") + f.check + ": " + f.text;
-        if (e.hint.empty()) e.hint = f.hint;
+        lines.push_back(fmt::format("{}: {}", f.check, f.text));
+        if (hint.empty()) hint = f.hint;
     }
-    return e;
-}
-
-// The facts of every data node that answers. If its server does not, they have the failure.
-task<std::map<node_id, json>> all_facts(node_parts& here) {
-    std::map<node_id, json> all;
-    const std::vector<member> members = here.state()->members;
-    for (const member& m : members) {
-        if (m.role != node_role::data) continue;
-        json facts = co_await facts_of_node(here, m.id);
-        if (facts.is_object()) all[m.id] = std::move(facts);
-    }
-    co_return all;
-}
-
-switchover_view switchover_view_of(const node_parts& here, node_id to,
-                                   const std::map<node_id, json>& facts) {
-    switchover_view v;
-    v.state = here.state();
-    v.from = here.config.node.id;
-    v.to = to;
-    const node_view core = here.core.core().view();
-    v.from_writable = core.writable;
-    v.voters_reached = core.reached;
-    for (const auto& link : here.mesh.links())
-        if (link.peer == to) v.to_reachable = link.up && here.core.core().is_answered_by(to);
-    const postgres::observation& seen = here.server->last();
-    v.standbys_known = !seen.by_files;
-    for (const standby_seen& s : seen.core.standbys) {
-        if (s.id != to) continue;
-        v.to_streaming = true;
-        v.lag_bytes = seen.wal_end > s.flushed ? seen.wal_end.value - s.flushed.value : 0;
-    }
-    v.facts = facts;
-    return v;
-}
-
-using shared_asked = std::shared_ptr<asked_switchover>;
-
-// A dry run changes nothing that could be undone. A plan that begins is in the register, and is
-// cancelled there.
-shared_asked note_asked(node_parts& here, node_id to, const json& args) {
-    if (!args.value("dry_run", false) && args.value("planned", nonce{0}) == 0)
-        return here.asked.add(to, args.value("by", std::string()));
-    auto apart = std::make_shared<asked_switchover>();
-    apart->to = to;
-    return apart;
-}
-
-bool is_aborted(const asked_switchover& asked) {
-    return asked.at == asked_switchover::stage::aborted;
-}
-
-error aborted_error(const node_parts& here, const asked_switchover& asked) {
-    return error{errc::failed_undone,
-                 "the switchover to " + here.quoted_name(asked.to) + " was aborted" +
-                     (asked.aborted_by.empty() ? "" : " by " + asked.aborted_by),
-                 "It had not begun."};
-}
-
-// Changes with each start of its daemon; 0: there is no link.
-nonce start_of(const node_parts& here, node_id id) {
-    for (const auto& link : here.mesh.links())
-        if (link.peer == id && link.up) return link.remote.boot;
-    return 0;
-}
-
-// A person may ask for a switchover right after the start of this daemon or of the target's, or
-// after a failover.
-task<void> wait_for_target(node_parts& here, shared_asked asked, boot_time deadline,
-                           net::progress_sink progress) {
-    const node_id to = asked->to;
-    asio::steady_timer pause(here.loop);
-    const std::map<node_id, json> no_facts;
-    std::optional<boot_time> started_at;
-    std::optional<boot_time> linked_at;  // as seen here
-    boot_time told_at{};
-    while (here.leads() && !is_aborted(*asked)) {
-        co_await here.server->look();
-        const duration leading_for = here.core.core().view().leading_for;
-        const boot_time now = platform::boot_now();
-        switchover_view view = switchover_view_of(here, to, no_facts);
-        const node_status* target = here.board.find(to);
-        const bool linked = start_of(here, to) != 0;
-        if (linked && target != nullptr && target->state == "starting") started_at = now;
-        if (!linked) {
-            // Its daemon is being restarted, or its host is gone.
-            started_at = std::max(started_at, here.board.heard_at(to));
-            linked_at.reset();
-        } else if (!linked_at) {
-            linked_at = now;
-        }
-        if (started_at) view.to_started_for = now - *started_at;
-        if (!here.leads() || now >= deadline) co_return;
-        // It answers the next heartbeat, or refuses.
-        const bool answers_soon = linked_at && !view.to_reachable &&
-                                  now - *linked_at < 2 * view.state->settings.heartbeat_interval;
-        if (!answers_soon && !may_come_back(view, leading_for)) co_return;
-        if (now - told_at >= switchover_report_interval) {
-            report_wait(here, *asked, progress, "standby", here.quoted_name(to) + " can take over");
-            told_at = now;
-        }
-        pause.expires_after(look_interval);
-        co_await pause.async_wait(as_result);
-    }
+    if (lines.empty()) return std::nullopt;
+    return api::refusal{fmt::format("cannot switch over to \"{}\"", request.to),
+                        fmt::format("{}", fmt::join(lines, "\n")), hint};
 }
 
 // This node, and the standbys that stream now. Others were in trouble before the switchover.
-node_set expected_standbys(const node_parts& here) {
-    node_set ids{here.config.node.id};
-    for (const standby_seen& s : here.server->last().core.standbys) ids.insert(s.id);
-    for (const member& m : here.state()->members)
-        if (const node_status* s = here.board.find(m.id); s != nullptr && s->streaming)
+node_set expected_standbys(const node_services& ctx) {
+    node_set ids{ctx.cluster.id()};
+    for (const standby_seen& s : ctx.server->last().core.standbys) ids.insert(s.id);
+    for (const member& m : ctx.cluster.state()->members)
+        if (const node_status* s = ctx.peers.status(m.id); s != nullptr && s->streaming)
             ids.insert(m.id);
     return ids;
 }
 
 // Returns the standbys that do not stream from `upstream`. Waits only for the `expected` ones, and
 // only while their daemons are reachable.
-task<std::vector<std::string>> wait_for_standbys(node_parts& here, node_id upstream,
-                                                 node_set expected, boot_time deadline,
-                                                 net::progress_sink progress) {
-    boot_time told_at{};
+task<node_set> wait_for_standbys(const node_services& ctx, node_id upstream, node_set expected,
+                                 boot_time deadline, const request_context& call) {
+    boot_time reported_at{};
     for (;;) {
-        std::vector<std::string> missing;
-        std::string awaited;
-        for (const member& m : here.state()->members) {
+        const cluster_state& state = *ctx.cluster.state();
+        const node_status own = ctx.peers.own_status();
+        node_set missing;
+        node_set awaited;
+        for (const member& m : state.members) {
             if (m.role != node_role::data || m.id == upstream || m.leaving) continue;
-            const node_status own = own_status(here);
-            const node_status* s = m.id == here.config.node.id ? &own : here.board.find(m.id);
+            const node_status* s = m.id == ctx.cluster.id() ? &own : ctx.peers.status(m.id);
             // A cascading standby follows through its own upstream.
-            const bool there =
-                s != nullptr && s->streaming &&
+            if (s != nullptr && s->streaming &&
                 (s->upstream == upstream ||
-                 (s->upstream != 0 && s->upstream == wished_upstream(*here.state(), m.id)));
-            if (there) continue;
-            missing.push_back(here.quoted_name(m.id));
-            if (expected.contains(m.id) && (s == &own || start_of(here, m.id) != 0))
-                awaited += (awaited.empty() ? "" : ", ") + missing.back();
+                 (s->upstream != 0 && s->upstream == wished_upstream(state, m.id))))
+                continue;
+            missing.insert(m.id);
+            if (expected.contains(m.id) && (s == &own || ctx.peers.is_linked(m.id)))
+                awaited.insert(m.id);
         }
         const boot_time now = platform::boot_now();
         if (awaited.empty() || now >= deadline) co_return missing;
-        if (now - told_at >= switchover_report_interval) {
-            report(progress, "standbys", "waits until " + awaited + " streams");
-            told_at = now;
+        if (now - reported_at >= switchover_report_interval) {
+            call.report("standbys",
+                        fmt::format("waits until {} streams", quoted_names(state, awaited)));
+            reported_at = now;
         }
-        co_await here.changes.next(deadline);
+        co_await ctx.cluster.changes.next(deadline);
     }
 }
 
-// After the handover the target may not be elected; then this node takes the lead back.
-std::string why_undone(const node_parts& here, node_id to, bool handed_over) {
-    const std::string& told = here.notes.switchover_undone();
-    return told.empty() && handed_over ? here.quoted_name(to) + " was not elected in time." : told;
-}
+// The steps of a running switchover, each with the time at which it was first seen.
+class step_log {
+public:
+    explicit step_log(const request_context& call) : call_(call) {}
 
-task<json> watch_switchover(node_parts& here, node_id to, json result, wait_limit limit,
-                            net::progress_sink progress) {
-    node_set expected = expected_standbys(here);
-    using phase = switchover_plan::phase;
-    const boot_time begun = platform::boot_now();
-    const nonce id = here.state()->switchover ? here.state()->switchover->id : 0;
-    result["operation"] = std::to_string(id);
-    json steps = json::array();
-    std::string told;
-    boot_time stopping{};
-    boot_time told_at = begun;
-    const auto step = [&](const std::string& word, const std::string& text) {
+    void enter(const std::string& name, const std::string& text) {
         const boot_time now = platform::boot_now();
-        if (told == word && now - told_at < switchover_report_interval) return;
-        report(progress, word, text);
-        if (told != word)
-            steps.push_back(std::to_string(milliseconds(now - begun)) + " ms: " + text);
-        told = word;
-        told_at = now;
-    };
+        if (current_ == name && now - reported_at_ < switchover_report_interval) return;
+        call_.report(name, text);
+        if (current_ != name)
+            lines_.push_back(fmt::format("{} ms: {}", in_milliseconds(now - begun_).count(), text));
+        current_ = name;
+        reported_at_ = now;
+    }
+    [[nodiscard]] boot_time begun() const { return begun_; }
+    [[nodiscard]] const std::string& current() const { return current_; }
+    [[nodiscard]] const std::vector<std::string>& lines() const { return lines_; }
+
+private:
+    const request_context& call_;
+    const boot_time begun_ = platform::boot_now();
+    boot_time reported_at_ = begun_;
+    std::string current_;
+    std::vector<std::string> lines_;
+};
+
+// Waits until another node is writable. Returns how long writes were interrupted.
+task<result<duration>> wait_for_handover(const switchover_context& ctx, node_id to, nonce id,
+                                         wait_limit& limit, step_log& steps) {
+    using phase = switchover_plan::phase;
+    cluster_service& cluster = ctx.cluster;
+    const std::string own = cluster.quoted_name(cluster.id());
+    const std::string target = cluster.quoted_name(to);
+    std::optional<boot_time> stopping;
+    bool handed_over = false;
     for (;;) {
         const boot_time now = platform::boot_now();
-        const cluster_state* s = here.state();
-        const node_view v = here.core.core().view();
-        const bool planned = s->switchover && s->switchover->id == id;
-        if (v.leader != 0 && v.leader != here.config.node.id && v.writable) {
-            if (stopping == boot_time{}) stopping = begun;
-            result["interrupted_ms"] = milliseconds(now - stopping);
-            step("writable", here.quoted_name(v.leader) + " is writable");
-            break;
+        const std::optional<switchover_plan>& plan = cluster.state()->switchover;
+        const node_view view = cluster.view();
+        if (view.leader != 0 && view.leader != cluster.id() && view.writable) {
+            steps.enter("writable", cluster.quoted_name(view.leader) + " is writable");
+            co_return now - stopping.value_or(steps.begun());
         }
-        if (!planned && here.leads()) {
-            result["steps"] = std::move(steps);
-            co_return refuse(
-                {errc::failed_undone, "the switchover to " + here.quoted_name(to) + " was undone",
-                 why_undone(here, to, told == "promotion"),
-                 here.quoted_name(here.config.node.id) + " is the primary as before."});
-        }
-        if (!here.leads()) {
-            step("promotion", here.quoted_name(to) + " is being elected and promoted");
-        } else if (planned && here.server->holds_clients()) {
-            if (here.poolers.in_switchover()) step("poolers", "pauses the poolers");
-        } else if (planned && s->switchover->at == phase::preparing) {
-            step("checkpoint", "writes a checkpoint on " + here.quoted_name(here.config.node.id));
-        } else if (planned && s->switchover->at == phase::stopping) {
-            if (stopping == boot_time{}) stopping = now;
-            step("stop", "stops PostgreSQL on " + here.quoted_name(here.config.node.id));
-        } else if (planned) {
-            step("handover", "hands the lease over to " + here.quoted_name(to));
+        if (!cluster.leads()) {
+            handed_over = true;
+            steps.enter("promotion", target + " is being elected and promoted");
+        } else if (!plan || plan->id != id) {
+            // After the handover the target may not be elected; then this node leads again.
+            std::string why = ctx.events.history.switchover_undone();
+            if (why.empty() && handed_over) why = target + " was not elected in time.";
+            co_return error{errc::failed_undone,
+                            fmt::format("the switchover to {} was undone", target), why,
+                            own + " is the primary as before."};
+        } else if (ctx.server_tasks->holds_clients()) {
+            if (ctx.poolers.in_switchover()) steps.enter("poolers", "pauses the poolers");
+        } else if (plan->at == phase::preparing) {
+            steps.enter("checkpoint", "writes a checkpoint on " + own);
+        } else if (plan->at == phase::stopping) {
+            if (!stopping) stopping = now;
+            steps.enter("stop", "stops PostgreSQL on " + own);
+        } else {
+            steps.enter("handover", "hands the lease over to " + target);
         }
         // The stop and the promotion end by themselves when they stall.
-        if (here.leads() || v.leader == to) limit.note_progress();
+        if (cluster.leads() || view.leader == to) limit.note_progress();
         if (now >= limit.at())
-            co_return refuse({errc::timed_out, "the switchover takes longer; it goes on", told,
-                              "See \"replctl cluster show\"."});
-        co_await here.changes.next(limit.at());
+            co_return error{errc::timed_out, "the switchover takes longer; it goes on",
+                            steps.current(), "See \"replctl cluster show\"."};
+        co_await cluster.changes.next(limit.at());
     }
-    const node_id now_leads = here.core.core().view().leader;
-    if (now_leads != to) {
-        error why{errc::needs_person,
-                  "the switchover ended with " + here.quoted_name(now_leads) + " as the primary",
-                  here.quoted_name(to) + " was not elected.", "See \"replctl cluster explain\"."};
-        co_return refuse(why);
-    }
-    const auto has_vote = [&here] { return !single_vote_is_moving(*here.state()); };
+}
+
+task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id to,
+                                        api::switchover_response response, wait_limit limit,
+                                        const request_context& call) {
+    cluster_service& cluster = ctx.cluster;
+    const std::string target = cluster.quoted_name(to);
+    node_set expected = expected_standbys(ctx);
+    const nonce id = cluster.state()->switchover ? cluster.state()->switchover->id : 0;
+    step_log steps(call);
+    const auto interrupted = co_await wait_for_handover(ctx, to, id, limit, steps);
+    if (!interrupted) co_return interrupted.error();
+    if (cluster.leader() != to)
+        co_return error{errc::needs_person,
+                        fmt::format("the switchover ended with {} as the primary",
+                                    cluster.quoted_name(cluster.leader())),
+                        target + " was not elected.", "See \"replctl cluster explain\"."};
+    const auto has_vote = [&cluster] { return !single_vote_is_moving(*cluster.state()); };
     bool vote_stays = false;  // a primary of an older release does not move it
     if (!has_vote()) {
-        const survey found = co_await survey_members(here);
+        const survey found = co_await survey_members(cluster, ctx.peers);
         vote_stays = found.reports.contains(to) && found.reports.at(to).outdated;
     }
     bool moved = vote_stays;
-    if (!moved) moved = co_await here.changes.until(has_vote, limit.at());
+    if (!moved) moved = co_await cluster.changes.until(has_vote, limit.at());
     if (!moved)
-        co_return refuse({errc::timed_out,
-                          here.quoted_name(to) + " is the primary, but has no vote yet",
-                          "It depends on this host until the only vote has moved.",
-                          "See \"replctl cluster show\"."});
-    std::vector<std::string> missing =
-        co_await wait_for_standbys(here, to, std::move(expected), limit.at(), progress);
-    result["steps"] = std::move(steps);
-    result["text"] = here.quoted_name(to) + " is the primary; writes were interrupted for about " +
-                     std::to_string(result["interrupted_ms"].get<std::int64_t>()) + " ms";
-    json reply = answer(std::move(result));
+        co_return error{errc::timed_out, target + " is the primary, but has no vote yet",
+                        "It depends on this host until the only vote has moved.",
+                        "See \"replctl cluster show\"."};
+    const node_set missing =
+        co_await wait_for_standbys(ctx, to, std::move(expected), limit.at(), call);
+    response.operation = json(fmt::to_string(id));
+    response.interrupted = in_milliseconds(*interrupted);
+    response.steps = steps.lines();
+    response.text = fmt::format("{} is the primary; writes were interrupted for about {} ms",
+                                target, response.interrupted->count());
+    switchover_reply reply = std::move(response);
     if (vote_stays)
-        reply["notices"].push_back("the only vote stays on this node until repld on " +
-                                   here.quoted_name(to) + " is upgraded; keep this host running");
-    for (const std::string& name : missing)
-        reply["notices"].push_back(name + " does not stream from " + here.quoted_name(to) + " yet");
+        reply.notices.push_back(
+            fmt::format("the only vote stays on this node until repld on {} is upgraded; keep this "
+                        "host running",
+                        target));
+    for (const node_id standby : missing)
+        reply.notices.push_back(
+            fmt::format("{} does not stream from {} yet", cluster.quoted_name(standby), target));
     co_return reply;
 }
 
-// Waits for the target if it may be back in a moment, and gathers what the checks need. The view
-// is valid until the next suspension.
-task<result<switchover_view>> examine_switchover(node_parts& here, shared_asked asked,
-                                                 boot_time able_by, net::progress_sink progress) {
-    const node_id id = asked->to;
-    const std::string name = here.quoted_name(id);
-    std::map<node_id, json> facts;
-    nonce looked_at = 0;
-    do {
-        co_await wait_for_target(here, asked, able_by, progress);
-        if (is_aborted(*asked)) co_return aborted_error(here, *asked);
-        asked->until.clear();
-        report(progress, "checks", "looks at every node");
-        looked_at = start_of(here, id);
-        facts = co_await all_facts(here);
-        // Once more if its daemon was restarted meanwhile.
-    } while (start_of(here, id) != looked_at && platform::boot_now() < able_by);
-    const tried to_streams = co_await try_to_stream(here, id);
-    const json configuration = co_await own_configuration(here);
-    // The standbys of this server are judged by now, not by the last look: a standby that came back
-    // since then would be refused.
-    co_await here.server->look();
-    co_await here.foreign_slots.remember();
-    if (is_aborted(*asked)) co_return aborted_error(here, *asked);
-    if (!here.leads() || here.state()->find(id) == nullptr) {
-        // Usually another switchover began at the same time and was quicker.
-        const json other = here.state()->switchover ? describe_operation(*here.state()) : json();
-        const std::string changed =
-            !other.is_null() ? "operation " + text_in(other, "id") +
-                                   " was begun: a switchover to \"" + text_in(other, "to") + "\""
-            : here.leader() != 0 && !here.leads()
-                ? here.quoted_name(here.leader()) + " has become the primary"
-                : "the cluster has changed";
-        co_return error{errc::refused, "cannot switch over to " + name,
-                        "While its nodes were looked at " + changed + ".", "Try again."};
-    }
-    switchover_view view = switchover_view_of(here, id, facts);
-    if (!to_streams.ok) view.to_refuses = to_streams.failure;
-    view.file_errors = judge_files(configuration);
-    co_return view;
-}
-
-error no_such_node(const node_parts& here, const std::string& name) {
-    std::string names;
-    for (const member& m : here.state()->members)
-        if (m.role == node_role::data && m.id != here.config.node.id)
-            names += (names.empty() ? "" : ", ") + m.name;
-    return {errc::usage, "there is no node \"" + name + "\"",
-            "The standbys of this cluster are: " + names + "."};
+error no_such_standby(const cluster_service& cluster, const std::string& name) {
+    std::vector<std::string> names;
+    for (const member& m : cluster.state()->members)
+        if (m.role == node_role::data && m.id != cluster.id()) names.push_back(m.name);
+    return {errc::usage, fmt::format("there is no node \"{}\"", name),
+            fmt::format("The standbys of this cluster are: {}.", fmt::join(names, ", "))};
 }
 
 // For --if-needed: the target is the writable primary, or this very switchover is scheduled.
-std::optional<json> switched_before(const node_parts& here, const member& to, const json& args) {
-    const cluster_state& state = *here.state();
-    if (!args.value("if_needed", false) || state.switchover) return std::nullopt;
-    if (to.id == here.id() && here.core.core().view().writable)
-        return already_done({{"to", to.name}}, "\"" + to.name + "\" is already the primary");
-    if (state.planned && state.planned->to == to.id &&
-        state.planned->at == std::chrono::seconds(args.value("at_seconds", std::int64_t{0})))
-        return already_done({{"to", to.name}}, "this switchover is already scheduled");
+std::optional<api::switchover_response> switched_before(const cluster_service& cluster, node_id to,
+                                                        const api::switchover_request& request) {
+    const cluster_state& state = *cluster.state();
+    if (!request.if_needed || state.switchover) return std::nullopt;
+    if (to == cluster.id() && cluster.view().writable)
+        return api::switchover_response{
+            request.to, fmt::format("\"{}\" is already the primary; nothing to do", request.to),
+            true};
+    if (state.planned && state.planned->to == to && state.planned->at == request.at)
+        return api::switchover_response{
+            request.to, "this switchover is already scheduled; nothing to do", true};
     return std::nullopt;
 }
 
-}  // namespace
-
-std::optional<error> settle_switchover(const node_parts& here, json& args) {
-    if (args.value("to", std::string()).empty()) {
-        if (!here.server)
-            return error{errc::usage, "which node is to become the primary?", "",
-                         "Give --to NAME on a witness."};
-        args["to"] = here.config.node.name;
+std::optional<error> complete_request(const node_services& ctx, api::switchover_request& request) {
+    if (request.to.empty() && ctx.server == nullptr)
+        return error{errc::usage, "which node is to become the primary?", "",
+                     "Give --to NAME on a witness."};
+    if (request.to.empty()) request.to = ctx.host.config.node.name;
+    if (!request.wait) {
+        request.wait = api::wait_default;
+        request.wait_follows_progress = true;
     }
-    const auto wait = args.value("wait_seconds", wait_seconds_default);
-    const auto stop = args.value("stop_seconds", std::int64_t{0});
-    if (!args.contains("wait_seconds")) args["wait_follows_progress"] = true;
-    args["wait_seconds"] = wait;
-    if (wait < 1 || wait > wait_seconds_max)
-        return error{errc::usage, "--wait lies between 1s and 1d"};
-    if (stop < 0 || stop > stop_seconds_max)
+    if (auto why = api::check_wait(request.wait)) return why;
+    if (const auto& stop = request.stop_limit;
+        stop && (stop->count() < 0 || *stop > stop_limit_max))
         return error{errc::usage, "--timeout lies between 1s and 10min"};
     return std::nullopt;
 }
 
-task<json> api_switchover(node_parts& here, command_call call) {
-    const auto to = call.args.at("to").get<std::string>();
-    const auto stop = call.args.value("stop_seconds", std::int64_t{0});
-    const member* target = here.state()->find(to);
-    if (target == nullptr) co_return refuse(no_such_node(here, to));
-    if (auto done = switched_before(here, *target, call.args)) co_return std::move(*done);
-    const bool force = call.args.value("force", false);
-    const node_id id = target->id;
-    const wait_limit limit(call.args);
-    shared_asked asked = note_asked(here, id, call.args);
-    const bool begins_now = !call.args.value("dry_run", false) &&
-                            !call.args.contains("at_seconds") && !call.args.contains("in_seconds");
-    auto view = co_await examine_switchover(here, asked, limit.at(), call.progress);
-    if (view && begins_now && view->facts.contains(id) && should_catch_up(view->facts.at(id)) &&
-        refused_by(check_switchover(*view), to, force).detail.empty()) {
-        std::string obstacle = co_await wait_for_replay(here, asked, limit, call.progress);
-        view = co_await examine_switchover(here, asked, limit.at(), call.progress);
+// A dry run changes nothing that could be aborted. A scheduled switchover that begins is in the
+// cluster state, and is cancelled there.
+std::shared_ptr<asked_switchover> track_request(asked_switchovers& all, node_id to,
+                                                const api::switchover_request& request) {
+    if (!request.dry_run && request.planned == 0) return all.add(to, request.by);
+    auto untracked = std::make_shared<asked_switchover>();
+    untracked->to = to;
+    return untracked;
+}
+
+task<switchover_reply> run_switchover(const switchover_context& ctx,
+                                      api::switchover_request request,
+                                      const request_context& call) {
+    cluster_service& cluster = ctx.cluster;
+    const member* target = cluster.state()->find(request.to);
+    if (target == nullptr) co_return no_such_standby(cluster, request.to);
+    const node_id to = target->id;
+    if (auto done = switched_before(cluster, to, request)) co_return std::move(*done);
+    const wait_limit limit(request);
+    auto asked = track_request(ctx.asked, to, request);
+    auto view = co_await examine_switchover(ctx, *asked, limit.at(), call);
+    if (view && !request.dry_run && !request.is_scheduled() && view->facts.contains(to) &&
+        should_catch_up(view->facts.at(to)) && !refusal_by(check_switchover(*view), request)) {
+        std::string obstacle = co_await wait_for_replay(ctx, *asked, limit, call);
+        view = co_await examine_switchover(ctx, *asked, limit.at(), call);
         if (view) view->replay_obstacle = std::move(obstacle);
     }
     // From here on to the order nothing is awaited.
-    if (!view) co_return refuse(view.error());
-    const auto& facts = view->facts;
-    auto findings = check_switchover(*view);
-    check_poolers(here, facts, findings);
-    const error why = refused_by(findings, to, force);
-    json result = {{"from", here.config.node.name},
-                   {"to", to},
-                   {"checks", encode(findings)},
-                   {"dry_run", call.args.value("dry_run", false)}};
-    if (!why.detail.empty()) {
-        result["refused"] = {{"message", why.message}, {"detail", why.detail}, {"hint", why.hint}};
-        result["text"] = why.message;
-        co_return answer(std::move(result), exit_code_of(errc::refused));
+    if (!view) co_return view.error();
+    api::switchover_response response{.to = request.to,
+                                      .from = ctx.host.config.node.name,
+                                      .checks = check_switchover(*view),
+                                      .dry_run = request.dry_run};
+    ctx.poolers.check(view->facts, response.checks);
+    response.refused = refusal_by(response.checks, request);
+    if (response.refused) {
+        response.text = response.refused->message;
+        co_return switchover_reply(std::move(response), {}, api::exit_code_of(errc::refused));
     }
     asked->at = asked_switchover::stage::ordered;
-    if (call.args.contains("at_seconds") || call.args.contains("in_seconds"))
-        co_return co_await plan_later(here, id, std::move(call.args), std::move(result));
-    if (call.args.value("dry_run", false)) {
-        result["text"] =
-            "would switch over from \"" + here.config.node.name + "\" to \"" + to + "\"";
-        co_return answer(std::move(result));
+    if (request.is_scheduled())
+        co_return co_await schedule_switchover(ctx, to, std::move(request), std::move(response));
+    if (request.dry_run) {
+        response.text =
+            fmt::format("would switch over from \"{}\" to \"{}\"", response.from, request.to);
+        co_return response;
     }
-    here.tell(
+    ctx.events.record(
         {severity::notice,
          "",
-         call.args.value("by", std::string()) + " asks for a switchover to " + here.quoted_name(id),
+         fmt::format("{} asks for a switchover to {}", request.by, cluster.quoted_name(to)),
          {}});
-    here.notes.begin_switchover();
-    switch_over order{id, std::chrono::seconds(stop), call.args.value("planned", nonce{0})};
-    const auto has_poolers = [](const auto& of_node) { return of_node.second.contains("poolers"); };
-    here.poolers.expect_switchover(std::any_of(facts.begin(), facts.end(), has_poolers), force);
-    const auto begun = co_await here.core.request(order, commit_limit);
+    ctx.events.history.begin_switchover();
+    const auto has_poolers = [](const auto& of_node) { return of_node.second.pooler_count > 0; };
+    ctx.poolers.expect_switchover(std::ranges::any_of(view->facts, has_poolers), request.force);
+    const switch_over order{to, request.stop_limit.value_or(std::chrono::seconds(0)),
+                            request.planned};
+    const auto begun = co_await cluster.request(order, commit_limit);
     asked.reset();
-    here.changes.notify();
-    if (!begun) co_return refuse(begun.error());
-    const wait_limit end_limit(call.args);
-    co_return co_await watch_switchover(here, id, std::move(result), end_limit,
-                                        std::move(call.progress));
+    cluster.changes.notify();
+    if (!begun) co_return begun.error();
+    const wait_limit end_limit(request);
+    co_return co_await watch_switchover(ctx, to, std::move(response), end_limit, call);
 }
 
-task<json> api_server_facts(node_parts& here, command_call) {
-    json facts = co_await own_facts(here);
-    co_return answer(std::move(facts));
+}  // namespace
+
+void add_switchover_commands(command_table& table, const switchover_context& ctx) {
+    table.add<api::switchover_request>(run_switchover, ctx);
+    table.before_forwarding<api::switchover_request>(complete_request, ctx);
+    table.add<api::server_facts_request>(collect_server_facts, std::ref(ctx.host), ctx.server);
 }
 
 }  // namespace repld

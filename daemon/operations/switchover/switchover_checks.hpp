@@ -7,27 +7,14 @@
 #include <string>
 #include <vector>
 
-#include <nlohmann/json.hpp>
-
+#include "api/checks.hpp"
 #include "checks/server_checks.hpp"
 #include "core/cluster_state.hpp"
-#include "core/result.hpp"
 #include "core/time.hpp"
 
 namespace repld {
 
-struct finding {
-    enum class verdict {
-        good,
-        warning,  // the switchover goes on
-        blocked,  // refused, unless --force
-        refused   // refused in any case
-    };
-    std::string check;
-    verdict is = verdict::good;
-    std::string text;
-    std::string hint{};
-};
+using api::finding;
 
 struct switchover_view {
     const cluster_state* state = nullptr;
@@ -48,8 +35,7 @@ struct switchover_view {
     std::string replay_obstacle{};
     // In the files of the old primary, which is stopped and started again.
     std::vector<server_remark> file_errors{};
-    // server_facts of every data node; without "limits" where its server did not answer.
-    std::map<node_id, nlohmann::json> facts;
+    std::map<node_id, api::server_facts> facts;  // of the data nodes
 };
 
 // Whether the target may be able to take over in a moment. After the start of the primary's daemon,
@@ -57,10 +43,8 @@ struct switchover_view {
 // so does a standby whose server is being started. `leading_for`: by the present daemon of the
 // primary.
 [[nodiscard]] bool may_come_back(const switchover_view& view, duration leading_for);
-// By its server_facts the target has a backlog that waiting would reduce.
-[[nodiscard]] bool should_catch_up(const nlohmann::json& facts);
+// The target has a backlog that waiting would reduce.
+[[nodiscard]] bool should_catch_up(const api::server_facts& facts);
 [[nodiscard]] std::vector<finding> check_switchover(const switchover_view& view);
-[[nodiscard]] const char* to_string(finding::verdict verdict) noexcept;
-[[nodiscard]] nlohmann::json encode(const std::vector<finding>& findings);
 
 }  // namespace repld

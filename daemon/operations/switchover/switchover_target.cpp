@@ -4,20 +4,19 @@
 
 #include <limits>
 
-#include "checks/own_facts.hpp"
+#include "api/status.hpp"
+#include "checks/reach.hpp"
 #include "checks/server_facts.hpp"
-#include "operations/switchover/switchover_checks.hpp"
-#include "platform/boottime.hpp"
 #include "postgres/server/server_rule.hpp"
-#include "runtime/node_parts.hpp"
-#include "status/status_exchange.hpp"
-#include "status/told_values.hpp"
+#include "services/limits.hpp"
+#include "slots/foreign_slots.hpp"
 
 namespace repld {
 
 namespace {
 
 constexpr duration node_facts_limit = std::chrono::seconds(3);
+constexpr duration target_poll_interval = std::chrono::milliseconds(100);
 constexpr duration replay_poll_interval = std::chrono::milliseconds(200);
 constexpr duration replay_stall_limit = std::chrono::seconds(15);
 constexpr duration replay_lag_wanted = std::chrono::milliseconds(400);
@@ -26,79 +25,208 @@ constexpr duration replay_lag_tolerated = std::chrono::seconds(1);
 constexpr unsigned slow_laps_max = 3;
 
 // As its walsender has last heard. That is current while the primary writes.
-lsn replayed_by(const node_parts& here, node_id id) {
-    const member* m = here.state()->find(id);
+lsn replayed_by(const node_services& ctx, node_id id) {
+    const member* m = ctx.cluster.state()->find(id);
     if (m == nullptr) return {};
-    for (const auto& sender : here.server->last().senders)
+    for (const auto& sender : ctx.server->last().senders)
         if (!postgres::members_seen({sender}, {{id, m->name}}).empty()) return sender.replay;
     return {};
 }
 
+// Nothing if its daemon refuses the request.
+task<std::optional<api::server_facts>> facts_of_node(const node_services& ctx, node_id id) {
+    if (id == ctx.cluster.id()) co_return co_await collect_server_facts(ctx.host, ctx.server);
+    const api::server_facts_request request{};
+    auto reply = co_await ctx.peers.call(id, request, node_facts_limit);
+    if (reply) co_return std::move(*reply);
+    if (reply.answered) co_return std::nullopt;
+    co_return api::server_facts{.failure = reply.error().message};
+}
+
+task<std::map<node_id, api::server_facts>> facts_of_all(const node_services& ctx) {
+    std::map<node_id, api::server_facts> all;
+    const std::vector<member> members = ctx.cluster.state()->members;
+    for (const member& m : members) {
+        if (m.role != node_role::data) continue;
+        auto facts = co_await facts_of_node(ctx, m.id);
+        if (facts) all[m.id] = std::move(*facts);
+    }
+    co_return all;
+}
+
+switchover_view switchover_view_of(const node_services& ctx, node_id to) {
+    switchover_view v;
+    v.state = ctx.cluster.state();
+    v.from = ctx.cluster.id();
+    v.to = to;
+    const node_view core = ctx.cluster.view();
+    v.from_writable = core.writable;
+    v.voters_reached = core.reached;
+    v.to_reachable = ctx.peers.is_linked(to) && ctx.cluster.core().is_answered_by(to);
+    const postgres::observation& seen = ctx.server->last();
+    v.standbys_known = !seen.by_files;
+    for (const standby_seen& s : seen.core.standbys) {
+        if (s.id != to) continue;
+        v.to_streaming = true;
+        v.lag_bytes = seen.wal_end > s.flushed ? seen.wal_end.value - s.flushed.value : 0;
+    }
+    return v;
+}
+
+// Changes with each start of that node's daemon; 0: there is no link.
+nonce boot_of(const peer_service& peers, node_id id) {
+    for (const auto& link : peers.links())
+        if (link.peer == id && link.up) return link.remote.boot;
+    return 0;
+}
+
+// Reports to the caller, and to everybody who looks at the cluster.
+void report_wait(const node_services& ctx, asked_switchover& asked, const request_context& call,
+                 const std::string& step, std::string until) {
+    call.report(step, "waits until " + until);
+    asked.until = std::move(until);
+    ctx.peers.publish_status();
+}
+
+// An operator may ask for a switchover right after the start of this daemon or of the target's, or
+// after a failover.
+task<void> wait_for_target(const node_services& ctx, asked_switchover& asked, boot_time deadline,
+                           const request_context& call) {
+    const node_id to = asked.to;
+    asio::steady_timer pause(ctx.host.loop);
+    std::optional<boot_time> started_at;
+    std::optional<boot_time> linked_at;  // as seen here
+    boot_time reported_at{};
+    while (ctx.cluster.leads() && !asked.is_aborted()) {
+        co_await ctx.server->observe();
+        const duration leading_for = ctx.cluster.view().leading_for;
+        const boot_time now = platform::boot_now();
+        switchover_view view = switchover_view_of(ctx, to);
+        const node_status* target = ctx.peers.status(to);
+        const bool linked = ctx.peers.is_linked(to);
+        if (linked && target != nullptr && target->state == "starting") started_at = now;
+        if (!linked) {
+            // Its daemon is being restarted, or its host is gone.
+            started_at = std::max(started_at, ctx.peers.heard_at(to));
+            linked_at.reset();
+        } else if (!linked_at) {
+            linked_at = now;
+        }
+        if (started_at) view.to_started_for = now - *started_at;
+        if (!ctx.cluster.leads() || now >= deadline) co_return;
+        // It answers the next heartbeat, or refuses.
+        const bool answers_soon = linked_at && !view.to_reachable &&
+                                  now - *linked_at < 2 * view.state->settings.heartbeat_interval;
+        if (!answers_soon && !may_come_back(view, leading_for)) co_return;
+        if (now - reported_at >= switchover_report_interval) {
+            report_wait(ctx, asked, call, "standby",
+                        ctx.cluster.quoted_name(to) + " can take over");
+            reported_at = now;
+        }
+        pause.expires_after(target_poll_interval);
+        co_await pause.async_wait(as_result);
+    }
+}
+
+error aborted_error(const cluster_service& cluster, const asked_switchover& asked) {
+    return error{errc::failed_undone,
+                 fmt::format("the switchover to {} was aborted{}", cluster.quoted_name(asked.to),
+                             asked.aborted_by.empty() ? "" : " by " + asked.aborted_by),
+                 "It had not begun."};
+}
+
+// Usually another switchover began at the same time and was quicker.
+std::string what_changed(const cluster_service& cluster) {
+    if (const auto& other = cluster.state()->switchover)
+        return fmt::format("operation {} was begun: a switchover to \"{}\"", other->id,
+                           api::name_or_id(*cluster.state(), other->to));
+    if (cluster.leader() != 0 && !cluster.leads())
+        return cluster.quoted_name(cluster.leader()) + " has become the primary";
+    return "the cluster has changed";
+}
+
 }  // namespace
 
-wait_limit::wait_limit(const json& args)
-    : length_(std::chrono::seconds(args.at("wait_seconds").get<std::int64_t>())),
-      follows_progress_(args.value("wait_follows_progress", false)),
+wait_limit::wait_limit(const api::switchover_request& request)
+    : length_(request.wait.value_or(api::wait_default)),
+      follows_progress_(request.wait_follows_progress),
       at_(platform::boot_now() + length_) {}
 
 void wait_limit::note_progress() {
     if (follows_progress_) at_ = platform::boot_now() + length_;
 }
 
-task<json> facts_of_node(node_parts& here, node_id id) {
-    if (id == here.config.node.id) co_return co_await own_facts(here);
-    json request = {{"command", "server facts"}, {"args", json::object()}};
-    const auto told = co_await here.mesh.call(id, std::move(request), node_facts_limit, {});
-    json facts;
-    if (!told) facts = {{"failure", told.error().message}};
-    if (told && told->contains("result")) facts = (*told)["result"];
-    co_return facts;
-}
-
-void report_wait(node_parts& here, asked_switchover& asked, const net::progress_sink& progress,
-                 const std::string& step, std::string until) {
-    report(progress, step, "waits until " + until);
-    asked.until = std::move(until);
-    publish_status(here);
+task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
+                                                 asked_switchover& asked, boot_time deadline,
+                                                 const request_context& call) {
+    const cluster_service& cluster = ctx.cluster;
+    const std::string name = cluster.quoted_name(asked.to);
+    std::map<node_id, api::server_facts> facts;
+    nonce examined = 0;
+    do {
+        co_await wait_for_target(ctx, asked, deadline, call);
+        if (asked.is_aborted()) co_return aborted_error(cluster, asked);
+        asked.until.clear();
+        call.report("checks", "looks at every node");
+        examined = boot_of(ctx.peers, asked.to);
+        facts = co_await facts_of_all(ctx);
+        // Once more if its daemon was restarted meanwhile.
+    } while (boot_of(ctx.peers, asked.to) != examined && platform::boot_now() < deadline);
+    const api::probe_result as_standby = co_await probe_upstream(ctx.host, cluster, asked.to);
+    const auto configuration = co_await collect_config_facts(ctx.host);
+    // A standby that came back since the last observation would be refused.
+    co_await ctx.server->observe();
+    co_await ctx.foreign_slots.remember();
+    if (asked.is_aborted()) co_return aborted_error(cluster, asked);
+    if (!cluster.leads() || cluster.find(asked.to) == nullptr)
+        co_return error{errc::refused, "cannot switch over to " + name,
+                        fmt::format("While its nodes were looked at {}.", what_changed(cluster)),
+                        "Try again."};
+    switchover_view view = switchover_view_of(ctx, asked.to);
+    view.facts = std::move(facts);
+    if (!as_standby.ok) view.to_refuses = as_standby.failure;
+    if (configuration) view.file_errors = check_config_files(configuration->file_errors);
+    co_return view;
 }
 
 // Bytes say little about time: each 60-byte record of a VACUUM may cost a random read. So replay is
 // timed in laps, each of which ends when the target has replayed what the primary had written at
 // its beginning.
-task<std::string> wait_for_replay(node_parts& here, std::shared_ptr<asked_switchover> asked,
-                                  wait_limit limit, net::progress_sink progress) {
-    asio::steady_timer pause(here.loop);
-    const std::string name = here.quoted_name(asked->to);
+task<std::string> wait_for_replay(const node_services& ctx, asked_switchover& asked,
+                                  wait_limit limit, const request_context& call) {
+    asio::steady_timer pause(ctx.host.loop);
+    const std::string name = ctx.cluster.quoted_name(asked.to);
     double least = std::numeric_limits<double>::max();
     lsn furthest{};
     boot_time shrunk_at = platform::boot_now();
     boot_time advanced_at = shrunk_at;
     boot_time lap_begun = shrunk_at;
     boot_time reported_at{};
-    lsn lap_end = here.server->last().wal_end;
+    lsn lap_end = ctx.server->last().wal_end;
     duration last_lap = duration::max();
     duration best_lap = duration::max();
     unsigned slow_laps = 0;
     for (;;) {
         pause.expires_after(replay_poll_interval);
         co_await pause.async_wait(as_result);
-        co_await here.server->look();
-        if (!here.leads() || asked->at == asked_switchover::stage::aborted) co_return "";
+        co_await ctx.server->observe();
+        if (!ctx.cluster.leads() || asked.is_aborted()) co_return "";
         const boot_time now = platform::boot_now();
-        const auto max_lag = static_cast<double>(here.state()->settings.max_lag_bytes);
-        const lsn replayed = replayed_by(here, asked->to);
+        const auto max_lag = static_cast<double>(ctx.cluster.state()->settings.max_lag_bytes);
+        const lsn replayed = replayed_by(ctx, asked.to);
         if (replayed >= lap_end) {
             last_lap = now - std::exchange(lap_begun, now);
-            lap_end = here.server->last().wal_end;
+            lap_end = ctx.server->last().wal_end;
             if (last_lap <= replay_lag_wanted) co_return "";
             slow_laps = last_lap < best_lap ? 0 : slow_laps + 1;
             best_lap = std::min(best_lap, last_lap);
         }
-        json facts = co_await facts_of_node(here, asked->to);
+        auto facts = co_await facts_of_node(ctx, asked.to);
+        if (!facts) co_return "";
         // A query that gets in the way for a moment is no reason to begin with a backlog.
-        if (facts.is_object()) facts.erase("replay_held_by");
-        if (!should_catch_up(facts)) co_return "";
-        const double behind = number_in(facts, "replay_bytes_behind").value_or(0);
+        facts->replay_held_by.reset();
+        if (!should_catch_up(*facts)) co_return "";
+        const auto behind = static_cast<double>(facts->replay_bytes_behind.value_or(0));
         if (behind < least) shrunk_at = now;
         if (behind < least || replayed > furthest) {
             advanced_at = now;
@@ -116,7 +244,7 @@ task<std::string> wait_for_replay(node_parts& here, std::shared_ptr<asked_switch
         }
         if (now - reported_at >= switchover_report_interval) {
             reported_at = now;
-            report_wait(here, *asked, progress, "replay",
+            report_wait(ctx, asked, call, "replay",
                         fmt::format("{} has replayed its backlog ({:.1f}MB); writes continue", name,
                                     behind / (1024 * 1024)));
         }

@@ -1,15 +1,14 @@
-// The target of a switchover that has not begun: its facts, and the wait for its replay.
+// The target of a switchover that has not begun: waiting for it, and the facts for the checks.
 #pragma once
 
-#include <memory>
 #include <string>
 
-#include "asked_switchovers.hpp"
-#include "commands/table.hpp"
+#include "api/switchover.hpp"
+#include "operations/switchover/asked_switchovers.hpp"
+#include "operations/switchover/switchover.hpp"
+#include "operations/switchover/switchover_checks.hpp"
 
 namespace repld {
-
-class node_parts;
 
 // How often a switchover that waits reports to its caller.
 inline constexpr duration switchover_report_interval = std::chrono::seconds(5);
@@ -17,7 +16,7 @@ inline constexpr duration switchover_report_interval = std::chrono::seconds(5);
 // A limit of --wait. If the operator gave none, the default counts from the last progress (R42).
 class wait_limit {
 public:
-    explicit wait_limit(const json& args);
+    explicit wait_limit(const api::switchover_request& request);
     void note_progress();
     [[nodiscard]] boot_time at() const { return at_; }
 
@@ -27,16 +26,16 @@ private:
     boot_time at_;
 };
 
-// Null if that node has no server. If its server or its daemon does not answer, the failure.
-task<json> facts_of_node(node_parts& here, node_id id);
-
-// Reports to the caller, and to everybody who looks at the cluster.
-void report_wait(node_parts& here, asked_switchover& asked, const net::progress_sink& progress,
-                 const std::string& step, std::string until);
+// Waits for the target if it may be back in a moment, and collects what the checks need. The view
+// is valid until the next suspension. Errors: failed_undone (aborted), refused (the cluster has
+// changed meanwhile).
+task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
+                                                 asked_switchover& asked, boot_time deadline,
+                                                 const request_context& call);
 
 // Waits, while the primary serves, until the target has next to nothing left to replay. Returns
 // why it has not caught up; empty: it has, or the checks that follow find the obstacle.
-task<std::string> wait_for_replay(node_parts& here, std::shared_ptr<asked_switchover> asked,
-                                  wait_limit limit, net::progress_sink progress);
+task<std::string> wait_for_replay(const node_services& ctx, asked_switchover& asked,
+                                  wait_limit limit, const request_context& call);
 
 }  // namespace repld

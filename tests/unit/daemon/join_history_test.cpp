@@ -78,7 +78,7 @@ TEST_CASE("join: two timelines of the same number are told apart") {
 
 TEST_CASE("join: what the primary does not tell") {
     // An earlier version of repld sends no history, or no reasons: the host joins, as it did.
-    CHECK(where_left(nlohmann::json::array(), goes_to(7, 1), {}).where.empty());
+    CHECK(where_left(timeline_list(), goes_to(7, 1), {}).where.empty());
     auto without = history_of(primary_after("reached consistency"), {});
     for (auto& line : without) line.erase("restored");
     CHECK_FALSE(where_left(without, goes_to(2, 0x5028), {}).needs_person);

@@ -1,4 +1,4 @@
-#include "operations/switchover/planned_moment.hpp"
+#include "operations/switchover/planned.hpp"
 
 #include "catch.hpp"
 #include "status/operations.hpp"

@@ -1,8 +1,11 @@
 #include "commands/request_rights.hpp"
 
+#include "api/failover.hpp"
+#include "api/join.hpp"
 #include "api/secrets.hpp"
 #include "api/settings.hpp"
 #include "api/status.hpp"
+#include "api/switchover.hpp"
 #include "catch.hpp"
 #include "commands/legacy.hpp"
 
@@ -28,6 +31,12 @@ net::request_origin peer(node_id id, nonce identity) {
 const api::command_spec* find_command(const std::string& name) {
     for (const api::command_spec* spec : {
              &api::settings_request::command,
+             &api::leave_request::command,
+             &api::switchover_request::command,
+             &api::unsent_wal_request::command,
+             &api::join_begin_request::command,
+             &api::join_finish_request::command,
+             &api::join_cancel_request::command,
              &api::password_request::command,
              &api::rotation_step_request::command,
              &api::current_password_request::command,

@@ -1,4 +1,4 @@
-#include "commands/service_plan.hpp"
+#include "control/service_plan.hpp"
 
 #include "catch.hpp"
 

@@ -1,9 +1,9 @@
 #include "operations/switchover/switchover_checks.hpp"
 
+#include "api/codec.hpp"
 #include "catch.hpp"
 
 using namespace repld;
-using json = nlohmann::json;
 using check_verdict = finding::verdict;
 
 namespace {
@@ -34,16 +34,22 @@ json server() {
 struct switchover_fixture {
     cluster_state state = three_nodes();
     switchover_view view;
+    std::map<node_id, json> facts;  // as on the wire
     switchover_fixture() {
         view.state = &state;
         view.from = 1;
         view.to = 2;
         view.from_writable = view.to_reachable = view.to_streaming = true;
         view.voters_reached = 3;
-        view.facts = {{1, server()}, {2, server()}, {3, server()}};
+        facts = {{1, server()}, {2, server()}, {3, server()}};
+    }
+    std::vector<finding> all() {
+        view.facts.clear();
+        for (const auto& [id, body] : facts) view.facts[id] = *api::decode<api::server_facts>(body);
+        return check_switchover(view);
     }
     check_verdict of(const std::string& check) {
-        for (const finding& f : check_switchover(view))
+        for (const finding& f : all())
             if (f.check == check) return f.is;
         FAIL("no check \"" + check + "\"");
         return check_verdict::good;
@@ -54,7 +60,7 @@ struct switchover_fixture {
 
 TEST_CASE("a switchover that nothing speaks against: every check is made, and good") {
     switchover_fixture f;
-    const auto all = check_switchover(f.view);
+    const auto all = f.all();
     CHECK(all.size() >= 14);
     for (const finding& one : all) {
         INFO(one.check << ": " << one.text);
@@ -101,7 +107,7 @@ TEST_CASE("a target that cannot take over is refused, with the reason") {
 TEST_CASE("a primary that could not be asked for its standbys does not call the target cut off") {
     switchover_fixture f;
     f.view.standbys_known = f.view.to_streaming = false;
-    for (const finding& one : check_switchover(f.view))
+    for (const finding& one : f.all())
         if (one.check == "streaming") {
             CHECK(one.is == check_verdict::refused);
             CHECK(one.text.find("did not tell") != std::string::npos);
@@ -166,7 +172,7 @@ TEST_CASE("what a stop would end or wait for is blocked or told") {
     switchover_fixture f;
     f.view.file_errors = {{"errors in pg_hba.conf: line 3", "Correct them."}};
     CHECK(f.of("files") == check_verdict::blocked);
-    json& primary = f.view.facts[1];
+    json& primary = f.facts[1];
     primary["backups"] = 1;
     CHECK(f.of("backups") == check_verdict::blocked);
     primary["archive_ready"] = 40;
@@ -185,7 +191,7 @@ TEST_CASE("what a stop would end or wait for is blocked or told") {
     CHECK(f.of("slots") == check_verdict::warning);
     primary["slots"].push_back({{"name", "consumer"}, {"type", "logical"}});
     CHECK(f.of("slots") == check_verdict::blocked);
-    json& copy = f.view.facts[2]["slots"].emplace_back(
+    json& copy = f.facts[2]["slots"].emplace_back(
         json{{"name", "consumer"}, {"type", "logical"}, {"synced", false}});
     CHECK(f.of("slots") == check_verdict::blocked);
     copy["synced"] = true;
@@ -198,7 +204,7 @@ TEST_CASE("what a stop would end or wait for is blocked or told") {
 
 TEST_CASE("what the new primary would lack") {
     switchover_fixture f;
-    json& target = f.view.facts[2];
+    json& target = f.facts[2];
     target["free_bytes"] = 1e6;
     CHECK(f.of("disk") == check_verdict::refused);
     target["free_bytes"] = 2e8;
@@ -216,17 +222,17 @@ TEST_CASE("what the new primary would lack") {
     CHECK(f.of("standbys") == check_verdict::refused);
     f.view.to_refuses = "connection refused";
     CHECK(f.of("connections") == check_verdict::blocked);
-    f.view.facts.erase(2);
+    f.facts.erase(2);
     CHECK(f.of("standby") == check_verdict::refused);
 }
 
 TEST_CASE("a server that does not answer is refused with its reason, and compared with nobody") {
     switchover_fixture f;
-    f.view.facts[1] = {{"failure", "FATAL: no pg_hba.conf entry"}, {"hint", "Add a line."}};
-    f.view.facts[3] = {{"failure", "no answer"}};
+    f.facts[1] = {{"failure", "FATAL: no pg_hba.conf entry"}, {"hint", "Add a line."}};
+    f.facts[3] = {{"failure", "no answer"}};
     CHECK(f.of("settings") == check_verdict::good);
     bool told = false;
-    for (const finding& one : check_switchover(f.view))
+    for (const finding& one : f.all())
         told = told || (one.is == check_verdict::refused && one.hint == "Add a line." &&
                         one.text.find("no pg_hba.conf entry") != std::string::npos);
     CHECK(told);
@@ -234,23 +240,23 @@ TEST_CASE("a server that does not answer is refused with its reason, and compare
 
 TEST_CASE("sessions that hold the replay of the next primary up are named") {
     switchover_fixture f;
-    f.view.facts[2]["replay_held_by"] = json::array();
-    f.view.facts[2]["replay_held_by"].push_back("process 47 (\"report\", for 35 s)");
+    f.facts[2]["replay_held_by"] = json::array();
+    f.facts[2]["replay_held_by"].push_back("process 47 (\"report\", for 35 s)");
     CHECK(f.of("sessions there") == check_verdict::warning);
     CHECK(f.of("replay") == check_verdict::good);
 }
 
 TEST_CASE("a backlog of the next primary is waited for, and blocks if waiting does not help") {
     switchover_fixture f;
-    json& target = f.view.facts[2];
-    CHECK_FALSE(should_catch_up(target));
+    json& target = f.facts[2];
+    CHECK_FALSE(should_catch_up(*api::decode<api::server_facts>(target)));
     target["replay_bytes_behind"] = 1e9;
-    CHECK(should_catch_up(target));
+    CHECK(should_catch_up(*api::decode<api::server_facts>(target)));
     CHECK(f.of("replay") == check_verdict::warning);
     f.view.replay_obstacle = "it is not catching up";
     CHECK(f.of("replay") == check_verdict::blocked);
     f.view.replay_obstacle.clear();
     target["apply_delay_ms"] = 3600000;
-    CHECK_FALSE(should_catch_up(target));
+    CHECK_FALSE(should_catch_up(*api::decode<api::server_facts>(target)));
     CHECK(f.of("replay") == check_verdict::blocked);
 }

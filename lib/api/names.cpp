@@ -1,4 +1,6 @@
-#include "commands/names.hpp"
+#include "api/names.hpp"
+
+#include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
 
@@ -13,10 +15,10 @@ const member* member_called(const cluster_state& s, const std::string& name) {
 }
 
 error no_such_member(const cluster_state& s, const std::string& name) {
-    std::string names;
-    for (const member& m : s.members) names += (names.empty() ? "" : ", ") + m.name;
-    return {errc::usage, "there is no node \"" + name + "\"",
-            "The nodes of this cluster are: " + names + "."};
+    std::vector<std::string> names;
+    for (const member& m : s.members) names.push_back(m.name);
+    return {errc::usage, fmt::format("there is no node \"{}\"", name),
+            fmt::format("The nodes of this cluster are: {}.", fmt::join(names, ", "))};
 }
 
 result<node_id> upstream_called(const cluster_state& s, const std::string& name) {
@@ -24,6 +26,12 @@ result<node_id> upstream_called(const cluster_state& s, const std::string& name)
     const member* found = member_called(s, name);
     if (found == nullptr) return no_such_member(s, name);
     return found->id;
+}
+
+std::string quoted_names(const cluster_state& s, const node_set& ids) {
+    std::vector<std::string> names;
+    for (const node_id id : ids) names.push_back(quoted_name(&s, id));
+    return fmt::format("{}", fmt::join(names, ", "));
 }
 
 }  // namespace repld

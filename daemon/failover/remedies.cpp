@@ -1,12 +1,10 @@
-#include "commands/remedies.hpp"
+#include "failover/remedies.hpp"
 
 #include <spdlog/fmt/fmt.h>
 
-#include <array>
-
+#include "api/names.hpp"
 #include "core/units.hpp"
 #include "protocol/state_codec.hpp"
-#include "runtime/local_node.hpp"
 #include "services/gather.hpp"
 
 namespace repld {
@@ -17,22 +15,13 @@ using remedy_step = remedy::step;
 
 constexpr duration survey_limit = std::chrono::seconds(1);
 
-task<json> explanation_of(local_node& here, node_id id) {
-    json request = {{"command", "node explanation"}, {"args", json::object()}};
-    auto reply = co_await here.mesh.call(id, std::move(request), survey_limit, {});
-    if (!reply || !reply->contains("result")) co_return json();
-    co_return std::move((*reply)["result"]);
-}
-
 std::string member_name(const remedy& found, node_id id) {
     const member* m = found.newest->value.find(id);
-    return m != nullptr ? m->name : std::to_string(id);
+    return m != nullptr ? m->name : fmt::to_string(id);
 }
 
 std::string member_names(const remedy& found, const node_set& ids) {
-    std::vector<std::string> names;
-    for (const node_id id : ids) names.push_back(quoted_name(&found.newest->value, id));
-    return fmt::format("{}", fmt::join(names, ", "));
+    return quoted_names(found.newest->value, ids);
 }
 
 std::string advice_for(const remedy& found, const node_reports& reports) {
@@ -49,8 +38,8 @@ std::string advice_for(const remedy& found, const node_reports& reports) {
         case remedy_step::join:
             return fmt::format(
                 "A quorum was forced without {0}, and the cluster continues with \"{1}\". To "
-                "return "
-                "to it, {2}. Writes that exist only here do not reach the cluster; copy them "
+                "return to it, {2}. Writes that exist only here do not reach the cluster; copy "
+                "them "
                 "first.",
                 at, other_era->leader, run);
         case remedy_step::resume:
@@ -76,8 +65,7 @@ std::string advice_for(const remedy& found, const node_reports& reports) {
     if (other_era && includes(other_era->era, found.newest->value.era()))
         return fmt::format(
             "A quorum was forced without {0}, and the side of \"{1}\" has the newer data but does "
-            "not "
-            "answer. Bring it back if you can. Only if it is lost for good, {2}.",
+            "not answer. Bring it back if you can. Only if it is lost for good, {2}.",
             at, other_era->leader, run);
     if (other_era)
         return fmt::format(
@@ -96,28 +84,29 @@ std::string advice_for(const remedy& found, const node_reports& reports) {
 
 }  // namespace
 
-task<survey> survey_members(local_node& here) {
+task<survey> survey_members(const cluster_service& cluster, peer_service& peers) {
     std::vector<node_id> asked;
-    std::vector<task<json>> questions;
-    for (const auto& link : here.mesh.links()) {
+    std::vector<task<api::reply<api::node_explanation>>> calls;
+    for (const auto& link : peers.links()) {
         if (!link.up) continue;
         asked.push_back(link.peer);
-        questions.push_back(explanation_of(here, link.peer));
+        calls.push_back(peers.call(link.peer, api::node_explanation_request{}, survey_limit));
     }
-    std::vector<json> answers = co_await all_of(std::move(questions));
+    auto replies = co_await all_of(std::move(calls));
     survey found;
     for (std::size_t i = 0; i < asked.size(); ++i) {
-        if (!answers[i].is_object()) continue;
-        auto report = protocol::decode_report(answers[i].value("report", json()));
+        if (!replies[i]) continue;
+        api::node_explanation& explanation = *replies[i];
+        auto report = protocol::decode_report(explanation.report.value_or(json()));
         node_report& kept = found.reports[asked[i]];
         if (report) kept = std::move(*report);
         kept.outdated = !report;
-        kept.lease_runs = kept.lease_runs || answers[i].value("leads", false);
-        answers[i].erase("report");
-        if (here.state()->find(asked[i]) != nullptr)
-            found.explanations[asked[i]] = std::move(answers[i]);
+        kept.lease_runs = kept.lease_runs || explanation.leads;
+        explanation.report.reset();
+        if (cluster.find(asked[i]) != nullptr)
+            found.explanations[asked[i]] = std::move(explanation);
     }
-    found.reports[here.config.node.id] = here.core.core().report();
+    found.reports[cluster.id()] = cluster.core().report();
     co_return found;
 }
 
@@ -196,24 +185,22 @@ std::optional<error> why_promotion_fails(const remedy& needed, const node_report
                  advice_for(needed, reports)};
 }
 
-json encode(const remedy& found, const node_reports& reports) {
-    static constexpr std::array steps{
-        "none",    "wait",          "no_usable_data",   "join",        "resume", "resume_force",
-        "promote", "promote_force", "accept_data_loss", "force_quorum"};
-    if (found.what == remedy_step::none) return nullptr;
+std::optional<api::recommendation> recommendation_of(const remedy& found,
+                                                     const node_reports& reports) {
+    if (found.what == remedy_step::none) return std::nullopt;
     const auto names = [&](const node_set& ids) {
-        json list = json::array();
+        std::vector<std::string> list;
         for (const node_id id : ids) list.push_back(member_name(found, id));
         return list;
     };
     const std::string command = command_of(found, reports);
-    return {{"action", steps.at(static_cast<std::size_t>(found.what))},
-            {"node", member_name(found, found.at)},
-            {"command", command.empty() ? json() : json(command)},
-            {"lost", names(found.lost)},
-            {"stop_first", names(found.stop)},
-            {"may_have_more", names(found.may_have_more)},
-            {"known_loss_bytes", found.known_loss}};
+    return api::recommendation{.action = found.what,
+                               .node = member_name(found, found.at),
+                               .command = command.empty() ? std::nullopt : std::optional(command),
+                               .lost = names(found.lost),
+                               .stop_first = names(found.stop),
+                               .may_have_more = names(found.may_have_more),
+                               .known_loss_bytes = found.known_loss};
 }
 
 }  // namespace repld

@@ -1,4 +1,6 @@
-#include "commands/service_plan.hpp"
+#include "control/service_plan.hpp"
+
+#include <spdlog/fmt/fmt.h>
 
 #include <array>
 #include <utility>
@@ -15,9 +17,9 @@ constexpr std::array<std::pair<const char*, service_action>, 4> actions{
 
 service_plan refused(service_action action, std::string why, std::string hint = {}) {
     service_plan plan;
-    plan.refusal = error{errc::refused,
-                         std::string("cannot ") + to_string(action) + " PostgreSQL of this node",
-                         std::move(why), std::move(hint)};
+    plan.refusal =
+        error{errc::refused, fmt::format("cannot {} PostgreSQL of this node", to_string(action)),
+              std::move(why), std::move(hint)};
     return plan;
 }
 
@@ -100,7 +102,7 @@ const char* to_string(service_action action) noexcept {
 
 service_plan plan_service(service_action action, const service_view& v) {
     if (!v.doing.empty())
-        return refused(action, "repld is " + v.doing + " it at this moment.",
+        return refused(action, fmt::format("repld is {} it at this moment.", v.doing),
                        "Try again when that is done; see \"replctl daemon status\".");
     if (action == service_action::start) {
         if (v.running && v.shutting_down) return plan_stop(service_action::restart, v);

@@ -1,0 +1,245 @@
+// `node service`: starts, stops, restarts or reloads the PostgreSQL of this node.
+#include <spdlog/fmt/fmt.h>
+
+#include "checks/server_facts.hpp"
+#include "control/control.hpp"
+#include "control/service_plan.hpp"
+#include "operations/rejoin/rejoin.hpp"
+#include "poolers/pooler_coordinator.hpp"
+#include "services/limits.hpp"
+#include "services/reporting.hpp"
+
+namespace repld {
+
+namespace {
+
+// Both count from the last progress of the shutdown.
+constexpr duration stop_limit = std::chrono::seconds(60);
+constexpr duration stuck_stop_limit = std::chrono::seconds(10);
+constexpr duration service_report_interval = std::chrono::seconds(5);
+constexpr duration timeline_history_limit = std::chrono::seconds(5);
+constexpr duration checkpoint_limit = std::chrono::minutes(10);
+constexpr duration reload_limit = std::chrono::seconds(5);
+
+// The command of each action on this host.
+std::vector<api::service_command> service_commands(const config::postgres_section& postgres) {
+    const auto& service = postgres.service;
+    const auto either = [](const std::string& own, const std::string& usual) {
+        return own.empty() ? usual : own;
+    };
+    return {{"start", either(service.start, fmt::format("pg_ctl -D \"{}\" start",
+                                                        postgres.data_directory.string()))},
+            {"stop", either(service.stop, "SIGINT to the postmaster (a fast stop)")},
+            {"restart", "stop, then " + either(service.restart, "start")},
+            {"reload", either(service.reload, "SELECT pg_reload_conf()")}};
+}
+
+service_view service_view_of(const control_context& ctx, const api::service_request& request) {
+    service_view v;
+    v.running = ctx.server->last().postmaster != 0;
+    v.shutting_down = ctx.server->last().shutting_down;
+    v.doing = ctx.host.joining()     ? "joining with"
+              : ctx.host.upgrading() ? "upgrading"
+                                     : ctx.server->doing();
+    v.leads = ctx.cluster.leads();
+    v.paused = ctx.cluster.state()->paused.has_value();
+    v.failover_meant = request.failover;
+    v.forced = request.force;
+    v.may_start_as_it_is = ctx.cluster.core().may_start(platform::boot_now()).as_it_is;
+    v.primary_known = ctx.cluster.leader() != 0 && ctx.cluster.leader() != ctx.cluster.id() &&
+                      ctx.cluster.view().writable;
+    if (const auto why = commits_would_wait(ctx.cluster, ctx.peers)) v.holds_commits = why->detail;
+    return v;
+}
+
+// Starts the server by the plan. A primary is allowed only after one more check right before.
+task<result<void>> start_as_planned(const control_context& ctx, service_plan plan,
+                                    net::progress_sink progress) {
+    using start_as = service_plan::start_as;
+    if (plan.start == start_as::nothing) co_return result<void>();
+    report(progress, "start", "starts PostgreSQL");
+    if (plan.start == start_as::primary) {
+        ctx.cluster.advance_clock();
+        const start_verdict verdict = ctx.cluster.core().may_start(platform::boot_now());
+        if (!verdict.as_it_is)
+            co_return error{
+                errc::needs_person, "PostgreSQL of this node is stopped",
+                fmt::format("It may not come up as the primary any more: {}.", verdict.reason),
+                "See \"replctl cluster show\"."};
+        const auto up = co_await ctx.server->instance().start_as_primary(start_limit);
+        co_await ctx.server->observe();
+        co_return up;
+    }
+    if (plan.start == start_as::standby) {
+        const auto up = co_await ctx.server->instance().start_as_standby(start_limit);
+        co_await ctx.server->observe();
+        co_return up;
+    }
+    // The core may have seen by itself that it is stopped; then this is refused and it comes up
+    // too.
+    if (ctx.server->last().core.state == server_state::stopped) {
+        const rejoin_now order;
+        static_cast<void>(co_await ctx.cluster.request(order, commit_limit));
+    }
+    boot_time deadline = platform::boot_now() + start_limit;
+    while (ctx.server->last().core.state != server_state::standby || ctx.server->busy()) {
+        if (ctx.server->last().core.advances) deadline = platform::boot_now() + start_limit;
+        if (platform::boot_now() >= deadline)
+            co_return error{errc::timed_out, "PostgreSQL of this node is not up yet",
+                            ctx.peers.own_status().reason, "See \"replctl daemon status\"."};
+        co_await ctx.cluster.changes.next(deadline);
+    }
+    co_return result<void>();
+}
+
+task<result<void>> shut_down(postgres::local_server& server, bool may_abort) {
+    const duration limit = may_abort ? stuck_stop_limit : stop_limit;
+    auto stopped = co_await server.stop(postgres::stop_mode::fast, limit);
+    if (stopped) co_return stopped;
+    if (may_abort) co_return co_await server.stop(postgres::stop_mode::immediate, stop_limit);
+    error why = stopped.error();
+    if (why.code == errc::timed_out)
+        why.hint =
+            "Repeat the command with --force for an immediate shutdown; the next start "
+            "then runs crash recovery.";
+    co_return why;
+}
+
+// Never returns. A stop and a start have no fixed limit, so the caller needs signs of life.
+task<void> report_while_waiting(const control_context& ctx, net::progress_sink progress) {
+    asio::steady_timer pause(ctx.host.loop);
+    for (;;) {
+        pause.expires_after(service_report_interval);
+        co_await pause.async_wait(as_result);
+        const postgres::observation& seen = ctx.server->last();
+        if (seen.shutting_down)
+            report(progress, "stop", "PostgreSQL is still shutting down");
+        else if (seen.core.state == server_state::starting)
+            report(progress, "start", "PostgreSQL is still starting");
+    }
+}
+
+task<result<void>> stop_and_start(const control_context& ctx, service_plan plan,
+                                  service_action wanted, net::progress_sink progress) {
+    if (plan.stop) {
+        report(progress, "stop", "stops PostgreSQL");
+        if (wanted == service_action::restart) ctx.server->instance().start_by_restart();
+        const auto stopped = co_await shut_down(ctx.server->instance(), plan.may_abort_shutdown);
+        if (!stopped) co_return stopped.error();
+        ctx.server->expect_no_restart();
+        co_await ctx.server->observe();
+    }
+    co_return co_await start_as_planned(ctx, std::move(plan), std::move(progress));
+}
+
+// A primary that is restarted in place comes back soon, so clients behind poolers can wait for it.
+task<result<void>> while_clients_wait(const control_context& ctx, service_plan plan,
+                                      service_action wanted, net::progress_sink progress) {
+    const bool comes_back = plan.stop && plan.start == service_plan::start_as::primary;
+    result<void> done;
+    if (comes_back) done = co_await ctx.poolers.hold_for_restart();
+    if (done && plan.in_pause && !(ctx.cluster.leads() && ctx.cluster.state()->paused))
+        done = error{errc::refused,
+                     fmt::format("cannot {} PostgreSQL of this node", to_string(wanted)),
+                     "The pause of the cluster has ended meanwhile.",
+                     "Pause it again: \"replctl cluster pause\"."};
+    if (done) {
+        using asio::experimental::awaitable_operators::operator||;
+        auto either = stop_and_start(ctx, std::move(plan), wanted, progress) ||
+                      report_while_waiting(ctx, progress);
+        auto first = co_await std::move(either);
+        done = std::get<0>(std::move(first));
+    }
+    if (comes_back) co_await ctx.poolers.release_all();
+    co_return done;
+}
+
+task<result<void>> check_server_program(postgres::local_server& server) {
+    std::function<result<void>()> check = [program = server.settings().bin_directory /
+                                                     "postgres"]() -> result<void> {
+        std::error_code failed;
+        if (std::filesystem::exists(program, failed)) return {};
+        return error{errc::refused, "PostgreSQL could not be started again",
+                     fmt::format("There is no program \"{}\".", program.string()),
+                     "Correct postgres.bin_directory."};
+    };
+    co_return co_await server.on_disk(std::move(check), reload_limit);
+}
+
+task<result<void>> execute_plan(const control_context& ctx, const service_plan& plan,
+                                service_action wanted, bool checkpoint,
+                                const request_context& call) {
+    postgres::local_server& server = ctx.server->instance();
+    result<void> done;
+    if (plan.stop && checkpoint) {
+        call.report("checkpoint", "writes a checkpoint");
+        done = co_await server.checkpoint(checkpoint_limit);
+    }
+    if (done && plan.stop && plan.start != service_plan::start_as::nothing)
+        done = co_await check_server_program(server);
+    if (done && wanted == service_action::reload) done = co_await server.reload(reload_limit);
+    if (!done) co_return done;
+    // No other primary follows in a pause, but a restore may, and it needs these files.
+    if (wanted == service_action::stop && plan.in_pause) {
+        const bool complete = co_await ctx.server->complete_archive(timeline_history_limit);
+        if (!complete)
+            call.report(
+                "archive",
+                "the archive lacks history files of timelines: a restore may end too early");
+    }
+    co_return co_await while_clients_wait(ctx, plan, wanted, call.progress);
+}
+
+const char* outcome_text(service_action action, const service_plan& plan) {
+    switch (action) {
+        case service_action::reload: return "it reads its configuration files again";
+        case service_action::stop: return "PostgreSQL of this node is stopped";
+        case service_action::start: return "PostgreSQL of this node runs";
+        case service_action::restart: break;
+    }
+    return plan.start == service_plan::start_as::nothing
+               ? "PostgreSQL of this node is stopped; see \"replctl cluster show\""
+               : "PostgreSQL of this node was restarted";
+}
+
+}  // namespace
+
+task<result<api::service_response>> run_service(const control_context& ctx,
+                                                const api::service_request& request,
+                                                const request_context& call) {
+    if (ctx.server == nullptr) co_return error{errc::refused, "this node is a witness"};
+    if (request.list) co_return api::service_response{service_commands(*ctx.host.config.postgres)};
+    const auto wanted = parse_service_action(request.action);
+    if (!wanted)
+        co_return error{errc::usage, fmt::format("there is no action \"{}\"", request.action), "",
+                        "There are: start, stop, restart, reload. To promote, use \"replctl "
+                        "standby promote\" or \"replctl standby switchover\"."};
+    std::optional<api::config_facts> configuration;
+    if (*wanted == service_action::restart) configuration = co_await collect_config_facts(ctx.host);
+    ctx.server->expect_no_restart();
+    co_await ctx.server->observe();
+    ctx.cluster.advance_clock();
+    service_view view = service_view_of(ctx, request);
+    if (configuration) view.file_errors = check_config_files(configuration->file_errors);
+    const service_plan plan = plan_service(*wanted, view);
+    if (plan.refusal) co_return *plan.refusal;
+    api::service_response response{
+        .node = ctx.host.config.node.name, .action = request.action, .dry_run = request.dry_run};
+    if (request.dry_run) {
+        response.steps = plan.steps;
+        response.text = fmt::format("would {} PostgreSQL of this node", request.action);
+        co_return response;
+    }
+    ctx.events.record(
+        {severity::notice,
+         "",
+         fmt::format("{} asks to {} PostgreSQL of this node", call.by, request.action),
+         {}});
+    const bool checkpoint = request.checkpoint && !view.shutting_down;
+    const auto done = co_await execute_plan(ctx, plan, *wanted, checkpoint, call);
+    if (!done) co_return done.error();
+    response.text = outcome_text(*wanted, plan);
+    co_return response;
+}
+
+}  // namespace repld

@@ -1,0 +1,20 @@
+// `cluster explain` (P6): every node describes its role, the reason for it, and what it waits for.
+// The obstacles for the whole cluster follow from that.
+#pragma once
+
+#include "async/disk_worker.hpp"
+#include "commands/table.hpp"
+#include "services/services.hpp"
+
+namespace repld {
+
+class peer_list;
+
+struct explain_context : node_services {
+    const peer_list& addresses;
+    async::disk_worker& disk_space;  // measures the server's disks
+};
+
+void add_explain_commands(command_table& table, const explain_context& ctx);
+
+}  // namespace repld

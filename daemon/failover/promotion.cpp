@@ -1,0 +1,197 @@
+#include "failover/promotion.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include "failover/remedies.hpp"
+#include "protocol/base64.hpp"
+#include "server/server_host.hpp"
+#include "services/limits.hpp"
+
+namespace repld {
+
+namespace {
+
+using promotion_reply = api::reply<api::promotion_response>;
+
+constexpr duration promotion_report_interval = std::chrono::seconds(5);
+
+error witness_cannot_be_promoted() {
+    return {errc::refused, "this node is a witness", "",
+            "Run it on the data node that is to become the primary."};
+}
+
+// Waits until this node, which stands for election, or another one is the primary. Without `limit`
+// it waits for as long as the promotion runs (R42).
+task<promotion_reply> wait_until_primary(const promotion_context& ctx,
+                                         api::promotion_response response,
+                                         std::optional<std::chrono::seconds> limit,
+                                         const request_context& call) {
+    cluster_service& cluster = ctx.cluster;
+    const boot_time deadline = platform::boot_now() + limit.value_or(api::wait_default);
+    boot_time report_at = platform::boot_now() + promotion_report_interval;
+    for (;;) {
+        const node_view view = cluster.view();
+        if (view.leader == cluster.id() && view.writable) break;
+        if (view.leader != 0 && view.writable)
+            co_return error{errc::failed_undone,
+                            fmt::format("{} is the primary now", cluster.quoted_name(view.leader)),
+                            "It was elected instead: it has more WAL, or somebody asked it too."};
+        const boot_time now = platform::boot_now();
+        if (now >= deadline && (limit || !cluster.leads()))
+            co_return error{errc::timed_out, "this node is not the primary yet", view.state,
+                            "See \"replctl cluster explain\"."};
+        if (now >= report_at) {
+            call.report("promotion", view.state);
+            report_at = now + promotion_report_interval;
+        }
+        const boot_time wake = now < deadline ? std::min(deadline, report_at) : report_at;
+        co_await cluster.changes.next(wake);
+    }
+    // failover_limit counts only the failovers that no operator requested. This runs in the
+    // background, because a member that is down does not answer.
+    if (cluster.state()->settings.failover_limit.count != 0)
+        ctx.host.spawn(ctx.acknowledge_failovers());
+    response.text = fmt::format("{} is the primary", cluster.quoted_name(cluster.id()));
+    co_return response;
+}
+
+// For a primary that is lost while failover is not automatic.
+task<promotion_reply> promote(const promotion_context& ctx, const api::promote_request& request,
+                              const request_context& call) {
+    cluster_service& cluster = ctx.cluster;
+    if (ctx.server == nullptr) co_return witness_cannot_be_promoted();
+    if (cluster.leads()) co_return error{errc::refused, "this node is the primary already"};
+    if (cluster.state()->paused && !cluster.core().report().pause_overridden)
+        co_return error{errc::refused, "cannot promote this node", "The cluster is paused.",
+                        "Resume it first; where the paused primary's host is dead: \"replctl "
+                        "cluster resume --force\"."};
+    const survey found = co_await survey_members(cluster, ctx.peers);
+    const remedy needed = remedy_for(cluster.id(), found.reports);
+    stand_for_election order;
+    order.accept_loss = request.force;
+    order.accept_data_loss = request.accept_data_loss;
+    order.newest = needed.newest;
+    if (const auto why = why_promotion_fails(needed, found.reports, order)) co_return *why;
+    api::promotion_response response{ctx.host.config.node.name, request.dry_run,
+                                     describe_loss(needed)};
+    if (request.dry_run) {
+        if (cluster.leader() != 0)
+            co_return error{
+                errc::refused, "cannot promote this node",
+                fmt::format("The primary {} is alive.", cluster.quoted_name(cluster.leader())),
+                "Use \"replctl standby switchover\"."};
+        response.text = "would stand for election";
+        co_return response;
+    }
+    ctx.events.record(
+        {severity::notice, "", fmt::format("{} asks for the promotion of this node", call.by), {}});
+    const auto standing = co_await cluster.request(order, commit_limit);
+    if (!standing) co_return standing.error();
+    co_return co_await wait_until_primary(ctx, std::move(response), request.wait, call);
+}
+
+std::vector<std::string> force_consequences(const cluster_state& state, const std::string& lost) {
+    return {
+        fmt::format("You state that {} will never come back as they are. repld cannot check that.",
+                    lost),
+        "If enough of them live somewhere out of this node's sight there may be two primaries, and "
+        "the writes that one of them acknowledges are lost.",
+        fmt::format("Writes that {} acknowledged and no remaining standby has received are lost{}.",
+                    quoted_name(&state, state.leader),
+                    state.sync ? ", although the cluster is synchronous" : ""),
+        fmt::format("{} are removed from the cluster. If such a host returns, it stops accepting "
+                    "writes as soon as it reaches this cluster, unless it runs an older release of "
+                    "repld. It keeps its data until you run \"replctl node join\" there.",
+                    lost)};
+}
+
+// Fills `order.lost`, and returns the lost nodes as a phrase.
+result<std::string> resolve_lost(const cluster_service& cluster,
+                                 const std::vector<std::string>& lost, force_quorum& order) {
+    const std::optional<era_notice>& other_era = cluster.durable().other_era;
+    std::vector<std::string> names;
+    for (const std::string& name : lost) {
+        const member* m = cluster.state()->find(name);
+        if (m == nullptr) m = order.newest->value.find(name);
+        if (m == nullptr && other_era && other_era->leader == name) continue;
+        if (m == nullptr)
+            return error{errc::usage, fmt::format("there is no node \"{}\"", name), "",
+                         "See \"replctl cluster show\"."};
+        order.lost.insert(m->id);
+        names.push_back(quoted_name(&order.newest->value, m->id));
+    }
+    if (other_era)
+        return fmt::format("{}{}the nodes on the side of \"{}\"", fmt::join(names, ", "),
+                           names.empty() ? "" : " and ", other_era->leader);
+    if (names.empty())
+        return error{errc::usage, "which nodes are lost?", "",
+                     "Name each of them: --lost n1 --lost w."};
+    return fmt::format("{}", fmt::join(names, ", "));
+}
+
+// The link to a witness of many clusters stays up for a minute when the witness hangs. It gets as
+// long to answer as any other link may be silent.
+task<bool> still_answers(const cluster_service& cluster, peer_service& peers, node_id linked) {
+    const duration limit = std::max<duration>(3 * cluster.interval(), std::chrono::seconds(2));
+    if (const auto silence = peers.silence(linked); silence && *silence <= limit) co_return true;
+    co_return co_await peers.refresh_status(linked, limit);
+}
+
+task<promotion_reply> run_force_quorum(const promotion_context& ctx,
+                                       const api::force_quorum_request& request,
+                                       const request_context& call) {
+    cluster_service& cluster = ctx.cluster;
+    if (const auto why = api::check_wait(request.wait)) co_return *why;
+    if (ctx.server == nullptr) co_return witness_cannot_be_promoted();
+    const survey found = co_await survey_members(cluster, ctx.peers);
+    force_quorum order;
+    order.newest = remedy_for(cluster.id(), found.reports).newest;
+    order.by = call.by;
+    const auto lost = resolve_lost(cluster, request.lost, order);
+    if (!lost) co_return lost.error();
+    for (const auto& link : ctx.peers.links()) {
+        if (!link.up || !order.lost.contains(link.peer)) continue;
+        if (co_await still_answers(cluster, ctx.peers, link.peer))
+            order.reachable.insert(link.peer);
+    }
+    if (const auto why = cluster.core().why_not_force(order)) co_return *why;
+    api::promotion_response response{ctx.host.config.node.name, request.dry_run,
+                                     force_consequences(*cluster.state(), *lost)};
+    response.lost = request.lost;
+    std::vector<std::string> warnings;
+    for (const auto& [id, report] : found.reports) {
+        if (!report.outdated) continue;
+        warnings.push_back(
+            fmt::format("{} runs an older release of repld, which may follow a lost host if that "
+                        "returns. Wipe the lost hosts before they start again.",
+                        cluster.quoted_name(id)));
+        response.consequences.push_back(warnings.back());
+    }
+    if (request.dry_run) {
+        response.text = fmt::format("would stand for election without {}", *lost);
+        co_return response;
+    }
+    const auto standing = co_await cluster.request(std::move(order), commit_limit);
+    if (!standing) co_return standing.error();
+    auto reply = co_await wait_until_primary(ctx, std::move(response), request.wait, call);
+    reply.notices = std::move(warnings);
+    co_return reply;
+}
+
+task<result<api::unsent_wal_response>> serve_unsent_wal(server_host* server,
+                                                        api::unsent_wal_request request) {
+    if (server == nullptr) co_return error{errc::refused, "a witness has no WAL"};
+    const auto bytes = co_await server->unsent_wal(request.from);
+    if (!bytes) co_return bytes.error();
+    co_return api::unsent_wal_response{protocol::to_base64(*bytes)};
+}
+
+}  // namespace
+
+void add_promotion_commands(command_table& table, const promotion_context& ctx) {
+    table.add<api::promote_request>(promote, ctx);
+    table.add<api::force_quorum_request>(run_force_quorum, ctx);
+    table.add<api::unsent_wal_request>(serve_unsent_wal, ctx.wal_source);
+}
+
+}  // namespace repld

@@ -1,0 +1,23 @@
+// The leader's part of a join. A member that joins again has moved (membership/entry.hpp). A new
+// host may replace one that is gone for good.
+#pragma once
+
+#include "commands/table.hpp"
+#include "services/services.hpp"
+
+namespace repld {
+
+class host_proofs;
+class slot_keeper;
+
+struct admission_context : node_services {
+    const host_proofs& proofs;
+    slot_keeper& slots;
+};
+
+void add_admission_commands(command_table& table, const admission_context& ctx);
+
+// R40: a daemon that does not know of major upgrades may not be a member after one.
+[[nodiscard]] std::optional<error> why_too_old(const cluster_state* state, bool knows_upgrades);
+
+}  // namespace repld

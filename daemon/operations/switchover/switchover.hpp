@@ -1,0 +1,25 @@
+// `standby switchover` (R38): makes the checks, gives the order to the core, and reports its
+// progress.
+#pragma once
+
+#include "commands/table.hpp"
+#include "services/services.hpp"
+
+namespace repld {
+
+class asked_switchovers;
+class foreign_slot_keeper;
+class pooler_coordinator;
+class server_host;
+
+struct switchover_context : node_services {
+    asked_switchovers& asked;
+    pooler_coordinator& poolers;
+    foreign_slot_keeper& foreign_slots;
+    const server_host* server_tasks;  // null on a witness
+};
+
+// Also adds "server facts", with which the leader examines the other nodes.
+void add_switchover_commands(command_table& table, const switchover_context& ctx);
+
+}  // namespace repld

@@ -1,0 +1,127 @@
+// Manual control of the local PostgreSQL server.
+#pragma once
+
+#include "api/command.hpp"
+#include "core/types.hpp"
+
+namespace repld::api {
+
+struct service_command {
+    std::string action;
+    std::string command;
+
+    void fields(auto& field) {
+        field("action", action);
+        field("command", command);
+    }
+};
+
+struct service_response {
+    std::vector<service_command> actions{};  // only for a list, which has nothing else
+    std::string node{};
+    std::string action{};
+    bool dry_run = false;
+    std::vector<std::string> steps{};  // only in a dry run
+    std::string text{};
+
+    void fields(auto& field) {
+        field.if_set("actions", actions);
+        if (!actions.empty()) return;
+        field("node", node);
+        field("action", action);
+        field("dry_run", dry_run);
+        if (dry_run) field("steps", steps);
+        field("text", text);
+    }
+};
+
+struct service_request {
+    static constexpr command_spec command{.name = "node service"};
+    using response = service_response;
+
+    bool list = false;
+    std::string action{};  // as typed
+    bool checkpoint = false;
+    bool failover = false;
+    bool force = false;
+    bool dry_run = false;
+
+    void fields(auto& field) {
+        field.if_set("list", list);
+        if (list) return;
+        field("action", action);
+        field("checkpoint", checkpoint);
+        field("failover", failover);
+        field("force", force);
+        field("dry_run", dry_run);
+    }
+};
+
+struct replay_response {
+    std::string node;
+    bool dry_run = false;
+    bool paused = false;
+    std::int64_t delay_ms = 0;
+    std::optional<std::int64_t> bytes_behind{};
+    lsn receive{};
+    lsn replay{};
+    std::string text{};
+    std::vector<std::string> steps{};
+
+    void fields(auto& field) {
+        field("node", node);
+        field("dry_run", dry_run);
+        field("paused", paused);
+        field("delay_ms", delay_ms);
+        field("bytes_behind", bytes_behind);
+        field("receive_lsn", receive);
+        field("replay_lsn", replay);
+        field("text", text);
+        field.if_set("steps", steps);
+    }
+};
+
+struct replay_request {
+    static constexpr command_spec command{.name = "standby replay"};
+    using response = replay_response;
+
+    std::string action = "status";  // as typed; or "pause", "resume"
+    bool dry_run = false;
+
+    [[nodiscard]] bool changes() const { return action != "status"; }
+    void fields(auto& field) {
+        field("action", action);
+        if (changes()) field("dry_run", dry_run);
+    }
+};
+
+struct start_check_response {
+    bool member = false;    // the server belongs to a cluster
+    bool as_it_is = false;  // false: it may only start as a standby
+    std::string reason{};
+    std::optional<std::chrono::milliseconds> lease_left{};
+
+    void fields(auto& field) {
+        field.required("member", member);
+        field.required("as_it_is", as_it_is);
+        field("reason", reason);
+        field.if_set("lease_left_ms", lease_left);
+    }
+};
+
+// R32: asked before PostgreSQL is started, which waits for the answer.
+struct start_check_request {
+    static constexpr command_spec command{
+        .name = "node start-check", .needs = condition::none, .immediate = true};
+    using response = start_check_response;
+
+    std::string data_directory;
+    std::string system_identifier;
+
+    void fields(auto& field) {
+        field.required("data_directory", data_directory);
+        field.required("system_identifier", system_identifier);
+    }
+};
+
+}  // namespace repld::api

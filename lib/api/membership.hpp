@@ -1,0 +1,186 @@
+// Creating a cluster, and changing its members and voters.
+#pragma once
+
+#include <map>
+
+#include "api/command.hpp"
+#include "core/types.hpp"
+
+namespace repld::api {
+
+struct create_response {
+    std::string cluster;
+    std::string system_identifier;
+    std::vector<std::string> steps{};
+    std::vector<std::string> pg_hba{};
+    bool dry_run = false;
+    bool already_done = false;  // with "if_needed"; then there is only `text`
+    std::string text{};
+
+    void fields(auto& field) {
+        field("cluster", cluster);
+        field("system_identifier", system_identifier);
+        field.if_set("already_done", already_done);
+        if (already_done) return field("text", text);
+        field("steps", steps);
+        field("pg_hba", pg_hba);
+        field.if_set("dry_run", dry_run);
+    }
+};
+
+struct create_request {
+    static constexpr command_spec command{.name = "cluster create", .needs = condition::none};
+    using response = create_response;
+
+    std::optional<std::string> name{};
+    std::map<std::string, std::string> settings{};
+    bool adopt_marked = false;
+    std::vector<std::string> lost{};  // repmgr nodes that are known to be down
+    bool restored = false;            // the data comes from a backup of another cluster
+    bool if_needed = false;
+    bool dry_run = false;
+
+    void fields(auto& field) {
+        field.if_set("name", name);
+        field("settings", settings);
+        field.if_set("adopt_marked", adopt_marked);
+        field.if_set("lost", lost);
+        field.if_set("restored", restored);
+        field.if_set("if_needed", if_needed);
+        field("dry_run", dry_run);
+    }
+};
+
+struct leave_response {
+    std::string node;
+    node_id id = 0;
+    bool dry_run = false;
+    std::string text{};
+    std::vector<std::string> steps{};
+    bool already_done = false;
+
+    void fields(auto& field) {
+        field("node", node);
+        field("text", text);
+        field.if_set("already_done", already_done);
+        if (already_done) return;
+        field("id", id);
+        field("dry_run", dry_run);
+        field("steps", steps);
+    }
+};
+
+// `node leave` and the `unregister` commands.
+struct leave_request {
+    static constexpr command_spec command{
+        .name = "node leave", .callers = caller::cluster, .needs = condition::led};
+    using response = leave_response;
+
+    std::string node{};  // empty: the node where it was typed
+    std::string role{};  // "standby", "witness" or "primary", which the node must be; or empty
+    bool force = false;
+    bool if_needed = false;
+    bool dry_run = false;
+
+    void fields(auto& field) {
+        field.if_set("node", node);
+        field("role", role);
+        field("force", force);
+        field.if_set("if_needed", if_needed);
+        field("dry_run", dry_run);
+    }
+};
+
+struct voter_response {
+    std::string node;
+    std::string votes;
+    std::string voters;
+    bool dry_run = false;
+    std::string text{};
+
+    void fields(auto& field) {
+        field("node", node);
+        field("votes", votes);
+        field("voters", voters);
+        field("dry_run", dry_run);
+        field("text", text);
+    }
+};
+
+struct voter_request {
+    static constexpr command_spec command{.name = "node voter",
+                                          .callers = caller::cluster,
+                                          .needs = condition::led,
+                                          .runs_on = place::leader};
+    using response = voter_response;
+
+    std::string node{};
+    std::string votes{};  // as typed: "on", "off" or "auto"
+    bool dry_run = false;
+
+    void fields(auto& field) {
+        field("node", node);
+        field("votes", votes);
+        field("dry_run", dry_run);
+    }
+};
+
+struct adopt_response {
+    std::string node;
+    bool dry_run = false;
+    bool adopted = false;  // false: the machine already was that node
+    std::vector<std::string> consequences{};
+    std::string text{};
+
+    void fields(auto& field) {
+        field("node", node);
+        field("dry_run", dry_run);
+        field("adopted", adopted);
+        field("consequences", consequences);
+        field("text", text);
+    }
+};
+
+struct adopt_request {
+    static constexpr command_spec command{.name = "node adopt"};
+    using response = adopt_response;
+
+    bool dry_run = false;
+
+    void fields(auto& field) { field("dry_run", dry_run); }
+};
+
+struct register_response {
+    std::string node;
+    node_id id = 0;
+    std::string role{};
+    std::string text{};
+    bool registered = true;
+
+    void fields(auto& field) {
+        field("node", node);
+        field("id", id);
+        field("role", role);
+        field("text", text);
+        field("registered", registered);
+    }
+};
+
+struct register_primary_request : no_fields {
+    static constexpr command_spec command{.name = "primary register", .needs = condition::none};
+    using response = register_response;
+};
+
+struct register_standby_request : no_fields {
+    static constexpr command_spec command{.name = "standby register", .needs = condition::none};
+    using response = register_response;
+};
+
+// The version of the cluster state that contains a change.
+struct committed {
+    version_number version = 0;
+
+    void fields(auto& field) { field("version", version); }
+};
+
+}  // namespace repld::api

@@ -1,0 +1,80 @@
+// `standby switchover`.
+#pragma once
+
+#include "api/checks.hpp"
+#include "api/codec.hpp"
+
+namespace repld::api {
+
+struct switchover_response {
+    std::string to;
+    std::string text{};
+    bool already_done = false;  // with "if_needed"; then it has none of the remaining members
+
+    std::string from{};
+    std::vector<finding> checks{};
+    bool dry_run = false;
+    std::optional<refusal> refused{};
+    // The id of a switchover that has run, or the description of a scheduled one.
+    std::optional<json> operation{};
+    std::optional<std::chrono::seconds> at{};  // since 1970, if it is scheduled
+    std::optional<std::chrono::milliseconds> interrupted{};
+    std::optional<std::vector<std::string>> steps{};
+
+    void fields(auto& field) {
+        field("to", to);
+        field("text", text);
+        field.if_set("already_done", already_done);
+        if (already_done) return;
+        field("from", from);
+        field("checks", checks);
+        field("dry_run", dry_run);
+        field.if_set("refused", refused);
+        field.if_set("operation", operation);
+        field.if_set("at_seconds", at);
+        field.if_set("interrupted_ms", interrupted);
+        field.if_set("steps", steps);
+    }
+};
+
+struct switchover_request {
+    static constexpr command_spec command{.name = "standby switchover",
+                                          .callers = caller::cluster,
+                                          .needs = condition::led,
+                                          .runs_on = place::leader,
+                                          .limit = std::chrono::hours(24)};
+    using response = switchover_response;
+
+    std::string to{};  // empty: the node where it was typed
+    bool force = false;
+    bool if_needed = false;
+    bool dry_run = false;
+    // Schedules it, for a time since 1970 or after a delay.
+    std::optional<std::chrono::seconds> at{};
+    std::optional<std::chrono::seconds> in{};
+    // For the shutdown of the old primary. Nothing or zero: as long as it makes progress.
+    std::optional<std::chrono::seconds> stop_limit{};
+    std::optional<std::chrono::seconds> wait{};
+    bool wait_follows_progress = false;  // `wait` counts from the last progress (R42)
+
+    // Set by daemons: the operator, and the id of the scheduled switchover that is due.
+    std::string by{};
+    nonce planned = 0;
+
+    [[nodiscard]] bool is_scheduled() const { return at || in; }
+    void fields(auto& field) {
+        field.if_set("to", to);
+        field("force", force);
+        field.if_set("if_needed", if_needed);
+        field("dry_run", dry_run);
+        field.if_set("at_seconds", at);
+        field.if_set("in_seconds", in);
+        field.if_set("stop_seconds", stop_limit);
+        field.if_set("wait_seconds", wait);
+        field.if_set("wait_follows_progress", wait_follows_progress);
+        field.if_set("by", by);
+        field.if_set("planned", planned);
+    }
+};
+
+}  // namespace repld::api
