@@ -10,11 +10,8 @@ void add_if_needed(CLI::App* app, bool& value, const std::string& done) {
 
 void fill_in_changed(const json& args, bool succeeded, json& result) {
     if (bool_of(args, "if_needed") != true || !result.is_object()) return;
-    result["changed"] = succeeded && bool_of(args, "dry_run") != true && !was_already_done(result);
-}
-
-bool was_already_done(const json& result) {
-    return bool_of(result, "already_done") == true;
+    result["changed"] =
+        succeeded && bool_of(args, "dry_run") != true && bool_of(result, "already_done") != true;
 }
 
 }  // namespace repld::cli

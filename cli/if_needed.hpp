@@ -16,6 +16,4 @@ void add_if_needed(CLI::App* app, bool& value, const std::string& done);
 // Gives the result of a request with "if_needed" a "changed" field, whatever the daemon's version.
 void fill_in_changed(const json& args, bool succeeded, json& result);
 
-[[nodiscard]] bool was_already_done(const json& result);
-
 }  // namespace repld::cli

@@ -2,7 +2,6 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "commands/dispatch.hpp"
 #include "operations/restore/restore_in_place.hpp"
 #include "protocol/message_codec.hpp"
 
@@ -22,7 +21,7 @@ node_hooks node_daemon::hooks() {
     h.cannot_follow = [this] { return node_.trials.refusing(); };
     h.hold_clients = [this] { return node_.poolers.hold_for_switchover(); };
     h.answer = [this](json request, net::request_origin origin, net::progress_sink progress) {
-        return answer_request(node_, std::move(request), std::move(origin), std::move(progress));
+        return node_.requests.answer(std::move(request), std::move(origin), std::move(progress));
     };
     return h;
 }

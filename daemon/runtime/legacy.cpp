@@ -1,6 +1,5 @@
 #include "status/legacy.hpp"
 
-#include "operations/switchover/switchover_checks.hpp"
 #include "runtime/node_parts.hpp"
 
 namespace repld {
@@ -31,16 +30,6 @@ task<result<void>> hold_for_restart(local_node& here) {
 }
 task<void> release_clients_of_all(local_node& here) {
     return static_cast<node_parts&>(here).poolers.release_all();
-}
-void check_poolers(const node_parts& here, const std::map<node_id, json>& facts,
-                   std::vector<finding>& findings) {
-    std::map<node_id, api::server_facts> typed;
-    for (const auto& [id, one] : facts)
-        typed[id] = api::decode<api::server_facts>(one).value_or(api::server_facts());
-    std::vector<api::finding> found;
-    here.poolers.check(typed, found);
-    for (const api::finding& f : found)
-        findings.push_back({f.check, static_cast<finding::verdict>(f.is), f.text, f.hint});
 }
 
 }  // namespace repld

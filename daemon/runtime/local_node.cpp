@@ -5,6 +5,7 @@
 #include "config/endpoint.hpp"
 #include "fence_command.hpp"
 #include "halt_point.hpp"
+#include "operations/join/admission.hpp"
 #include "platform/host.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "protocol/message_codec.hpp"
@@ -246,15 +247,6 @@ std::vector<member> local_node::known_members() const {
     return {*joining.admitted_by()};
 }
 
-std::optional<error> local_node::why_too_old(bool knows_upgrades) const {
-    if (knows_upgrades || state() == nullptr || !state()->upgraded) return std::nullopt;
-    return error{errc::refused, "this version of repld is too old for the cluster",
-                 "PostgreSQL was upgraded to version " +
-                     std::to_string(state()->upgraded->version) +
-                     " by \"replctl cluster upgrade\", and it would forget which data count.",
-                 "Install the version of repld that the other members have."};
-}
-
 result<void> local_node::admit(const net::hello& caller, const net::link_origin& origin) const {
     const durable_state& d = core.core().durable();
     if (origin.shown && !caller.client)
@@ -272,7 +264,7 @@ result<void> local_node::admit(const net::hello& caller, const net::link_origin&
         return error{errc::refused, "another system identifier",
                      "This cluster's is " + std::to_string(d.system_identifier) + ", yours is " +
                          caller.system_identifier + "."};
-    if (auto old = why_too_old(caller.knows_upgrades)) return std::move(*old);
+    if (auto old = why_too_old(state(), caller.knows_upgrades)) return std::move(*old);
     const cluster_state* s = state();
     if (s == nullptr) return {};  // about to be told the members
     const member* m = s->find(caller.node);

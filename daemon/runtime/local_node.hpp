@@ -102,9 +102,6 @@ public:
     void use_reloaded(const config::host_config& fresh);
 
     [[nodiscard]] error not_in_a_cluster() const;
-    // R40: a daemon that forgets which data count may not be a member any more. Nothing: it does
-    // not, or there was no upgrade.
-    [[nodiscard]] std::optional<error> why_too_old(bool knows_upgrades) const;
     // asking.cpp: the answer comes back as it is. The leader may be this node. If it cannot be
     // asked at this moment, the request waits for it for some seconds, and `limit` counts from then
     // on.

@@ -2,12 +2,22 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "commands/legacy_calls.hpp"
+#include "control/control.hpp"
 #include "doctor/doctor.hpp"
 #include "events/event_commands.hpp"
+#include "failover/explain.hpp"
+#include "failover/promotion.hpp"
 #include "membership/entry.hpp"
+#include "membership/leave.hpp"
+#include "membership/members.hpp"
 #include "membership/settings.hpp"
+#include "operations/join/admission.hpp"
+#include "operations/join/join.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/restore/restore_host.hpp"
+#include "operations/switchover/planned.hpp"
+#include "operations/switchover/switchover.hpp"
 #include "operations/upgrade/upgrade_command.hpp"
 #include "probes/limit_overrides.hpp"
 #include "security/secret_commands.hpp"
@@ -18,10 +28,12 @@ namespace repld {
 node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging::logger& logger,
                        node_hooks hooks)
     : local_node(event_loop, std::move(start), logger, hooks),
-      names(async::disk_worker::last_limit, shared_threads()),
+      requests(commands, services,
+               [this](const std::string& token, const member& joiner) {
+                   return proofs.tokens().use(token, joiner.identity, joiner.id,
+                                              platform::boot_now());
+               }),
       rooms(duration::zero(), shared_threads()),
-      peers(*this),
-      planned(*this),
       restores(std::make_unique<restore_host>(*this, shared_threads())),
       http(
           loop.get_executor(),
@@ -45,7 +57,7 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
              }),
       listening(*this, hooks.answer),
       files(*this, http, secret_changes, [this] { return host_troubles(); }),
-      login(services, secret_changes, [this] { return keep_own_entry(*this); }),
+      login(services, secret_changes, [this] { return keep_own_entry(services, proofs); }),
       upgrade(upgrading),
       after_upgrade(upgrading),
       trial(services),
@@ -53,7 +65,6 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
     health.add_source([this] { return host_troubles(); });
     login.on_change = [this] { files.soon(); };  // which logs it
     add_untyped_commands(commands, *this);
-    add_settings_command(commands, *this);
     add_upgrade_commands(commands, upgrading, upgrade, trial);
     add_doctor_commands(commands, {services, proofs, slots, inquiry, rooms, *this});
     add_event_commands(commands, services);
@@ -63,12 +74,33 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
     own_poolers.add_commands(commands);
     statuses.add_commands(commands);
     status.add_commands(commands);
-    if (!server) return;
-    maintenance_context context{services.cluster, services.peers, *services.server, services.host,
-                                services.events};
-    context.publish_stopping = [this](bool stopping) { statuses.announce_shutdown(stopping); };
-    context.confirm_pause = [this] { return may_start_own(*this); };
-    maintenance.emplace(std::move(context), poolers, commands);
+    if (server) {
+        maintenance_context context{services.cluster, services.peers, *services.server,
+                                    services.host, services.events};
+        context.publish_stopping = [this](bool stopping) { statuses.announce_shutdown(stopping); };
+        context.confirm_pause = [this] { return may_start_own(*this); };
+        maintenance.emplace(std::move(context), poolers, commands);
+    }
+    add_cluster_commands();
+}
+
+void node_parts::add_cluster_commands() {
+    server_host* const tasks = server ? &*server : nullptr;
+    const auto pause = [this](pause_note why) { return pause_for_work(*this, std::move(why)); };
+    const auto acknowledge = [this]() -> task<void> { co_await acknowledge_everywhere(*this); };
+    add_settings_command(commands, services.cluster);
+    add_create_command(commands, creation);
+    add_member_commands(commands, services);
+    add_leave_command(commands, {services, proofs, slots, peers, joining, pause});
+    add_join_commands(commands,
+                      {services, proofs, secret_changes, peers, joining, rejoining.copies});
+    add_admission_commands(commands, {services, proofs, slots});
+    add_rejoin_commands(commands, rejoining);
+    add_switchover_commands(commands, {services, asked, poolers, foreign_slots, tasks});
+    add_promotion_commands(commands, {services, tasks, acknowledge});
+    add_explain_commands(commands, {services, peers, rooms});
+    add_control_commands(commands, {services, poolers, upgrade,
+                                    maintenance ? &maintenance->paused_primary : nullptr});
 }
 
 node_parts::~node_parts() = default;
@@ -86,7 +118,7 @@ void node_parts::start_loops() {
     run(metadata.run());
     run(slots.run());
     run(upstream.run());
-    run(planned.run());
+    run(watch_planned_switchovers(services));
     run(trials.run());
     run(clients.run());
     run(watch_limit_overrides(services.host, *services.server, health));

@@ -5,14 +5,15 @@
 #include <vector>
 
 #include "async/disk_worker.hpp"
-#include "commands/table.hpp"
+#include "commands/dispatch.hpp"
 #include "events/metadata.hpp"
 #include "host_files.hpp"
 #include "local_node.hpp"
 #include "maintenance/maintenance.hpp"
+#include "membership/create.hpp"
 #include "membership/peers.hpp"
+#include "operations/rejoin/rejoin.hpp"
 #include "operations/switchover/asked_switchovers.hpp"
-#include "operations/switchover/planned.hpp"
 #include "operations/upgrade/major_upgrade.hpp"
 #include "operations/upgrade/standby_upgrade.hpp"
 #include "operations/upgrade/upgrade_trial.hpp"
@@ -55,17 +56,18 @@ public:
     task<bool> needs_pause(nonce work);
 
     command_table commands;
-    async::disk_worker names;  // looks up user names: a directory service can hang for long
+    dispatcher requests;
     // Looks at the free space on the disks of the server. A disk that hangs delays nothing else.
     async::disk_worker rooms;
-    peer_list peers;
+    peer_list peers{services, mesh, proofs.tokens(), config.node.name};
     secrets_writer secret_changes{services, proofs};
+    const create_context creation{services, proofs, secret_changes};
+    const rejoin_context rejoining{services, server ? &server->copies() : nullptr, joining};
     foreign_slot_keeper foreign_slots{services};
     slot_keeper slots{services};
     upstream_probe upstream{services, foreign_slots,
                             [this](node_id of) { server->needs_lost_wal(of); }};
     metadata_keeper metadata{services, board};
-    planned_watch planned;
     asked_switchovers asked;
     follow_trials trials{services};
     client_network_watch clients{services};
@@ -85,6 +87,9 @@ public:
     standby_upgrade after_upgrade;
     upgrade_trials trial;
     work_pause_watch late_pauses;
+
+private:
+    void add_cluster_commands();
 };
 
 }  // namespace repld

@@ -14,10 +14,6 @@ inline constexpr duration look_limit = std::chrono::seconds(2);
 // A start of PostgreSQL, until it answers or is seen to recover.
 inline constexpr duration start_limit = std::chrono::seconds(60);
 
-// Option --wait of commands that start an operation.
-inline constexpr std::int64_t wait_seconds_default = 60;
-inline constexpr std::int64_t wait_seconds_max = 24 * 3600;
-
 // If more segments than this wait for archive_command, it cannot keep up.
 inline constexpr double ready_segments_max = 16;
 

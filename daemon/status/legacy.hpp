@@ -11,7 +11,6 @@ namespace repld {
 
 class local_node;
 class node_parts;
-struct finding;
 
 node_status own_status(const node_parts& here);
 json daemon_status(const node_parts& here);
@@ -22,7 +21,5 @@ json describe_pause(const pause_note& pause, duration since);
 json describe_operation(const cluster_state& state);
 task<result<void>> hold_for_restart(local_node& here);
 task<void> release_clients_of_all(local_node& here);
-void check_poolers(const node_parts& here, const std::map<node_id, json>& facts,
-                   std::vector<finding>& findings);
 
 }  // namespace repld

@@ -217,7 +217,7 @@ task<error> show_them_again(node_parts& here, restore_note before, error why) {
 }  // namespace
 
 task<result<void>> may_begin_cluster(node_parts& here, new_cluster_wish wish) {
-    auto may = co_await may_create_cluster(here, wish.name);
+    auto may = co_await may_create_cluster(here.services, wish.name);
     if (!may) co_return may;
     const durable_state& d = here.core.core().durable();
     if (d.in_cluster())

@@ -10,6 +10,7 @@ repld_unit(daemon
   doctor_certificates_test.cpp
   doctor_checks_test.cpp
   due_trials_test.cpp
+  dispatch_test.cpp
   fence_command_test.cpp
   first_data_test.cpp
   health_test.cpp
