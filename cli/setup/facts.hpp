@@ -58,7 +58,9 @@ struct live_settings {
 struct server_facts {
     server which;
     bool configured = false;  // it has a postgresql.conf, or pg_createcluster will write one
-    bool has_conf_d = false;  // postgresql.conf includes conf.d
+    // Set only for an empty data directory, from which the daemon cannot tell the version.
+    std::filesystem::path bin_directory;
+    bool has_conf_d = false;                      // postgresql.conf includes conf.d
     std::map<std::string, std::string> settings;  // from all configuration files
     std::filesystem::path hba_file;
     std::string hba;

@@ -38,6 +38,8 @@ std::vector<std::string> config_lines(const options& given, const host_facts& ho
         const auto port = pg->settings.find("port");
         lines.emplace_back("postgres:");
         lines.push_back("  data_directory: " + yaml_string(pg->which.data_directory));
+        if (!pg->bin_directory.empty())
+            lines.push_back("  bin_directory: " + yaml_string(pg->bin_directory));
         lines.push_back(fmt::format("  conninfo: host={} port={} user=repld dbname=repld",
                                     host.address,
                                     port != pg->settings.end() ? port->second : "5432"));

@@ -151,6 +151,11 @@ result<void> read_configuration(server_facts& pg) {
     const fs::path main_file = pg.which.config_directory / "postgresql.conf";
     pg.member = is_present(data / postgres::mark_name);
     pg.running = postmaster_runs(data);
+    const std::string programs = pg.which.is_debian()
+                                     ? fmt::format("/usr/lib/postgresql/{}/bin", pg.which.version)
+                                     : fmt::format("/usr/pgsql-{}/bin", pg.which.version);
+    if (!pg.which.must_create && !is_present(data / "PG_VERSION") && is_present(programs))
+        pg.bin_directory = programs;
     pg.hba_file = pg.which.config_directory / "pg_hba.conf";
     pg.configured = pg.has_conf_d = pg.which.must_create;
     if (!is_present(main_file)) return {};

@@ -69,7 +69,7 @@ def test_restarts_only_when_told_and_repeats_nothing(n1):
     n1.run(f"sudo -l /usr/bin/systemctl start postgresql@{int(PG) + 2}-main", "postgres")
     assert n1.run(f"sudo -nl /usr/bin/systemctl stop {UNIT} dbus", "postgres", check=False).returncode != 0
     fails(n1, "--name other", 2, "--name", YAML)
-    fails(n1, "--witness", 2, "Omit --witness")
+    fails(n1, "--witness", 2, "repld-witness")
     n1.run(f"replctl cluster create; mv {YAML} /srv")
     fails(n1, "", 2, "--id")
 
