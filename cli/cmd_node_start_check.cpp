@@ -4,6 +4,7 @@
 #include "bounded_run.hpp"
 #include "commands.hpp"
 #include "core/units.hpp"
+#include "instances.hpp"
 #include "postgres/format/debian_cluster.hpp"
 #include "start_check.hpp"
 
@@ -13,6 +14,8 @@ namespace {
 // For everything but the daemon's answer: a few small files.
 constexpr duration disk_limit = std::chrono::seconds(10);
 constexpr duration timeout_max = std::chrono::minutes(1);
+// Any other file was chosen by the caller.
+constexpr std::string_view default_config_file = "/etc/repld/repld.yaml";
 
 struct start_check_options {
     std::string data_directory;
@@ -55,7 +58,7 @@ void show(const session& s, const start_finding& found, bool dry_run) {
     }
 }
 
-exit_code check_and_show(const session& s, const start_check_options& options, duration timeout) {
+exit_code check_and_show(session& s, const start_check_options& options, duration timeout) {
     start_question question;
     question.timeout = timeout;
     question.only_tell = options.dry_run ? dry_run::yes : dry_run::no;
@@ -68,6 +71,8 @@ exit_code check_and_show(const session& s, const start_check_options& options, d
         }
         question.data_directory = *where;
     }
+    if (s.config_file == default_config_file)
+        s.config_file = config_file_for(question.data_directory, s.config_file);
     const auto found = check_start(s, question);
     if (!found) {
         s.out.fail(found.error());
@@ -104,7 +109,7 @@ void add_node_start_check(CLI::App* group, command& chosen) {
         group, "start-check",
         "Before PostgreSQL is started: may it come up as a primary? If this node holds no\n"
         "lease, or nobody can tell within the time, standby.signal is written, so that it comes\n"
-        "up as a standby. A data directory that is not the one of repld.yaml, or of a node that\n"
+        "up as a standby. A data directory that no repld of this host manages, or of a node that\n"
         "is in no cluster, is left alone. Ends with 0 when PostgreSQL may be started; otherwise\n"
         "it must not be. For ExecStartPre= of a systemd unit, see repld's systemd/README.md.",
         "replctl node start-check --data-directory /var/lib/postgresql/15/main\n"

@@ -3,8 +3,6 @@
 #include <sys/stat.h>
 
 #include <cerrno>
-#include <fstream>
-#include <iterator>
 #include <optional>
 #include <utility>
 
@@ -12,6 +10,7 @@
 #include "client.hpp"
 #include "config/kept_config.hpp"
 #include "config/loader.hpp"
+#include "instances.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
@@ -55,15 +54,6 @@ std::string words_of(const error& e) {
 // repld.yaml does not say which directory is meant.
 bool bears_our_mark(const fs::path& data_directory) {
     return is_there(look_at(data_directory / "repld.standby.signal.spare"));
-}
-
-// The data directory that a file with mistakes in it seems to name; empty when it names none.
-fs::path named_in_spite_of_mistakes(const std::string& config_file) {
-    std::ifstream file(config_file, std::ios::binary);
-    std::string text((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
-    if (text.size() > config::file_size_max) return {};
-    const auto parsed = config::parse(text);
-    return parsed.value.postgres ? parsed.value.postgres->data_directory : fs::path();
 }
 
 // One call of check_start().
@@ -224,7 +214,7 @@ private:
         } else {
             s_.out.warning(loaded.error().message + "; `replctl config check` says where");
             why_unsure_ = "\"" + s_.config_file + "\" cannot be used";
-            configured_ = named_in_spite_of_mistakes(s_.config_file);
+            configured_ = data_directory_named_in(s_.config_file);
         }
         return {};
     }

@@ -24,6 +24,7 @@
 #include "runtime/start_files.hpp"
 #include "runtime/state_lock.hpp"
 #include "storage/register_store.hpp"
+#include "systemd/service_unit.hpp"
 #include "version.hpp"
 #include "witness/witness_folder.hpp"
 
@@ -144,58 +145,60 @@ task<void> live(asio::io_context& loop, node_daemon& d, std::filesystem::path fi
         co_return;
     }
     log.info(std::string("repld ") + program_version + " is ready");
+    async::spawn(loop.get_executor(), report_to_systemd([&d] { return d.status_line(); }));
     notify_systemd("READY=1");
     co_await wait_for_signals(loop, d, std::move(file));
 }
 
-int run(const std::filesystem::path& file) {
+result<void> run(const std::filesystem::path& file) {
     auto start = load_start_config(file);
     if (!start) {
-        std::cerr << to_string(start.error()) << "\n";
-        return exit_code_of(errc::configuration);  // also for a file that cannot be read
+        error invalid = std::move(start).error();
+        invalid.code = errc::configuration;  // also for a file that cannot be read
+        return invalid;
     }
     config::host_config* const config = &start->config;
+    if (auto own_paths = check_instance_paths(*config); !own_paths) return own_paths;
     if (config->postgres && geteuid() == 0)
-        return fail(
-            {errc::refused, "repld cannot be run as root on a data node",
-             "It starts PostgreSQL, which refuses to run as root.",
-             "Run it as the user that owns " + config->postgres->data_directory.string() + "."});
+        return error{
+            errc::refused, "repld cannot be run as root on a data node",
+            "It starts PostgreSQL, which refuses to run as root.",
+            "Run it as the user that owns " + config->postgres->data_directory.string() + "."};
     umask(0077);
     platform::leave_no_core();
     std::signal(SIGPIPE, SIG_IGN);
-    if (auto marked = guard::mark_children(); !marked) return fail(marked.error());
+    if (auto marked = guard::mark_children(); !marked) return marked.error();
     logging::logger log(config->log);
     if (start->instead_of)
         log.error(trouble_of(*start->instead_of).text +
                   "; starts with the configuration that it accepted last");
     if (auto made = make_run_directory(config->paths.run); !made) {
-        if (!is_member(*config)) return fail(made.error());
+        if (!is_member(*config)) return made.error();
         log.error(to_string(made.error()));
     }
     auto machine = platform::machine_id();
-    if (!machine) return fail(machine.error());
+    if (!machine) return machine.error();
     foundations own;
     auto locked = lock_state(*config);
-    if (!locked) return fail(locked.error());
+    if (!locked) return locked.error();
     own.state = std::move(*locked);
     if (own.state) {
         auto durable = load_durable(*own.state, *config);
-        if (!durable) return fail(durable.error());
+        if (!durable) return durable.error();
         own.durable = std::move(*durable);
     }
     host_secrets secrets(config->peer.key_file, config->paths.state);
-    if (auto loaded = load_secrets(secrets, *config, log); !loaded) return fail(loaded.error());
+    if (auto loaded = load_secrets(secrets, *config, log); !loaded) return loaded.error();
     auto certificate = load_shown_certificate(*config, log);
-    if (!certificate) return fail(certificate.error());
+    if (!certificate) return certificate.error();
     if (own.state)
         if (auto kept = own.state->keep_reserve(); !kept) log.warning(to_string(kept.error()));
 
     daemon_loop loop;
     std::unique_ptr<guard_host> guard;
-    if (auto taken = take_guard_over(loop, *config, own, guard, log); !taken)
-        return fail(taken.error());
+    if (auto taken = take_guard_over(loop, *config, own, guard, log); !taken) return taken.error();
     auto writer = storage::async_store::start(std::move(*own.state), loop.get_executor());
-    if (!writer) return fail(writer.error());
+    if (!writer) return writer.error();
     storage::async_store& saves = **writer;
     node_daemon d(loop,
                   {std::move(*config), std::move(own.durable), std::move(*writer), std::move(guard),
@@ -210,9 +213,18 @@ int run(const std::filesystem::path& file) {
     result<void> started;
     async::spawn(loop.get_executor(), live(loop, d, file, log, started));
     loop.run();
-    if (!started) return fail(started.error());
+    if (!started) return started.error();
     log.info("repld has ended");
-    return 0;
+    return {};
+}
+
+// A member must be restarted whatever the cause, since its primary or its vote depends on it. Any
+// other daemon waits for the operator, instead of filling the journal.
+int fail_to_start(const error& e, const std::filesystem::path& file) {
+    const int code = fail(e);
+    if (!started_by_systemd()) return code;
+    notify_status("cannot start: " + trouble_of(e).text);
+    return may_be_member(file) ? code : exit_without_restart;
 }
 
 // --- the witnesses of many clusters -------------------------------------------------------------
@@ -221,6 +233,8 @@ task<void> live(asio::io_context& loop, witness_folder& all) {
     asio::signal_set signals(loop, SIGTERM, SIGINT, SIGHUP);
     signals.add(SIGPWR);
     co_await all.start();
+    const auto status = [] { return std::string("witness of several clusters"); };
+    async::spawn(loop.get_executor(), report_to_systemd(status));
     notify_systemd("READY=1");
     async::spawn(loop.get_executor(), all.run());
     while (true) {
@@ -264,11 +278,19 @@ int run_folder(const std::filesystem::path& folder) {
 }  // namespace
 
 int main(int argc, char** argv) {
+    take_systemd_environment();
     CLI::App app{"repld: keeps one PostgreSQL primary alive"};
     std::string file;
     app.add_option("--config,-f", file,
                    "configuration file (default: $REPLD_CONFIG, then /etc/repld/repld.yaml); or a "
                    "folder, whose *.yaml each configure the witness of one cluster");
+    pid_t reloaded = 0;
+    app.add_option("--reload", reloaded,
+                   "make the running repld with this process id reload its configuration; fails "
+                   "if the file is invalid")
+        ->type_name("PID")
+        ->check(CLI::PositiveNumber)
+        ->excludes("--config");
     app.set_version_flag("--version", std::string("repld ") + repld::program_version);
     app.footer("Example:\n  repld --config /etc/repld/repld.yaml");
     try {
@@ -276,6 +298,12 @@ int main(int argc, char** argv) {
     } catch (const CLI::ParseError& e) {
         return app.exit(e) == 0 ? 0 : 1;
     }
+    if (reloaded != 0) {
+        const auto accepted = reload_daemon(reloaded);
+        return accepted ? 0 : fail(accepted.error());
+    }
     const auto found = config::find_file(file.empty() ? std::nullopt : std::optional(file));
-    return is_witness_folder(found) ? run_folder(found) : run(found);
+    if (is_witness_folder(found)) return run_folder(found);
+    const auto ended = run(found);
+    return ended ? 0 : fail_to_start(ended.error(), found);
 }

@@ -16,10 +16,12 @@ add_library(repld_guard_program STATIC
   jump_watch.cpp
   kill_pass.cpp
   orders.cpp
+  predecessor.cpp
   privileges.cpp
   processes.cpp
   say.cpp
   standby_signal.cpp
+  succession.cpp
   take_over.cpp
   waker.cpp
   watchdog.cpp

@@ -2,7 +2,6 @@
 
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -14,8 +13,7 @@
 
 namespace repld::guard {
 
-bool connections::listen(const char* run_directory) noexcept {
-    sockaddr_un address{};
+bool socket_address(const char* run_directory, sockaddr_un& address) noexcept {
     address.sun_family = AF_UNIX;
     const int size = std::snprintf(address.sun_path, sizeof address.sun_path, "%s/%s",
                                    run_directory, socket_name);
@@ -23,6 +21,12 @@ bool connections::listen(const char* run_directory) noexcept {
         errno = ENAMETOOLONG;
         return false;
     }
+    return true;
+}
+
+bool connections::listen(const char* run_directory) noexcept {
+    sockaddr_un address{};
+    if (!socket_address(run_directory, address)) return false;
     listener_.reset(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
     if (!listener_.valid()) return false;
     ::unlink(address.sun_path);
@@ -62,20 +66,27 @@ void connections::accept_all(std::size_t keep) noexcept {
 }
 
 connections::received connections::receive(std::size_t at) noexcept {
+    return receive_message(places_[at].fd.get());
+}
+
+connections::received receive_message(int fd) noexcept {
     std::array<std::byte, packet_bytes_max + 1> bytes{};
-    const ssize_t n = ::recv(places_[at].fd.get(), bytes.data(), bytes.size(), MSG_DONTWAIT);
-    if (n < 0 && (errno == EAGAIN || errno == EINTR)) return nothing{};
-    if (n <= 0) return closed{};
+    const ssize_t n = ::recv(fd, bytes.data(), bytes.size(), MSG_DONTWAIT);
+    if (n < 0 && (errno == EAGAIN || errno == EINTR)) return connections::nothing{};
+    if (n <= 0) return connections::closed{};
     const auto decoded = decode(std::span(bytes).first(static_cast<std::size_t>(n)));
     if (const auto* wrong = std::get_if<flaw>(&decoded)) return *wrong;
     return *std::get_if<message>(&decoded);
 }
 
 void connections::send(std::size_t at, const message& m) noexcept {
-    if (at >= count || !places_[at].fd.valid()) return;
+    if (at < count && places_[at].fd.valid()) send_message(places_[at].fd.get(), m);
+}
+
+void send_message(int fd, const message& m) noexcept {
     packet bytes;
     const auto used = encode(m, bytes);
-    ::send(places_[at].fd.get(), used.data(), used.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+    ::send(fd, used.data(), used.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
 }  // namespace repld::guard

@@ -2,6 +2,8 @@
 // newcomers that have not attached yet.
 #pragma once
 
+#include <sys/un.h>
+
 #include <array>
 #include <cstddef>
 #include <optional>
@@ -24,7 +26,8 @@ public:
     };
 
     // Binds the socket in the run directory and replaces the one that a dead guard has left. False:
-    // errno says why. Precondition: this guard holds the lock of the deadline's file.
+    // errno says why. Precondition: this guard holds the run directory's lock, or replaces its
+    // holder.
     [[nodiscard]] bool listen(const char* run_directory) noexcept;
     [[nodiscard]] int listener() const noexcept { return listener_.get(); }
     [[nodiscard]] std::array<place, count>& places() noexcept { return places_; }
@@ -57,5 +60,11 @@ private:
     std::uint64_t last_age_ = 0;
     std::size_t attached_ = nobody;
 };
+
+// The address of the guard's socket. False, with ENAMETOOLONG: the path does not fit.
+[[nodiscard]] bool socket_address(const char* run_directory, sockaddr_un& address) noexcept;
+// Neither of these blocks.
+[[nodiscard]] connections::received receive_message(int fd) noexcept;
+void send_message(int fd, const message& m) noexcept;
 
 }  // namespace repld::guard

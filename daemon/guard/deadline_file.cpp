@@ -25,13 +25,21 @@ short_text<boot_id_bytes_max> read_boot_id() noexcept {
 
 }  // namespace
 
-deadline_file::outcome deadline_file::open(int run) noexcept {
+bool deadline_file::open(int run) noexcept {
     boot_id_ = read_boot_id();
     run_ = run;
-    // Locks the folder and not the file: somebody may remove the file.
-    if (::flock(run_, LOCK_EX | LOCK_NB) != 0)
-        return errno == EWOULDBLOCK ? outcome::in_use : outcome::failed;
-    return open_file() ? outcome::opened : outcome::failed;
+    return open_file();
+}
+
+// Locks the directory, not the file: somebody may remove the file.
+bool deadline_file::lock() noexcept {
+    locked_ = ::flock(run_, LOCK_EX | LOCK_NB) == 0;
+    return locked_;
+}
+
+void deadline_file::unlock() noexcept {
+    ::flock(run_, LOCK_UN);
+    locked_ = false;
 }
 
 bool deadline_file::open_file() noexcept {
@@ -50,6 +58,8 @@ bool deadline_file::removed() const noexcept {
 }
 
 std::optional<deadline_record> deadline_file::load() noexcept {
+    // The guard that is being replaced may have re-created the file since it was opened.
+    if (removed() && !open_file()) return std::nullopt;
     std::array<record_slot, 2> slots{};
     auto bytes = std::as_writable_bytes(std::span(slots));
     const ssize_t n = ::pread(fd_.get(), bytes.data(), bytes.size(), 0);

@@ -1,5 +1,5 @@
-// The file that lets the next guard go on where this one was killed. Opening it also locks the run
-// directory, which keeps a second guard out.
+// The file that lets the next guard go on where this one was killed. Only the guard that holds the
+// run directory's lock writes it.
 #pragma once
 
 #include <optional>
@@ -11,11 +11,13 @@ namespace repld::guard {
 
 class deadline_file {
 public:
-    enum class outcome { opened, in_use, failed };  // failed: errno says why
-
     // Creates the file when it is not there. `run` is the run directory's descriptor, which stays
-    // open.
-    [[nodiscard]] outcome open(int run) noexcept;
+    // open. False: errno says why.
+    [[nodiscard]] bool open(int run) noexcept;
+    // False with EWOULDBLOCK: another guard holds the lock.
+    [[nodiscard]] bool lock() noexcept;
+    [[nodiscard]] bool locked() const noexcept { return locked_; }
+    void unlock() noexcept;
 
     // The record of the last guard of this boot. Nothing after a reboot: the clock has begun anew.
     [[nodiscard]] std::optional<deadline_record> load() noexcept;
@@ -38,6 +40,7 @@ private:
 
     platform::unique_fd fd_;
     int run_ = -1;
+    bool locked_ = false;
     bool moved_ = false;
     short_text<boot_id_bytes_max> boot_id_;
     std::uint64_t sequence_ = 0;

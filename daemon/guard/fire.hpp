@@ -31,6 +31,7 @@ public:
     [[nodiscard]] boot_time deadline() const noexcept { return run_.deadline; }
     [[nodiscard]] boot_time next() const noexcept { return run_.next; }  // when to go on
     [[nodiscard]] std::uint32_t count() const noexcept { return count_; }
+    void set_count(std::uint32_t count) noexcept { count_ = count; }
     // The killing has had no effect for too long: a process is stuck in the kernel.
     [[nodiscard]] bool stuck(boot_time now) const noexcept;
     // The note is there, or the disk has had its time.

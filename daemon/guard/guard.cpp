@@ -10,6 +10,7 @@
 #include <cstring>
 
 #include "guard/names.hpp"
+#include "platform/sd_notify.hpp"
 #include "privileges.hpp"
 #include "say.hpp"
 
@@ -21,60 +22,116 @@ using namespace std::chrono_literals;
 constexpr duration between_ticks = 250ms;
 constexpr duration between_notes = 1s;
 constexpr duration newcomer_pass = 2ms;
+constexpr duration watchdog_busy_timeout = 40ms;
+
+exit_code setup_failure(const char* action) noexcept {
+    say("could not %s: %s", action, std::strerror(errno));
+    return exit_code::failed;
+}
 
 }  // namespace
 
 exit_code guard::run() noexcept {
+    ::umask(0077);
+    run_.reset(::open(options_.run_directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (!run_.valid()) return setup_failure("open the run directory");
+    if (!file_.open(run_.get())) return setup_failure("open the deadline's file");
+    if (!open_process_table()) return setup_failure("open /proc");
+    if (options_.interim && !guards_running_server()) return exit_code::ended;
     if (const auto failed = set_up(); failed != exit_code::ended) return failed;
     loop();
     watchdog_.close();
-    ::unlinkat(run_.get(), socket_name, 0);
-    say("ends, disarmed");
+    if (replaced_) {
+        say("exiting, replaced by guard %d", connections_.places()[successor_->at].peer.pid);
+        // Exiting closes no descriptor while the disk thread waits for a hung disk.
+        for (std::size_t at = 0; at < connections::count; ++at) connections_.close(at);
+        file_.unlock();
+    } else {
+        ::unlinkat(run_.get(), socket_name, 0);
+        say("ends, disarmed");
+    }
     return exit_code::ended;
 }
 
+bool guard::guards_running_server() noexcept {
+    const auto found = file_.load();
+    return found && found->armed_until &&
+           (found->folder.inode == 0 || server_.life(found->folder) != server_life::gone);
+}
+
+// Everything that can fail comes before another guard is replaced.
 exit_code guard::set_up() noexcept {
-    const auto fail = [](const char* what) {
-        say("could not %s: %s", what, std::strerror(errno));
-        return exit_code::failed;
-    };
-    ::umask(0077);
-    run_.reset(::open(options_.run_directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!run_.valid()) return fail("open the run directory");
-    if (options_.detach && !detach(run_.get())) return fail("leave the parent process");
+    const auto log_to = options_.interim ? detached_log::inherited : detached_log::run_directory;
+    if (options_.detach && !detach(run_.get(), log_to))
+        return setup_failure("leave the parent process");
     // The working directory could be one that has to be unmounted, or the data directory, where
     // every process is killed.
-    if (::chdir("/") != 0) return fail("change to the root directory");
-    switch (file_.open(run_.get())) {
-        case deadline_file::outcome::opened: break;
-        case deadline_file::outcome::in_use:
-            say("another guard runs in %s", options_.run_directory);
-            return exit_code::already_running;
-        case deadline_file::outcome::failed: return fail("open the deadline's file");
-    }
-    if (!open_process_table()) return fail("open /proc");
-    if (!waker_.open()) return fail("create a descriptor");
-    if (!disk_.start(run_.get())) return fail("start the disk's thread");
+    if (::chdir("/") != 0) return setup_failure("change to the root directory");
+    if (!waker_.open()) return setup_failure("create a descriptor");
+    if (!disk_.start(run_.get())) return setup_failure("start the disk's thread");
     const auto got = take_privileges();
-    if (options_.watchdog != nullptr &&
-        !watchdog_.open(options_.watchdog, options_.watchdog_seconds))
-        return fail("use the watchdog");
+    const auto& device = options_.watchdog.device;
+    if (!device.empty() && ::access(device.c_str(), W_OK) != 0)
+        return setup_failure("use the watchdog");
     now_ = boot_now();
-    // The deadline of the file comes first: after this a daemon can connect.
+    look_at_clocks();
+    if (!take_run_directory()) {
+        if (errno != EWOULDBLOCK) return setup_failure("listen in the run directory");
+        say("another guard runs in %s", options_.run_directory);
+        return exit_code::already_running;
+    }
+    now_ = boot_now();
     go_on_from_file();
-    if (!connections_.listen(options_.run_directory)) return fail("listen in the run directory");
+    if (!start_watchdog()) {
+        const exit_code failed = setup_failure("use the watchdog");
+        // A guard without its watchdog is better than none.
+        if (!armed() && !device.empty()) return failed;
+        say("continuing without the watchdog");
+    }
     say("runs in %s; memory %s, %s, OOM killer %s", options_.run_directory,
         got.memory_locked ? "locked" : "not locked", got.real_time ? "real time" : "no real time",
         got.spared_by_oom_killer ? "spares it" : "not told to spare it");
     ready();
+    if (options_.notify_socket != nullptr) platform::sd_notify(options_.notify_socket, "READY=1");
     return exit_code::ended;
 }
 
-// Continues the work of a guard that was killed, alone or together with its daemon.
+// A detached guard stands in for another and inherits its watchdog. For a guard in the foreground
+// only its own command line counts.
+bool guard::start_watchdog() noexcept {
+    // The device admits one process, and the kernel may still be closing it for a killed guard.
+    const auto open = [this](const watchdog_setting& which) {
+        bool opened = false;
+        waker_.poll_until(boot_now() + watchdog_busy_timeout, [&] {
+            opened = watchdog_.open(which);
+            return opened || errno != EBUSY;
+        });
+        return opened;
+    };
+    const watchdog_setting previous = load_watchdog_setting(run_.get());
+    watchdog_setting setting = options_.watchdog;
+    if (setting.device.empty() && options_.detach) setting = previous;
+    if (setting.device == previous.device) {
+        // A killed guard leaves the device with a shortened timeout.
+        if (setting.seconds == 0) setting.seconds = previous.seconds;
+    } else if (!previous.device.empty() && open(previous)) {
+        watchdog_.close();  // or the timer of a killed guard would reset the host
+    }
+    if (!setting.device.empty()) {
+        if (!open(setting)) return false;
+        say("using watchdog %s", setting.device.c_str());
+    }
+    store_watchdog_setting(run_.get(), watchdog_.setting());
+    return true;
+}
+
+// Continues the work of the previous guard, which was replaced or killed.
 void guard::go_on_from_file() noexcept {
     auto found = file_.load();
     if (!found) return;
     record_ = *found;
+    // A predecessor of an earlier release has taken this guard for a daemon.
+    if (record_.daemon.pid == ::getpid()) record_.daemon = {};
     disk_.set_directory(record_.data_directory);
     const auto job = disk_.ask(disk_job::open);
     if (!armed()) return;
@@ -90,10 +147,11 @@ void guard::loop() noexcept {
         now_ = boot_now();
         look_at_clocks();
         on_signal();
-        on_disk();
+        if (!successor_) on_disk();
         // Everything that the daemon has said counts before the deadline is judged: a guard that
         // alone was held up finds newer deadlines here.
         read_all();
+        if (replaced_) return;
         advance_newcomer();
         give_up_comparing();
         now_ = boot_now();
@@ -105,6 +163,7 @@ void guard::loop() noexcept {
 }
 
 void guard::begin_fire() noexcept {
+    if (successor_) cancel_succession();
     say("the deadline has passed, fencing %s", record_.data_directory.c_str());
     fire_.begin(now_, *record_.armed_until,
                 connections_.attached() != connections::nobody
@@ -131,14 +190,20 @@ void guard::advance_fire() noexcept {
     connections_.send_attached(fired{fire_.deadline()});
 }
 
+bool guard::wants_to_exit() const noexcept {
+    return leaving_ || (options_.interim && !lives(record_.daemon));
+}
+
 // Waits for the note, too: the daemon may ask why its server is dead.
 bool guard::may_end() noexcept {
-    return leaving_ && !armed() && !fire_.under_way() && !newcomer_ && fire_.note_settled(now_);
+    return !armed() && !fire_.under_way() && !newcomer_ && !successor_ && wants_to_exit() &&
+           fire_.note_settled(now_);
 }
 
 boot_time guard::next_wake() const noexcept {
     boot_time wake = next_tick_;
     if (newcomer_) wake = std::min(wake, now_ + newcomer_pass);
+    if (successor_) wake = std::min(wake, successor_->confirm_by);
     if (fire_.under_way())
         wake = std::min(wake, fire_.next());
     else if (armed())
@@ -151,9 +216,13 @@ void guard::wait() noexcept {
     waker::descriptors readable;
     readable.fill(-1);
     std::size_t count = 0;
+    const auto& places = connections_.places();
+    if (successor_) {
+        readable[count++] = places[successor_->at].fd.get();
+        return waker_.wait(next_wake(), readable);
+    }
     readable[count++] = disk_.event_fd();
     readable[count++] = connections_.listener();
-    const auto& places = connections_.places();
     for (std::size_t i = 0; i < places.size(); ++i) {
         // While one daemon takes over, the others wait (see read_all).
         if (places[i].fd.valid() && (!newcomer_ || i == connections_.attached()))
@@ -166,6 +235,8 @@ void guard::look_at_clocks() noexcept {
     const duration jump = jumps_.look(read_clocks(), now_, record_.grace);
     if (jump == duration::zero()) return;
     say("the wall clock jumped by %lld ms", static_cast<long long>(jump / 1ms));
+    // The state that was sent to a successor lacks this jump.
+    if (successor_) cancel_succession();
     if (fire_.under_way() || !armed()) return;
     const boot_time capped = jumps_.apply(*record_.armed_until, now_);
     if (capped == *record_.armed_until) return;
@@ -194,6 +265,7 @@ void guard::follow_run_directory() noexcept {
     if (::dup3(fresh.get(), run_.get(), O_CLOEXEC) < 0) return;
     file_.move();
     store_record();
+    store_watchdog_setting(run_.get(), watchdog_.setting());
     say("the run directory %s is another one now: moved there", path);
 }
 
@@ -204,7 +276,11 @@ void guard::store_record() noexcept {
 
 void guard::tick() noexcept {
     next_tick_ = now_ + between_ticks;
-    if (!fire_.stuck(now_)) watchdog_.feed();
+    if (!fire_.stuck(now_))
+        watchdog_.feed(armed() ? std::optional(*record_.armed_until - now_) : std::nullopt);
+    // The successor is replacing the socket and reading the deadline file.
+    if (successor_) return;
+    if (!file_.locked()) static_cast<void>(file_.lock());
     follow_run_directory();
     // Without its socket nobody can find the guard.
     if (::faccessat(run_.get(), socket_name, F_OK, 0) != 0 &&
@@ -214,8 +290,8 @@ void guard::tick() noexcept {
     if (fire_.under_way() || !armed()) return;
     // A host that shuts down stops its servers; a guard that is to end need not wait for the
     // deadline of one that is gone.
-    if (leaving_ && gone_.confirm(record_.folder.inode != 0 &&
-                                  server_.life(record_.folder) == server_life::gone))
+    if (wants_to_exit() && gone_.confirm(record_.folder.inode != 0 &&
+                                         server_.life(record_.folder) == server_life::gone))
         disarm(record_.paused);
     if (now_ < next_note_) return;
     next_note_ = now_ + between_notes;

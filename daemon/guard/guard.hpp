@@ -2,7 +2,8 @@
 // passes, the guard kills the server (R30, R31). One thread runs this; the disk's thread never
 // holds it up.
 //
-// guard.cpp has the loop, the clocks and the fencing, orders.cpp the conversation with the daemon.
+// guard.cpp has the loop, the clocks and the fencing, orders.cpp the conversation with the daemon,
+// succession.cpp the replacement of one guard by another.
 #pragma once
 
 #include <optional>
@@ -24,9 +25,13 @@ namespace repld::guard {
 
 struct options {
     const char* run_directory = nullptr;  // exists, belongs to this user
-    const char* watchdog = nullptr;       // nullptr: none
-    int watchdog_seconds = 0;             // 0: as the device is set
+    watchdog_setting watchdog;
     bool detach = false;
+    bool replace = false;  // take over from a running guard
+    // Start only if a running server is being guarded; exit once neither a lease nor a daemon needs
+    // this guard.
+    bool interim = false;
+    const char* notify_socket = nullptr;  // systemd's; nullptr: none
 };
 
 enum class exit_code { ended = 0, usage = 1, failed = 2, already_running = 3 };
@@ -41,14 +46,20 @@ struct newcomer {
     boot_time since{};
 };
 
+// A starting guard that has received this guard's state and has not confirmed yet.
+struct successor {
+    std::size_t at = 0;  // among the connections
+    boot_time confirm_by{};
+};
+
 class guard {
 public:
     explicit guard(const options& chosen) noexcept : options_(chosen) {}
     guard(const guard&) = delete;
     guard& operator=(const guard&) = delete;
 
-    // Takes the run directory, or says why it cannot. Then guards until it is told to end and is
-    // disarmed.
+    // Takes the run directory, or says why it cannot. Then guards until it is replaced, or is
+    // asked to exit and is disarmed.
     [[nodiscard]] exit_code run() noexcept;
 
 private:
@@ -56,6 +67,8 @@ private:
 
     // guard.cpp
     [[nodiscard]] exit_code set_up() noexcept;
+    [[nodiscard]] bool guards_running_server() noexcept;
+    [[nodiscard]] bool start_watchdog() noexcept;
     void go_on_from_file() noexcept;
     void loop() noexcept;
     void wait() noexcept;
@@ -68,6 +81,7 @@ private:
     void advance_fire() noexcept;
     void store_record() noexcept;
     [[nodiscard]] boot_time next_wake() const noexcept;
+    [[nodiscard]] bool wants_to_exit() const noexcept;
     [[nodiscard]] bool may_end() noexcept;
     // While the folder to guard is being opened, the last one that was open.
     [[nodiscard]] folder_id folder() const noexcept {
@@ -92,6 +106,13 @@ private:
     void open_anew() noexcept;
     void on_server_looked_at() noexcept;
     void send_answer() noexcept;
+
+    // succession.cpp
+    [[nodiscard]] bool take_run_directory() noexcept;
+    [[nodiscard]] bool replace_predecessor() noexcept;
+    void on_replace_request(std::size_t at) noexcept;
+    void advance_successor() noexcept;
+    void cancel_succession() noexcept;
 
     options options_;
     platform::unique_fd run_;
@@ -118,6 +139,8 @@ private:
     std::uint64_t opening_ = 0;
     bool folder_unsure_ = false;  // the next order that arms waits for a comparison of folders
 
+    std::optional<successor> successor_;
+    bool replaced_ = false;
     bool leaving_ = false;
     gone_server gone_{disk_};
 };

@@ -40,6 +40,13 @@ public:
     [[nodiscard]] boot_time apply(boot_time deadline, boot_time given_at) const noexcept {
         return given_at <= jumped_at_ ? std::min(deadline, capped_to_) : deadline;
     }
+    [[nodiscard]] boot_time jumped_at() const noexcept { return jumped_at_; }
+    [[nodiscard]] boot_time capped_to() const noexcept { return capped_to_; }
+    // Continues with the cap of the previous guard.
+    void resume(boot_time jumped_at, boot_time capped_to) noexcept {
+        jumped_at_ = jumped_at;
+        capped_to_ = capped_to;
+    }
 
 private:
     jump_watch watch_;

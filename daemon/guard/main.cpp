@@ -2,6 +2,7 @@
 #include <array>
 #include <charconv>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <string_view>
 
@@ -17,10 +18,16 @@ constexpr const char* usage =
     "\n"
     "Usage: repld-guard --run DIRECTORY [OPTIONS]\n"
     "  --run DIRECTORY           run directory of repld (paths.run), an absolute path\n"
-    "  --watchdog DEVICE         feed this watchdog, such as /dev/watchdog\n"
+    "  --watchdog DEVICE         feed this watchdog, such as /dev/watchdog; on a primary\n"
+    "                            its timeout is shortened to fit the lease\n"
     "  --watchdog-timeout SECONDS\n"
-    "                            set its timeout (default: as the device is set)\n"
-    "  --detach                  run in the background, apart from the caller\n"
+    "                            its longest timeout (default: as the device is set)\n"
+    "  --detach                  run in the background, with the watchdog of the\n"
+    "                            previous guard unless one is given\n"
+    "  --replace                 take over from a running guard; the default when\n"
+    "                            started by systemd with Type=notify\n"
+    "  --interim                 for ExecStop=: if a running primary is being guarded,\n"
+    "                            take over in the background for as long as needed\n"
     "  --version, --help\n"
     "\n"
     "Example:\n"
@@ -37,8 +44,10 @@ bool parse(int argc, char** argv, options& chosen) {
     for (int i = 1; i < argc; ++i) {
         const std::string_view flag = argv[i];
         const char* const value = i + 1 < argc ? argv[i + 1] : nullptr;
-        if (flag == "--detach") {
-            chosen.detach = true;
+        if (flag == "--detach" || flag == "--replace" || flag == "--interim") {
+            chosen.detach |= flag != "--replace";
+            chosen.replace |= flag != "--detach";
+            chosen.interim |= flag == "--interim";
             continue;
         }
         if (value == nullptr) return false;
@@ -46,8 +55,8 @@ bool parse(int argc, char** argv, options& chosen) {
         if (flag == "--run")
             chosen.run_directory = value;
         else if (flag == "--watchdog")
-            chosen.watchdog = value;
-        else if (flag != "--watchdog-timeout" || !read_seconds(value, chosen.watchdog_seconds))
+            chosen.watchdog.device = std::string_view(value);
+        else if (flag != "--watchdog-timeout" || !read_seconds(value, chosen.watchdog.seconds))
             return false;
     }
     // Absolute, because the guard leaves its working directory.
@@ -67,6 +76,10 @@ int main(int argc, char** argv) {
         std::fputs(usage, stderr);
         return static_cast<int>(exit_code::usage);
     }
+    // Implied, so that a drop-in that overrides ExecStart= need not know about it. A detached guard
+    // may have inherited the variable from a daemon.
+    if (!chosen.detach) chosen.notify_socket = std::getenv("NOTIFY_SOCKET");
+    if (chosen.notify_socket != nullptr) chosen.replace = true;
     // Not on the stack, so that it is locked into memory with the program.
     static repld::guard::guard instance(chosen);
     return static_cast<int>(instance.run());

@@ -21,11 +21,12 @@ constexpr duration compare_limit = 200ms;
 }  // namespace
 
 void guard::read_all() noexcept {
+    if (successor_) return advance_successor();
     connections_.accept_all(newcomer_ ? newcomer_->at : connections::nobody);
     if (connections_.attached() != connections::nobody) read_from(connections_.attached());
     for (std::size_t at = 0; at < connections::count; ++at) {
         // One daemon takes over at a time. The next one is heard afterwards, and then replaces it.
-        if (newcomer_) return;
+        if (newcomer_ || successor_) return;
         if (at != connections_.attached() && connections_.places()[at].fd.valid()) read_from(at);
     }
 }
@@ -47,6 +48,8 @@ void guard::read_from(std::size_t at) noexcept {
             on_order(*o);
         } else if (const auto* wish = std::get_if<attach>(said)) {
             return on_attach(at, *wish);
+        } else if (std::holds_alternative<replace_request>(*said)) {
+            return on_replace_request(at);
         } else {
             return turn_away(at, "only a guard sends such a message");
         }

@@ -76,7 +76,7 @@ privileges take_privileges() noexcept {
     return got;
 }
 
-bool detach(int run) noexcept {
+bool detach(int run, detached_log log_to) noexcept {
     std::array<int, 2> pipe{};
     if (::pipe2(pipe.data(), O_CLOEXEC) != 0) return false;
     const pid_t pid = ::fork();
@@ -90,11 +90,13 @@ bool detach(int run) noexcept {
     ::setsid();
     enter_own_group();
     const platform::unique_fd nothing(::open("/dev/null", O_RDWR | O_CLOEXEC));
+    if (::dup2(nothing.get(), STDIN_FILENO) < 0 || ::dup2(nothing.get(), STDOUT_FILENO) < 0)
+        return false;
+    if (log_to == detached_log::inherited) return true;
     const platform::unique_fd log(::openat(
         run, log_name, O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, S_IRUSR | S_IWUSR));
     const int output = log.valid() ? log.get() : nothing.get();
-    return ::dup2(nothing.get(), STDIN_FILENO) >= 0 && ::dup2(nothing.get(), STDOUT_FILENO) >= 0 &&
-           ::dup2(output, STDERR_FILENO) >= 0;
+    return ::dup2(output, STDERR_FILENO) >= 0;
 }
 
 void ready() noexcept {

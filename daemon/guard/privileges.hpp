@@ -12,11 +12,13 @@ struct privileges {
 
 [[nodiscard]] privileges take_privileges() noexcept;
 
-// Leaves the parent process: session and control group of its own (where allowed), no terminal,
-// output to the log in the run directory. Returns in the new process. The old one waits until
+enum class detached_log { run_directory, inherited };
+
+// Leaves the parent process: session and control group of its own (where allowed), no terminal.
+// Returns in the new process. The old one waits until
 // ready() or the end of the new one, and exits with 0 or the new one's exit code. False: errno says
 // why.
-[[nodiscard]] bool detach(int run) noexcept;
+[[nodiscard]] bool detach(int run, detached_log log_to) noexcept;
 // Lets the process that called detach() end.
 void ready() noexcept;
 

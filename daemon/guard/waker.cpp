@@ -12,6 +12,9 @@
 namespace repld::guard {
 namespace {
 
+// A limit of its own, should the timer's descriptor ever fail.
+constexpr int wait_ms_max = 1000;
+
 itimerspec at(boot_time moment) noexcept {
     const auto ns = std::max<std::int64_t>(moment.time_since_epoch().count(), 1);
     itimerspec setting{};
@@ -39,11 +42,16 @@ void waker::wait(boot_time until, const descriptors& others) noexcept {
     nfds_t count = 0;
     for (const int fd : {timer_.get(), signals_.get()}) polled[count++] = {fd, POLLIN, 0};
     for (const int fd : others) polled[count++] = {fd, POLLIN, 0};
-    // A limit of its own, should the timer's descriptor ever fail.
-    constexpr int wait_ms_max = 1000;
     ::poll(polled.data(), count, wait_ms_max);
     std::uint64_t expirations = 0;
     [[maybe_unused]] const ssize_t n = ::read(timer_.get(), &expirations, sizeof expirations);
+}
+
+void waker::pause(duration time) noexcept {
+    const auto setting = at(boot_now() + time);
+    ::timerfd_settime(timer_.get(), TFD_TIMER_ABSTIME, &setting, nullptr);
+    pollfd expired{timer_.get(), POLLIN, 0};
+    ::poll(&expired, 1, wait_ms_max);
 }
 
 bool waker::told_to_end() noexcept {

@@ -4,6 +4,7 @@
 #include <array>
 #include <cstddef>
 
+#include "clocks.hpp"
 #include "core/time.hpp"
 #include "platform/unique_fd.hpp"
 
@@ -20,6 +21,18 @@ public:
     // Until that time of CLOCK_BOOTTIME, a signal, or something to read from one of `others`; a
     // second at most.
     void wait(boot_time until, const descriptors& others) noexcept;
+
+    // These two are for the start, before the loop runs. They wait for the timer alone.
+    void pause(duration time) noexcept;
+    // False: the condition was still false at `end`.
+    template <class Condition>
+    bool poll_until(boot_time end, Condition condition) noexcept {
+        while (!condition()) {
+            if (boot_now() >= end) return false;
+            pause(std::chrono::milliseconds(1));
+        }
+        return true;
+    }
 
     // SIGTERM or SIGINT has come since the last call.
     [[nodiscard]] bool told_to_end() noexcept;

@@ -3,6 +3,8 @@
 #include <system_error>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/spawn.hpp"
 #include "guard/note_file.hpp"
 #include "platform/boottime.hpp"
@@ -63,8 +65,7 @@ guard_host::guard_host(const asio::any_io_executor& executor, guard_host_setting
               {[this](const guard::done& d) { on_done(d); }, [this](std::uint64_t) { on_silent(); },
                [this](const std::string& why) { on_lost(why); },
                [this](const guard::handover& given) { on_back(given); },
-               [this](boot_time) { on_fired(); },
-               [this] { log_.info("the guard was told to end; it stays while it is armed"); }}),
+               [this](boot_time) { on_fired(); }, [this] { exit_announced_ = true; }}),
       retry_(executor),
       retry_note_(executor) {}
 
@@ -181,6 +182,7 @@ void guard_host::look_after(const std::filesystem::path& data_directory) {
 void guard_host::on_lost(const std::string& why) {
     attach_error_ = why;
     if (moves_) return;
+    if (exit_announced_) return log_.info(fmt::format("the guard (pid {}) has exited", pid_));
     tell(severity::warning, "guard_lost",
          "the guard, pid " + std::to_string(pid_) + ", is gone (" + why + "); starts another");
 }
@@ -188,8 +190,11 @@ void guard_host::on_lost(const std::string& why) {
 void guard_host::on_back(const guard::handover& given) {
     note_handover(given);
     if (std::exchange(moves_, false)) return;
-    tell(severity::notice, "guard_attached",
-         "attached to a guard again, pid " + std::to_string(given.guard));
+    const std::string text = fmt::format("attached to a guard again, pid {}", given.guard);
+    if (std::exchange(exit_announced_, false))
+        log_.info(text);
+    else
+        tell(severity::notice, "guard_attached", text);
     async::spawn(executor_, report_fence());
 }
 

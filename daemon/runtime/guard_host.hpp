@@ -95,7 +95,8 @@ private:
     ordered confirmed_;
     std::deque<ordered> waiting_;  // unanswered, bounded
     bool silent_ = false;
-    bool moves_ = false;  // attaches again because of look_after()
+    bool moves_ = false;           // attaches again because of look_after()
+    bool exit_announced_ = false;  // the guard's end is planned, not a failure
     bool reporting_ = false;
     bool stopped_ = false;
 };

@@ -1,30 +1,84 @@
 #include "notify.hpp"
 
-#include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
-#include <cstddef>
+#include <algorithm>
+#include <charconv>
 #include <cstdlib>
-#include <cstring>
+
+#include "core/time.hpp"
+#include "platform/sd_notify.hpp"
 
 namespace repld {
 
+namespace {
+
+constexpr duration systemd_status_interval = std::chrono::seconds(1);
+// systemd drops a message of more than 4096 bytes, and a status that is not UTF-8.
+constexpr std::size_t systemd_status_bytes_max = 1000;
+
+struct systemd_environment {
+    std::string notify_socket;
+    duration watchdog{};  // 0: disabled
+};
+systemd_environment from_systemd;
+
+std::string take_variable(const char* name) {
+    const char* const set = std::getenv(name);
+    std::string value = set != nullptr ? set : "";
+    ::unsetenv(name);
+    return value;
+}
+
+bool is_utf8_continuation(char byte) {
+    return (static_cast<unsigned char>(byte) & 0xc0U) == 0x80U;
+}
+
+}  // namespace
+
+void take_systemd_environment() {
+    from_systemd.notify_socket = take_variable("NOTIFY_SOCKET");
+    const std::string timeout = take_variable("WATCHDOG_USEC");
+    const std::string pid = take_variable("WATCHDOG_PID");
+    if (!pid.empty() && pid != std::to_string(::getpid())) return;
+    std::uint32_t microseconds = timeout.empty() ? 0 : UINT32_MAX;  // stays if out of range
+    std::from_chars(timeout.data(), timeout.data() + timeout.size(), microseconds);
+    from_systemd.watchdog = std::chrono::microseconds(microseconds);
+}
+
+bool started_by_systemd() {
+    return !from_systemd.notify_socket.empty();
+}
+
 void notify_systemd(const std::string& state) {
-    const char* path = std::getenv("NOTIFY_SOCKET");
-    sockaddr_un address{};
-    if (path == nullptr || (path[0] != '/' && path[0] != '@')) return;
-    const std::size_t length = std::strlen(path);
-    if (length >= sizeof address.sun_path) return;
-    address.sun_family = AF_UNIX;
-    std::memcpy(address.sun_path, path, length);
-    if (path[0] == '@') address.sun_path[0] = '\0';  // abstract namespace
-    const int fd = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0) return;
-    (void)::sendto(fd, state.data(), state.size(), MSG_NOSIGNAL,
-                   reinterpret_cast<sockaddr*>(&address),
-                   static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + length));
-    ::close(fd);
+    platform::sd_notify(from_systemd.notify_socket, state);
+}
+
+void notify_status(std::string text) {
+    std::replace(text.begin(), text.end(), '\n', ' ');
+    if (text.size() > systemd_status_bytes_max) {
+        std::size_t end = systemd_status_bytes_max;
+        while (end > 0 && is_utf8_continuation(text[end])) --end;
+        text.replace(end, std::string::npos, "...");
+    }
+    notify_systemd("STATUS=" + text);
+}
+
+task<void> report_to_systemd(std::function<std::string()> status) {
+    if (!started_by_systemd()) co_return;
+    const bool watched = from_systemd.watchdog > duration::zero();
+    duration interval = systemd_status_interval;
+    if (watched) interval = std::min(interval, from_systemd.watchdog / 4);
+    const auto executor = co_await asio::this_coro::executor;
+    asio::steady_timer timer(executor);
+    for (;;) {
+        if (watched) notify_systemd("WATCHDOG=1");
+        // Also when unchanged: a datagram is lost while systemd's queue is full.
+        notify_status(status());
+        timer.expires_after(interval);
+        const auto [cancelled] = co_await timer.async_wait(as_result);
+        if (cancelled) co_return;
+    }
 }
 
 }  // namespace repld

@@ -306,9 +306,11 @@ void guard_client::state::arm_answer_timer() {
 }
 
 // By now the number may belong to another process. Then the guard counts as alive, which promises
-// nothing.
+// nothing. A successor has the token too, and listens before its predecessor exits (R10).
 bool guard_client::state::guard_is_dead() const {
-    return !attached_ && guard_pid_ != 0 && ::kill(guard_pid_, 0) != 0 && errno == ESRCH;
+    if (attached_ || guard_pid_ == 0 || ::kill(guard_pid_, 0) == 0 || errno != ESRCH) return false;
+    const auto probe = guard_socket::connect(executor_, settings_.run_directory / socket_name);
+    return !probe && probe.error().code != errc::timed_out;
 }
 
 // Silence is no answer: the guard may still carry out the order.

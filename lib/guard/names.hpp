@@ -7,6 +7,7 @@ namespace repld::guard {
 inline constexpr const char* socket_name = "guard.sock";
 inline constexpr const char* record_name = "guard.deadline";
 inline constexpr const char* note_name = "guard.note";
+inline constexpr const char* watchdog_name = "guard.watchdog";
 inline constexpr const char* log_name = "guard.log";  // of a guard that a daemon has started
 
 // In the data directory. The spare becomes standby.signal by a rename, which works on a full disk.

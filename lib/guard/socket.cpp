@@ -32,8 +32,9 @@ result<guard_socket> guard_socket::connect(const asio::any_io_executor& executor
     platform::unique_fd fd(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
     if (!fd.valid()) return platform::os_error(what, errno);
     if (::connect(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) {
-        // EAGAIN: its queue is full, so the guard does not run at this moment.
-        const bool nobody = errno == ENOENT || errno == ECONNREFUSED || errno == EAGAIN;
+        // The queue of a guard that hangs is full.
+        if (errno == EAGAIN) return platform::os_error(what, errno, errc::timed_out);
+        const bool nobody = errno == ENOENT || errno == ECONNREFUSED;
         const bool forbidden = errno == EACCES || errno == EPERM;
         return platform::os_error(what, errno,
                                   nobody      ? errc::unreachable

@@ -14,7 +14,7 @@ namespace repld::guard {
 class guard_socket {
 public:
     // A Unix socket connects at once or not at all. Errors: unreachable (nobody listens there),
-    // refused (no permission), io.
+    // timed_out (the guard accepts no connections), refused (no permission), io.
     [[nodiscard]] static result<guard_socket> connect(const asio::any_io_executor& executor,
                                                       const std::filesystem::path& path);
     // Errors: timed_out (the buffer is full, nothing was sent), unreachable.

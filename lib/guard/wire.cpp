@@ -58,6 +58,20 @@ void list_fields(Codec& c, typename Codec::template of<fired>& m) noexcept {
 template <class Codec>
 void list_fields(Codec&, typename Codec::template of<leaving>&) noexcept {}
 
+template <class Codec>
+void list_fields(Codec&, typename Codec::template of<replace_request>&) noexcept {}
+
+template <class Codec>
+void list_fields(Codec& c, typename Codec::template of<guard_state>& m) noexcept {
+    c(m.token);
+    c(m.fires);
+    c(m.jumped_at);
+    c(m.capped_to);
+}
+
+template <class Codec>
+void list_fields(Codec&, typename Codec::template of<replace_confirmed>&) noexcept {}
+
 template <std::size_t Place = 0>
 std::variant<message, flaw> read_message(std::uint16_t number, byte_reader& in) noexcept {
     if constexpr (Place == std::variant_size_v<message>) {

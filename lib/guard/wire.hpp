@@ -94,12 +94,33 @@ struct fired {
     bool operator==(const fired&) const = default;
 };
 
-// Guard to daemon: it was told to end, and ends as soon as it is disarmed.
+// Guard to daemon: it exits as soon as it is disarmed, or has been replaced.
 struct leaving {
     bool operator==(const leaving&) const = default;
 };
 
-using message = std::variant<attach, handover, order, done, refused, fired, leaving>;
+// A starting guard to the running one. The answer is guard_state, `done` (busy, try again) or, from
+// a release that does not know this message, `refused`.
+struct replace_request {
+    bool operator==(const replace_request&) const = default;
+};
+
+// The running guard to its successor: the state that is not in the deadline file.
+struct guard_state {
+    nonce token = 0;
+    std::uint32_t fires = 0;
+    boot_time jumped_at{};  // the last clock jump, and the cap on deadlines ordered before it
+    boot_time capped_to{};
+    bool operator==(const guard_state&) const = default;
+};
+
+// The successor to the running guard: it enforces the deadline from now on.
+struct replace_confirmed {
+    bool operator==(const replace_confirmed&) const = default;
+};
+
+using message = std::variant<attach, handover, order, done, refused, fired, leaving,
+                             replace_request, guard_state, replace_confirmed>;
 
 enum class flaw {
     not_ours,       // no packet of this protocol

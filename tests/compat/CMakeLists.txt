@@ -25,7 +25,13 @@ if(REPLD_TEST_VERSIONS)
     add_test(NAME compat.upgrade.${commit}
              COMMAND ${REPLD_PYTHON} -B -m pytest -q -p no:cacheprovider --tb=short test_upgrade.py
              WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/tests/integration)
-    set_tests_properties(compat.upgrade.${commit} PROPERTIES
+    add_test(NAME compat.guard.${commit}
+             COMMAND ${REPLD_PYTHON} -B -m pytest -q -p no:cacheprovider --tb=short test_succession.py -k earlier_release
+             WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/tests/guard)
+    add_test(NAME compat.hosts.${commit}
+             COMMAND ${REPLD_PYTHON} -B -m pytest -q -p no:cacheprovider --tb=short test_units.py -k earlier_release
+             WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/tests/hosts)
+    set_tests_properties(compat.upgrade.${commit} compat.guard.${commit} compat.hosts.${commit} PROPERTIES
       LABELS versions TIMEOUT 1200 RUN_SERIAL TRUE SKIP_RETURN_CODE 77 FIXTURES_REQUIRED released.${commit}
       ENVIRONMENT "REPLD_BUILD=${PROJECT_BINARY_DIR};REPLD_RELEASED=${released}/build")
   endforeach()

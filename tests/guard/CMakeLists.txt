@@ -1,6 +1,7 @@
-# A guard whose wall clock a test can set ahead: the machine's own stays as it is.
-add_executable(repld-guard-jump jumping_clock.cpp ${PROJECT_SOURCE_DIR}/daemon/guard/main.cpp)
+# A guard whose wall clock a test can set ahead, and whose watchdog is a FIFO: the machine's own stay as they are.
+add_executable(repld-guard-jump jumping_clock.cpp watchdog_device.cpp ${PROJECT_SOURCE_DIR}/daemon/guard/main.cpp)
 target_compile_definitions(repld-guard-jump PRIVATE REPLD_VERSION="test")
+target_link_options(repld-guard-jump PRIVATE -Wl,--wrap=ioctl)
 target_link_libraries(repld-guard-jump PRIVATE repld_guard_program)
 set_target_properties(repld-guard-jump PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/guard)
 
@@ -14,7 +15,7 @@ if(NOT REPLD_PYTHON)
   message(STATUS "no /usr/bin/python3: the guard's tests with real servers are left out")
   return()
 endif()
-foreach(topic fire orders opening takeover client)
+foreach(topic fire orders opening takeover succession client)
   add_test(NAME guard.${topic}
            COMMAND ${REPLD_PYTHON} -B -m pytest -q -p no:cacheprovider --tb=short test_${topic}.py
            WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})

@@ -8,6 +8,7 @@ Commands come as lines on standard input, the guard's messages go out as JSON, o
     renew MS EVERY_MS TOKEN arms again and again until the next `hold`
     hold                    stops renewing
     disarm TOKEN | pause TOKEN
+    replace                 asks for the guard's state as a successor does, and never confirms
     child SECONDS           starts a child in a group and session of its own; answers its number
 """
 import json
@@ -64,6 +65,8 @@ class StandIn:
             self.order(None, int(rest[0]))
         elif word == "pause":
             self.order(None, int(rest[0]), paused=True)
+        elif word == "replace":
+            self.link.send(wire.replace_request())
         elif word == "child":
             child = subprocess.Popen([sys.executable, "-c", CHILD, rest[0]], stdout=subprocess.PIPE)
             child.stdout.readline()

@@ -1,6 +1,7 @@
 """lib/guard's client in a process of its own, with a real guard."""
 import os
 import signal
+import socket
 import time
 
 from lab import processes
@@ -166,6 +167,26 @@ def test_told_that_the_guard_is_to_end(rig):
     assert daemon.expect("done", number=2)["ok"]
     assert guard.popen.wait(5) == 0
     daemon.expect("lost")
+
+
+def test_a_hung_successor_is_not_a_dead_guard(rig):
+    """It has the token, so the order that destroys the token must stay unanswered (R10)."""
+    guard = rig.guard()
+    daemon = client(rig)
+    daemon.expect("handover")
+    path = os.path.join(rig.run, "guard.sock")
+    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as successor:
+        successor.bind(f"{path}.new")
+        successor.listen(1)
+        os.chmod(f"{path}.new", 0o666)
+        os.rename(f"{path}.new", path)
+        guard.end()
+        daemon.expect("lost")
+        daemon.tell("disarm 0")
+        for _ in range(3):  # the last time its queue is full
+            daemon.expect("silent")
+        assert "done" not in [message["is"] for message in daemon.said]
+    assert not daemon.expect("done", number=1)["ok"]
 
 
 def test_files_that_somebody_removed_come_back(rig):

@@ -2,7 +2,7 @@
 import struct
 
 MAGIC, VERSION = 0x44524752, 1
-ATTACH, HANDOVER, ORDER, DONE, REFUSED, FIRED, LEAVING = range(1, 8)
+ATTACH, HANDOVER, ORDER, DONE, REFUSED, FIRED, LEAVING, REPLACE_REQUEST, GUARD_STATE = range(1, 10)
 
 
 def _head(kind, version=VERSION):
@@ -21,6 +21,10 @@ def attach(directory, grace_ns, postmaster=0, version=VERSION):
 def order(number, armed_until_ns, token, sent_at_ns, paused=False):
     armed = armed_until_ns is not None
     return _head(ORDER) + struct.pack("<QBqQBq", number, armed, armed_until_ns or 0, token, paused, sent_at_ns)
+
+
+def replace_request():
+    return _head(REPLACE_REQUEST)
 
 
 def decode(packet):
@@ -42,4 +46,6 @@ def decode(packet):
         return {"is": "fired", "deadline": struct.unpack("<q", body)[0]}
     if kind == LEAVING:
         return {"is": "leaving"}
+    if kind == GUARD_STATE:
+        return {"is": "state", "token": struct.unpack("<QIqq", body)[0]}
     raise ValueError(f"packet of kind {kind}")

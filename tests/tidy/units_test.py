@@ -14,7 +14,8 @@ HERE = Tree(pathlib.Path(__file__).resolve().parents[2])
 class Units(RuleTest):
     def setUp(self):
         super().setUp()
-        for path in (*rules_units.WANTED, rules_units.COMPOSE, rules_units.ENDING):
+        templates = map(rules_units.template_path, (rules_units.DAEMON, rules_units.GUARD))
+        for path in (*rules_units.WANTED, *templates, rules_units.COMPOSE, rules_units.ENDING):
             self.write(path, HERE.text(path))
 
     def test_this_checkout(self):
@@ -31,6 +32,10 @@ class Units(RuleTest):
     def test_the_daemon_gets_its_time(self):
         self.write(rules_units.ENDING, "constexpr duration last_stop_limit = std::chrono::seconds(90);\n")
         self.assertEqual(len(self.found(rules_units.a_host_waits_for_its_daemon)), 2)
+
+    def test_a_template_follows_its_unit(self):
+        self.write(rules_units.DAEMON, HERE.text(rules_units.DAEMON).replace("Restart=always", "Restart=no"))
+        self.assertEqual(self.found(rules_units.templates_match_their_units), [f"{rules_units.DAEMON}:1"])
 
     def test_data_below_usr_local(self):
         self.write(rules_units.GUARD, "[Service]\nProtectSystem=full\n")

@@ -29,6 +29,9 @@ std::vector<message> examples() {
         refused{std::string_view("no")},
         fired{boot_time(12345678901ns)},
         leaving{},
+        replace_request{},
+        guard_state{.token = 5, .fires = 1, .jumped_at = boot_time(1s), .capped_to = boot_time(2s)},
+        replace_confirmed{},
     };
 }
 
