@@ -319,9 +319,9 @@ void guard::on_disk() noexcept {
 void guard::on_signal() noexcept {
     if (!waker_.told_to_end() || leaving_) return;
     leaving_ = true;
+    connections_.send_attached(leaving{});
     if (!armed() && !fire_.under_way()) return;
     say("told to end while armed: stays until it is disarmed or the deadline has passed");
-    connections_.send_attached(leaving{});
 }
 
 }  // namespace repld::guard

@@ -1,10 +1,10 @@
 // The line that `systemctl status` shows: this node's role, then the problems.
+#include <algorithm>
 #include <vector>
 
 #include <spdlog/fmt/fmt.h>
 
 #include "runtime/daemon.hpp"
-#include "status/node_status.hpp"
 
 namespace repld {
 
@@ -22,23 +22,18 @@ std::string role_summary(const node_status& own, const cluster_state& cluster) {
     return text;
 }
 
-// The warnings of `cluster show`, which include the problems of this node.
-std::vector<std::string> cluster_warnings(const json& response) {
-    std::vector<std::string> texts;
-    for (const json& warning : response.value("/result/warnings"_json_pointer, json::array()))
-        texts.push_back(warning.value("text", ""));
-    return texts;
-}
-
 }  // namespace
 
 std::string node_daemon::status_line() const {
-    const node_status own = own_status(node_);
+    const node_status own = node_.services.peers.own_status();
     std::string line;
     std::vector<std::string> problems;
     if (node_.is_member()) {
         line = role_summary(own, *node_.state());
-        problems = cluster_warnings(show_response(node_));
+        // These include the problems of this node.
+        const auto report = node_.status.show();
+        if (report)
+            for (const auto& warning : report->warnings) problems.push_back(warning.text);
     } else {
         line = "not in a cluster";
         if (node_.joining.under_way()) line = "joining a cluster: " + node_.joining.step();

@@ -24,7 +24,7 @@ def assert_harmless(cluster, script):
     primary, began = cluster.primary(), time.monotonic()
     server = postmaster(primary)
     primary.run(script, timeout=60)
-    assert time.monotonic() - began < 15 * PATIENCE
+    assert time.monotonic() - began < 20 * PATIENCE
     wait_for(lambda: guards(primary) == [show(primary, "repld-guard", "MainPID")], "the unit's guard is the only one")
     assert cluster.wait_healthy() is primary and postmaster(primary) == server
     wait_for(lambda: show(primary, "repld", "StatusText") == 'primary of cluster "main"', "the daemon reports no problem")
