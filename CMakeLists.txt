@@ -91,7 +91,7 @@ install(FILES config/repld.yaml config/haproxy.cfg config/keepalived.conf config
         DESTINATION ${CMAKE_INSTALL_DOCDIR}/config)
 install(DIRECTORY config/ansible config/prometheus config/grafana DESTINATION ${CMAKE_INSTALL_DOCDIR}/config)
 install(FILES systemd/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/systemd)
-install(DIRECTORY systemd/ DESTINATION lib/systemd/system FILES_MATCHING PATTERN "*.service" PATTERN "*.d" EXCLUDE)
+install(DIRECTORY systemd/ DESTINATION lib/systemd/system FILES_MATCHING PATTERN "*.service" PATTERN "*.target" PATTERN "*.d" EXCLUDE)
 # It leaves servers alone that repld does not manage, and never makes a unit fail.
 install(FILES systemd/postgresql@.service.d/10-repld-stop.conf DESTINATION lib/systemd/system/postgresql@.service.d)
 # The other drop-ins for PostgreSQL's own units are examples: they change units that are not ours.

@@ -56,6 +56,7 @@ systemctl daemon-reload >/dev/null 2>&1 || :
 if [ $1 = 0 ]; then
     /usr/share/repld/before-removal || exit 1
     systemctl disable --now repld repld-guard >/dev/null 2>&1 || :
+    systemctl stop 'repld@*' 'repld-guard@*' >/dev/null 2>&1 || :
     # A copy of ours would keep PostgreSQL from starting without replctl.
     for copy in /etc/systemd/system/postgresql*.service.d/repld.conf; do
         if cmp -s "$copy" "%{units}/${copy#/etc/systemd/system/}"; then rm "$copy"; fi
@@ -64,8 +65,7 @@ fi
 
 %postun
 systemctl daemon-reload >/dev/null 2>&1 || :
-# The guard goes on as the old version: one that protects a primary does not end.
-[ $1 = 0 ] || systemctl try-restart repld >/dev/null 2>&1 || :
+[ $1 = 0 ] || systemctl try-restart repld-guard repld 'repld-guard@*' 'repld@*' >/dev/null 2>&1 || :
 
 %pre -n repld-witness
 getent passwd repld >/dev/null || useradd -r -U -M -d /var/lib/repld -s /sbin/nologin repld
@@ -77,10 +77,11 @@ systemctl daemon-reload >/dev/null 2>&1 || :
 
 %preun -n repld-witness
 [ $1 != 0 ] || systemctl disable --now repld-witness >/dev/null 2>&1 || :
+[ $1 != 0 ] || systemctl stop 'repld-witness@*' >/dev/null 2>&1 || :
 
 %postun -n repld-witness
 systemctl daemon-reload >/dev/null 2>&1 || :
-[ $1 = 0 ] || systemctl try-restart repld-witness >/dev/null 2>&1 || :
+[ $1 = 0 ] || systemctl try-restart repld-witness 'repld-witness@*' >/dev/null 2>&1 || :
 
 %files
 /usr/bin/repld
@@ -92,6 +93,9 @@ systemctl daemon-reload >/dev/null 2>&1 || :
 /usr/share/man/man*/*
 %{units}/repld.service
 %{units}/repld-guard.service
+%{units}/repld@.service
+%{units}/repld-guard@.service
+%{units}/repld-instances.target
 %{units}/postgresql*.service.d
 
 %files -n repld-witness
@@ -103,3 +107,4 @@ systemctl daemon-reload >/dev/null 2>&1 || :
 /usr/share/man/man5/*
 /usr/share/man/man8/repld.8*
 %{units}/repld-witness.service
+%{units}/repld-witness@.service

@@ -25,6 +25,8 @@ public:
     // PostgreSQL.
     task<void> leave_with_host();
     void stop();
+    // systemd/status_line.cpp: the role and the problems, for `systemctl status`.
+    [[nodiscard]] std::string status_line() const;
     task<void> reload(std::filesystem::path file) { return node_.files.reload(std::move(file)); }
 
 private:

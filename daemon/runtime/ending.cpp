@@ -11,6 +11,7 @@ namespace repld {
 
 namespace {
 
+constexpr duration takeover_slack = std::chrono::seconds(3);
 constexpr duration step_down_limit = std::chrono::seconds(25);
 // Counts from the last progress of the shutdown.
 constexpr duration last_stop_limit = std::chrono::seconds(20);
@@ -49,6 +50,16 @@ task<void> extend_stop_timeout(node_parts& node) {
 task<void> node_daemon::leave(std::string why) {
     if (node_.leaving) co_return;
     ending_.leaving = true;
+    // R31: a daemon that has just started would fence its server, so it completes the takeover
+    // first. In a pause that means waiting for the lease of the previous daemon to expire.
+    if (node_.leads()) {
+        const auto renewed = [this] {
+            const node_view v = node_.core.core().view();
+            return !node_.leads() || (v.writable && 2 * v.reached > v.voters);
+        };
+        const duration lease = node_.state()->settings.lease_duration;
+        co_await node_.changes.until(renewed, node_.process.started + lease + takeover_slack);
+    }
     // After the request nobody renews the lease, and the next daemon needs the rest of it.
     const bool primary = node_.leads() && node_.core.core().view().writable;
     if (primary) co_await node_.own_poolers.end();
