@@ -9,7 +9,9 @@
 #include <algorithm>
 #include <array>
 
+#include "client.hpp"
 #include "config/loader.hpp"
+#include "json_view.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "setup/servers.hpp"
 #include "setup/system.hpp"
@@ -187,6 +189,17 @@ result<void> read_existing_config(const options& given, host_facts& host) {
     return {};
 }
 
+// The mark in the data directory appears only a moment after a node has become a member.
+bool daemon_has_primary(const options& given, const host_facts& host) {
+    if (!host.units.back().active) return false;
+    const fs::path run = host.config ? host.config->paths.run : fs::path("/run") / given.stem();
+    host_settings daemon;
+    daemon.control_socket = run / "repld.sock";
+    daemon.daemon_user = find_account(given.user()).value_or(account{}).uid;
+    const auto status = ask_local(daemon, {"daemon status"}, {}, {});
+    return status && !text_of(status->result, "leader").empty();
+}
+
 result<void> select_identity(const options& given, host_facts& host, const config_list& others,
                              const chooser& choose) {
     const auto name = select_name(given);
@@ -218,6 +231,7 @@ result<host_facts> discover(const options& given, const chooser& choose) {
         auto inspected = inspect_server(*which, given, host.config);
         if (!inspected) return inspected.error();
         host.postgres = std::move(*inspected);
+        if (daemon_has_primary(given, host)) host.postgres->member = true;
     }
     if (!host.config)
         if (auto selected = select_identity(given, host, others, choose); !selected)

@@ -64,7 +64,7 @@ struct server_facts {
     std::map<std::string, std::string> settings;  // from all configuration files
     std::filesystem::path hba_file;
     std::string hba;
-    bool member = false;  // its data directory belongs to a repld cluster
+    bool member = false;  // of a repld cluster, according to its data directory or the daemon
     bool running = false;
     bool unit_active = false;
     bool starts_at_boot = false;

@@ -132,7 +132,8 @@ def test_a_standby_without_a_cluster_or_sudo(new_cluster):
         assert not run_setup(host, options)["changed"]
     cluster.n1.run("replctl cluster create")
     cluster.join(cluster.n2)
-    cluster.join(cluster.w)
+    token = json.loads(cluster.n1.run("replctl cluster token --format json").stdout)["token"]
+    cluster.w.run(f"echo {token} | replctl witness join 10.0.0.11 --token-file -")
     cluster.n1.run("replctl doctor; replctl standby switchover --to n2")
 
 
