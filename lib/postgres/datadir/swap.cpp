@@ -190,6 +190,17 @@ result<void> check_mounted(const linked_dir& dir, const exchange& x) {
                     dir.name.string())};
 }
 
+// Somebody has put other data in the live path since the old data left. The linked directories may
+// be its own by now.
+result<void> check_live_path_free(const datadir_swap& swap) {
+    std::error_code failed;
+    if (old_data_of(swap).by_entries() || !swap_has_begun(swap) || !lies_there(swap.live) ||
+        fs::is_empty(swap.live, failed))
+        return {};
+    return platform::path_error("rename directory", swap.old,
+                                std::make_error_code(std::errc::directory_not_empty));
+}
+
 error not_swapped(const datadir_swap& swap, std::string_view why) {
     return {errc::io, fmt::format(R"(the new data in "{}" is {})", swap.staged.string(), why)};
 }
@@ -244,6 +255,7 @@ result<void> roll_back(const datadir_swap& swap) {
             if (!possible) return possible;
         }
     if (auto moved = move_new_out(new_data_of(swap)); !moved) return moved;
+    if (auto free = check_live_path_free(swap); !free) return free;
     for (const linked_dir& dir : swap.linked)
         if (auto back = roll_back_linked(swap, dir); !back) return back;
     return move_old_back(old_data_of(swap));

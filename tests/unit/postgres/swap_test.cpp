@@ -263,6 +263,14 @@ TEST_CASE("a swap does not replace a directory that has appeared in the live pat
     CHECK(files_of(h.swap.live) == file_map{{"base/1", "foreign"}});
 }
 
+TEST_CASE("a rollback leaves the WAL alone if other data has appeared in the live path") {
+    const host h(data_layout::plain, wal_layout::linked, space_layout::none);
+    REQUIRE(crashes_at(7, install, h.swap));  // the new WAL has arrived
+    write(h.swap.live / "base/1", "foreign");
+    CHECK_FALSE(roll_back(h.swap));
+    CHECK(fs::exists(h.swap.linked[0].target / "3"));
+}
+
 TEST_CASE("a swap is not rolled back while one of its disks is not mounted") {
     const host h(data_layout::plain, wal_layout::linked, space_layout::same_version);
     const fs::path disk = h.root / GENERATE("disk", "space");
