@@ -4,6 +4,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "api/server_facts.hpp"
 #include "core/quorum.hpp"
 #include "maintenance/paused_primary.hpp"
 #include "platform/boottime.hpp"
@@ -45,6 +46,19 @@ successor_count count_successors(const maintenance_context& node) {
         if (m.id != node.cluster.id() && m.role == node_role::data && m.priority > 0)
             ++(node.has_announced_stop(m.id) ? count.stopping : count.staying);
     return count;
+}
+
+// A promotion would replay the WAL that an operator is holding back there on purpose.
+task<node_set> find_held_back_standbys(const maintenance_context& node) {
+    node_set held_back;
+    const std::vector<standby_seen> standbys = node.server.last().core.standbys;
+    const api::server_facts_request question;
+    for (const standby_seen& standby : standbys) {
+        const auto facts = co_await node.peers.call(standby.id, question, look_limit);
+        if (facts && (facts->apply_delay_ms > 0 || facts->replay_paused))
+            held_back.insert(standby.id);
+    }
+    co_return held_back;
 }
 
 // Another node is shutting down for a switchover, or is being promoted.
@@ -139,10 +153,11 @@ task<void> planned_stop::outlast_primary() {
 // False: it could not begin. The core ends a switchover that makes no progress.
 task<bool> planned_stop::try_switchover(bool pause_poolers) {
     co_await node_.server.observe();
+    switch_over order;
+    order.unsuitable = co_await find_held_back_standbys(node_);
     if (!node_.cluster.state()->switchover) {
         // Forced: a pooler on this host may have been stopped already.
         poolers_.expect_switchover(pause_poolers, true);
-        switch_over order;
         if (const auto& planned = node_.cluster.state()->planned) order.planned = planned->id;
         const auto begun = co_await node_.cluster.request(order, commit_limit);
         if (!begun) co_return false;

@@ -1,19 +1,22 @@
 """Reboots, apt and systemctl on the hosts of a cluster, while clients write."""
 import contextlib
+import itertools
 import os
 import shutil
 import subprocess
 import time
 
+import psycopg2
 import pytest
 
-from booted import PATIENCE, wait_for
+from booted import PATIENCE, SIGNAL_POWER_OFF, wait_for
 from cluster import CONFIG, DATA, PG, UNIT, in_parallel, postmaster, sql
 from conftest import with_all
 from images import run
 
 SWITCHOVER = 0.5 * PATIENCE  # the longest pause of writes; the shutdown checkpoint is short here
 LEASE = 6
+INSTALL = os.environ.get("HOSTS_INSTALL", "setup")
 NEXT_MAJOR = "/var/cache/repld-postgres/17"
 UPGRADE = f"apt-get install --reinstall postgresql-{PG}"  # to a newer minor version, if the image has one
 BINARY = f"/usr/lib/postgresql/{PG}/bin/postgres"
@@ -125,6 +128,19 @@ def test_primary_that_is_restarted_without_a_standby_loses_nothing(cluster):
 
 
 @with_all
+def test_delayed_standby_does_not_take_over(cluster):
+    primary, standby, began = cluster.primary(), cluster.standby(), time.monotonic()
+    sql(standby, "alter system set recovery_min_apply_delay = '1h'")
+    sql(standby, "select pg_reload_conf()")
+    wait_for(lambda: sql(standby, "show recovery_min_apply_delay") == [("1h",)], "the delay")
+    primary.run(f"systemctl restart {UNIT}")
+    outcome = cluster.outcome_since(began)
+    assert (outcome.lost, outcome.primaries) == (0, [primary.name])
+    sql(standby, "alter system reset recovery_min_apply_delay")
+    sql(standby, "select pg_reload_conf()")
+
+
+@with_all
 def test_no_start_during_dpkg_unless_it_was_interrupted(cluster):
     standby = cluster.standby()
     standby.run(f"""mkfifo /run/go
@@ -194,7 +210,7 @@ def test_release_is_sent_despite_a_slow_disk(cluster):
 
 @with_all
 def test_poolers_are_paused_during_a_reboot(new_cluster):
-    cluster = new_cluster().install(os.environ.get("HOSTS_INSTALL", "setup"))
+    cluster = new_cluster().install(INSTALL)
     for host in cluster.data:
         host.run("apt-get install pgbouncer")
         host.write("/etc/pgbouncer/pgbouncer.ini",
@@ -207,14 +223,38 @@ def test_poolers_are_paused_during_a_reboot(new_cluster):
             cd /etc/pgbouncer; echo '"postgres" ""' > userlist.txt; echo 'postgres = host={cluster.n1.ip}' > primary.ini
             chown postgres primary.ini; systemctl restart pgbouncer repld""")
         cluster.wait_healthy()
-    client = cluster.n2
-    client.run("""echo 'insert into probe select min(id) - 1 from probe' > /run/write.sql
-        systemd-run --unit client --remain-after-exit pgbench -n -f /run/write.sql -R 50 -T 3600 -h 127.0.0.1 -p 6432 -U postgres""")
-    written = lambda: sql(client, "select min(id) from probe")[0][0]
-    wait_for(lambda: written() < -5, "writes through the pooler")
-    cluster.n1.power_off()
-    before = written()
-    wait_for(lambda: written() < before - 5, "the same client writes to the new primary", 15)
+    with contextlib.closing(psycopg2.connect(host=cluster.n2.ip, port=6432, user="postgres")) as client:
+        client.autocommit = True
+        cursor, numbers = client.cursor(), itertools.count(-1, -1)
+        os.kill(cluster.n1.pid, SIGNAL_POWER_OFF)
+        while cluster.n1.running:  # No statement may fail.
+            cursor.execute("insert into probe values (%s)", (next(numbers),))
+        assert sql(cluster.n2, "select count(*) + 1 from probe where id < 0") == [(-next(numbers),)]
+        assert cluster.primary() is cluster.n2
+
+
+@with_all
+def test_two_hosts_without_a_witness(new_cluster):
+    cluster = new_cluster(["n1", "n2"]).install(INSTALL, synchronous=1)
+    upgrade_both = lambda: in_parallel(cluster.data, lambda host: host.run(UPGRADE))  # noqa: E731
+    outcomes = [outcome_of(cluster, action) for action in (cluster.n1.reboot, cluster.n1.reboot, upgrade_both)]
+    assert all(outcome.lost == 0 and outcome.pause < SWITCHOVER for outcome in outcomes), outcomes
+
+
+@with_all
+def test_synchronous_standbys_are_restarted_one_at_a_time(new_cluster):
+    cluster = new_cluster(["n1", "n2", "n3"]).install(INSTALL, synchronous=1, strict="on")
+
+    def replace_binaries():
+        in_parallel([cluster.n2, cluster.n3], lambda host: host.run(REPLACE_BINARY))
+        for host in (cluster.n2, cluster.n3):
+            wait_for(lambda: sql(host, "select 1") and runs_installed_binary(host), "the standby is restarted")
+    outcomes = [outcome_of(cluster, replace_binaries)]
+    first, second = sorted(sql(host, "select pg_postmaster_start_time()")[0][0] for host in (cluster.n2, cluster.n3))
+    assert (second - first).total_seconds() > 1
+    cluster.n1.run("replctl cluster settings strict off")  # At times only one of the three will be up.
+    outcomes.append(outcome_of(cluster, lambda: in_parallel(cluster.data, lambda host: host.run(UPGRADE))))
+    assert all(outcome.lost == 0 and outcome.pause < SWITCHOVER for outcome in outcomes), outcomes
 
 
 @with_all

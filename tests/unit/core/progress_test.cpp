@@ -138,6 +138,76 @@ TEST_CASE("R42: a shutdown that advances is not killed unless a standby is faste
         }
 }
 
+TEST_CASE(
+    "R42, R36: a planned shutdown that advances is not killed, and its server is expected back") {
+    for (const bool planned : {true, false}) {
+        slow_leader l;
+        l.n.lead({1, 2, 3});
+        server_observation seen = working(server_state::unknown, true);
+        if (planned) seen.shutting_down = {2};
+        l.see_for(1min, seen);
+        CHECK(l.is_fenced() == !planned);
+        seen.state = server_state::stopped;
+        l.n.see(seen);
+        l.n.hold_disk();
+        l.n.task_done();
+        CHECK(l.n.daemon.withholds_actions());
+        l.n.release_disk();
+        CHECK_FALSE(l.n.daemon.withholds_actions());
+        REQUIRE(l.n.last<release>(1) != nullptr);
+        CHECK(l.n.last<release>(1)->host_ends == planned);
+    }
+}
+
+TEST_CASE("R37: a standby that is about to be stopped, or is unsuitable, is no successor") {
+    for (const bool stopping : {true, false}) {
+        slow_leader l;
+        l.n.lead({1, 2, 3});
+        server_observation seen = l.n.daemon.server();
+        seen.standbys = {{1, lsn{5000}, 1}, {4, lsn{5000}, 1}};
+        switch_over order;
+        (stopping ? seen.shutting_down : order.unsuitable) = {1};
+        l.see_for(2s, seen);
+        l.n.grant_as(4);
+        l.n.feed(operator_request{7, order});
+        l.answer();
+        REQUIRE(l.n.daemon.state()->switchover);
+        CHECK(l.n.daemon.state()->switchover->to == 4);
+    }
+}
+
+TEST_CASE("R15: a stopped server promises only with the position of its shutdown checkpoint") {
+    for (const std::uint64_t checkpoint : {0U, 5000U, 6000U}) {
+        lone_node n(stored(1));
+        server_observation seen = working(server_state::stopped, false);
+        seen.start_deferred = true;
+        if (checkpoint != 0) seen.position = at_lsn(checkpoint);
+        n.see(seen);
+        n.pass(7s);
+        prepare request;
+        request.under = {2, 2};
+        request.attempt = 22;
+        request.position = at_lsn(5000);
+        n.receive(2, request);
+        if (n.last_task<freeze_server>() != nullptr) n.task_done(true, seen.position);
+        REQUIRE(n.last<promise_answer>(2) != nullptr);
+        CHECK(n.last<promise_answer>(2)->promised == (checkpoint == 5000));
+    }
+}
+
+TEST_CASE("a stopped server is not started while its start is deferred") {
+    lone_node n(stored(2));
+    server_observation seen = working(server_state::stopped, false);
+    seen.start_deferred = true;
+    n.see(seen);
+    n.pass(2s);
+    CHECK(n.last_task<start_standby>() == nullptr);
+    seen.start_deferred = false;
+    n.see(seen);
+    n.pass(100ms);
+    CHECK(n.last_task<start_standby>() != nullptr);
+}
+
 TEST_CASE("R42: a promotion yields to a standby with the same WAL, and is fenced first") {
     slow_leader l;
     l.begin_promotion();
