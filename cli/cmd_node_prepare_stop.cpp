@@ -6,6 +6,7 @@
 
 #include "api/maintenance.hpp"
 #include "commands.hpp"
+#include "instances.hpp"
 #include "outcome_view.hpp"
 
 namespace repld::cli {
@@ -20,6 +21,9 @@ struct prepare_stop_options {
 };
 
 exit_code run_prepare_stop(session& s, const prepare_stop_options& options) {
+    // A postmaster's working directory is its data directory.
+    if (s.config_file == "/etc/repld/repld.yaml")
+        s.config_file = config_file_for(fmt::format("/proc/{}/cwd", options.pid), s.config_file);
     // Every PostgreSQL unit of the host runs this command, also where repld is not set up.
     std::error_code failed;
     if (!std::filesystem::exists(s.config_file, failed) && !failed) {
