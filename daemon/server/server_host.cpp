@@ -172,6 +172,10 @@ task<postgres::observation> server_host::look() {
         server_.know_members(names_in(context_.cluster.state()));
         seen = co_await server_.observe(look_limit);
         co_await server_.gate().update(seen.postmaster);
+        if (seen.core.state == server_state::stopped && !context_.cluster.leads()) {
+            const auto checkpoint = co_await server_.gate().shutdown_position();
+            if (checkpoint) seen.core.position = checkpoint;
+        }
         for (const auto& wait : seen.cancelled_waits) context_.events.record(cancelled(wait));
         fresh = before == tasks_.changes();
     }
@@ -323,8 +327,10 @@ task<server_task_done> server_host::one(freeze_server t) {
         if (!emptied) co_return failed(emptied.error());
         // Somebody may have started it meanwhile, with the file as it was.
         const auto still = co_await server_.observe(look_limit);
-        if (still.core.state == server_state::stopped)
-            co_return server_task_done{0, true, "", std::nullopt};
+        if (still.core.state == server_state::stopped) {
+            const auto checkpoint = co_await server_.gate().shutdown_position();
+            co_return server_task_done{0, true, "", checkpoint};
+        }
         error why{errc::refused, "PostgreSQL was started meanwhile"};
         co_return failed(why);
     }

@@ -98,7 +98,8 @@ struct acknowledge_failovers {};  // failover_limit counts from now on
 struct switch_over {              // to be given to the leader
     node_id to = 0;               // 0: the best standby that can take over (R37)
     duration stop_limit{};        // for the fast stop; 0: as long as it advances (R42)
-    nonce planned = 0;  // the plan that this carries out; while one waits no other may begin
+    nonce planned = 0;      // the plan that this carries out; while one waits no other may begin
+    node_set unsuitable{};  // never chosen as the best standby
 };
 // To be given to the leader, which fills in the plan's id and its own id.
 struct plan_switchover {

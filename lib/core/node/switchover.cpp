@@ -62,10 +62,10 @@ std::optional<std::string> switchover::why_not_successor(node_id to) const {
 }
 
 // Each would receive all WAL before it takes over, so positions do not differ.
-node_id switchover::best_successor() const {
+node_id switchover::best_successor(const node_set& unsuitable) const {
     std::vector<contender> able;
     for (const member& m : rounds_.committed()->members)
-        if (!why_not_successor(m.id))
+        if (!unsuitable.contains(m.id) && !why_not_successor(m.id))
             able.push_back({m.id,
                             {},
                             rounds_.report_of(m.id).replay_time,
@@ -82,7 +82,7 @@ std::string switchover::one_is_planned(const planned_switchover& plan) const {
 
 void switchover::request(std::uint64_t id, const switch_over& r) {
     if (!reign_.may_change(id, r)) return;
-    const node_id to = r.to != 0 ? r.to : best_successor();
+    const node_id to = r.to != 0 ? r.to : best_successor(r.unsuitable);
     if (to == 0)
         return out_.put(
             reply{id, error{errc::refused, "cannot switch over", "no standby can take over"}});

@@ -179,8 +179,10 @@ void voter::hear(const envelope& from, const prepare& m) {
     // R2: this node may have promised that very ballot, and does not know to which attempt.
     if (!refusal && m.under == durable_.floor) refusal = "it may have promised that ballot before";
     if (!refusal) refusal = refuse_server();
+    // R15: a former primary that may not be started has the position of its shutdown checkpoint.
+    const bool position_on_disk = server_.start_deferred && server_.position;
     if (!refusal && server_.state == server_state::stopped && !postgres_.holds_nothing() &&
-        !(m.waived && m.waived->missing_wal) && in_force(rule::position_known))
+        !position_on_disk && !(m.waived && m.waived->missing_wal) && in_force(rule::position_known))
         refusal = "its PostgreSQL is stopped, so its WAL position is not known";
     if (refusal) return answer_prepare(from.from, m, std::move(refusal));
     if (config_.role == node_role::witness || !in_force(rule::frozen)) {

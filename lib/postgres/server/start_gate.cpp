@@ -2,6 +2,7 @@
 
 #include <sstream>
 
+#include "postgres/format/controldata.hpp"
 #include "postgres/server/server_state.hpp"
 #include "process/proc_table.hpp"
 
@@ -10,7 +11,7 @@ namespace {
 
 // A unit that outlives its postmaster by more is not merely running its ExecStop=.
 constexpr duration unit_stop_limit = std::chrono::seconds(10);
-constexpr duration unit_poll_interval = std::chrono::milliseconds(5);
+constexpr duration unit_poll_interval = std::chrono::milliseconds(20);
 // Between the two halves of `systemctl restart`.
 constexpr duration unit_restart_gap = std::chrono::milliseconds(300);
 constexpr duration package_check_limit = std::chrono::milliseconds(500);
@@ -82,11 +83,25 @@ std::string start_gate::obstacle() const {
     return reason.empty() && restart_may_follow_ ? "systemd is stopping its unit" : reason;
 }
 
+// Nothing follows that record, and every start changes the state in the control file first.
+task<std::optional<wal_position>> start_gate::shutdown_position() {
+    if (obstacle().empty()) co_return std::nullopt;
+    std::function<result<stored_control>()> read = [data = server_.settings.data_directory] {
+        return stored_control_of(data);
+    };
+    const auto control = co_await server_.looking.run(std::move(read), package_check_limit);
+    if (!control || control->state != cluster_state_on_disk::shut_down) co_return std::nullopt;
+    co_return wal_position{control->timeline, control->checkpoint};
+}
+
 task<result<void>> start_gate::pass() {
-    const auto running = co_await server_.find(package_check_limit);
-    if (running && running->has_value()) co_return result<void>();  // the caller reports that
-    co_await update(0);
-    while (refusal().empty() && unit_is_active()) co_await pause_for(unit_poll_interval);
+    for (;;) {
+        const auto running = co_await server_.find(package_check_limit);
+        if (running && running->has_value()) co_return result<void>();  // the caller reports that
+        co_await update(0);
+        if (!refusal().empty() || !unit_is_active()) break;
+        co_await pause_for(unit_poll_interval);
+    }
     if (const std::string reason = refusal(); !reason.empty())
         co_return error{errc::refused, "cannot start PostgreSQL now: " + reason};
     if (package_ == package_state::interrupted)
