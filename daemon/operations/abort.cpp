@@ -1,125 +1,178 @@
-// `cluster abort`: waits until it is undone, or has become impossible.
-#include "commands/table.hpp"
+#include "operations/abort.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
 #include "core/upgrade.hpp"
-#include "operations/switchover/planned_command.hpp"
-#include "platform/boottime.hpp"
-#include "runtime/node_parts.hpp"
+#include "operations/paused_server.hpp"
+#include "operations/switchover/asked_switchovers.hpp"
 #include "services/limits.hpp"
 #include "status/operations.hpp"
-#include "status/status_exchange.hpp"
 
 namespace repld {
 
 namespace {
 
+using abort_reply = api::reply<api::abort_response>;
+using request_stage = asked_switchover::stage;
+
 constexpr duration abort_limit = std::chrono::seconds(45);
 
-abort_target what_to_abort(const node_parts& here) {
+api::host_operation_response describe_own(const cluster_service& cluster,
+                                          const operation_lock& operations) {
+    const active_operation* const running = operations.current();
+    if (running == nullptr) return {};
+    return {api::host_operation{.id = std::to_string(running->pause.value_or(0)),
+                                .kind = name_of(running->is),
+                                .title = running->title,
+                                .node = cluster.own_member().name,
+                                .phase = name_of(running->at),
+                                .step = running->step,
+                                .progress = running->progress,
+                                .by = running->by,
+                                .abortable = !running->why_no_abort()}};
+}
+
+abort_target what_to_abort(const abort_context& context) {
+    const cluster_state& state = *context.cluster.state();
+    const active_operation* const running = context.operations.current();
+    // A clone runs on a standby, where the operator may also mean the leader's switchover.
+    const bool clone = running != nullptr && running->is == operation::kind::clone;
+    const node_status* const leader = context.peers.status(context.cluster.leader());
+    const bool pending = state.planned || (leader != nullptr && !leader->waiting.empty());
     abort_view v;
-    const active_operation* const upgrade = here.operations.find(operation::kind::upgrade);
-    v.upgrade = upgrade != nullptr;
-    v.new_serves = v.upgrade && upgrade->at == operation::phase::finishing;
-    v.switchover = here.state()->switchover.has_value() ||
-                   !here.asked.at(asked_switchover::stage::waits).empty();
-    v.leads = here.leads();
-    v.another_leads = here.leader() != 0 && here.leader() != here.id();
+    v.upgrade = running != nullptr;
+    v.new_serves = v.upgrade && running->at == operation::phase::finishing;
+    v.switchover = state.switchover || !context.requested.at(request_stage::waits).empty() ||
+                   (clone && pending);
+    v.leads = context.cluster.leads();
+    v.another_leads = !clone && another_leads(context.cluster);
     return target_of_abort(v);
 }
 
-task<json> abort_upgrade(node_parts& here, bool dry_run) {
-    if (const auto why = here.operations.find(operation::kind::upgrade)->why_no_abort())
-        co_return refuse(*why);
-    json result = {{"operation", nullptr}, {"aborted", !dry_run}, {"dry_run", dry_run}};
-    result["text"] = dry_run ? "would undo the upgrade of PostgreSQL"
-                             : "undid the upgrade of PostgreSQL; the old server serves as before";
-    if (dry_run) co_return answer(std::move(result));
-    const auto undone = co_await here.operations.abort(operation::kind::upgrade, abort_limit);
-    if (!undone) co_return refuse(undone.error());
-    co_return answer(std::move(result));
+// Needs neither the lead nor a majority.
+task<abort_reply> abort_host_operation(operation_lock& operations, bool dry_run) {
+    const active_operation& running = *operations.current();
+    if (const auto why = running.why_no_abort()) co_return *why;
+    const operation::kind kind = running.is;
+    const std::string what =
+        kind == operation::kind::upgrade ? "upgrade of PostgreSQL" : running.title;
+    if (dry_run) co_return api::abort_response{{}, false, true, "would undo the " + what};
+    const auto undone = co_await operations.abort(kind, abort_limit);
+    if (!undone) co_return undone.error();
+    const char* const state = kind == operation::kind::clone ? "the data directory is unchanged"
+                                                             : "the old server serves as before";
+    co_return api::abort_response{{}, true, false, fmt::format("undid the {}; {}", what, state)};
 }
 
-task<void> abort_asked(node_parts& here, std::string by) {
-    here.asked.abort(by);
-    publish_status(here);
-    here.changes.notify();
-    // One that the core decides on at this moment can be undone as soon as it has begun.
-    const auto decided = [&here] {
-        return here.asked.at(asked_switchover::stage::ordered).empty();
+task<void> abort_requested(const abort_context& context, std::string by) {
+    context.requested.abort(by);
+    context.peers.publish_status();
+    context.cluster.changes.notify();
+    // One that the core is deciding on can be undone as soon as it has begun.
+    const auto decided = [&context] {
+        return context.requested.at(request_stage::ordered).empty();
     };
-    co_await here.changes.until(decided, platform::boot_now() + commit_limit);
+    co_await context.cluster.changes.until(decided, platform::boot_now() + commit_limit);
 }
 
-json answer_unbegun(node_parts& here, const node_set& targets, const std::string& by,
-                    bool dry_run) {
-    std::string what = "the switchover to ";
-    for (const node_id to : targets)
-        what += (to == *targets.begin() ? "" : " and ") + here.quoted_name(to);
-    if (!dry_run)
-        here.tell({severity::notice, "", by + " aborted " + what + " before it began", {}});
-    return answer({{"operation", nullptr},
-                   {"aborted", !dry_run},
-                   {"dry_run", dry_run},
-                   {"text", dry_run ? "would abort " + what + ", which has not begun"
-                                    : "aborted " + what + " before it began"}});
+std::string report_not_begun(const abort_context& context, const node_set& targets,
+                             const std::string& by, bool dry_run) {
+    std::vector<std::string> names;
+    for (const node_id to : targets) names.push_back(context.cluster.quoted_name(to));
+    const std::string what = fmt::format("the switchover to {}", fmt::join(names, " and "));
+    if (dry_run) return fmt::format("would abort {}, which has not begun", what);
+    const std::string text = fmt::format("aborted {} before it began", what);
+    context.events.record({severity::notice, "", fmt::format("{} {}", by, text), {}});
+    return text;
+}
+
+task<result<std::string>> cancel_planned_switchover(const abort_context& context, std::string what,
+                                                    std::string by, bool dry_run) {
+    if (dry_run) co_return "would cancel " + what;
+    forget_planned order{context.cluster.state()->planned->id};
+    const auto done = co_await context.cluster.request(std::move(order), commit_limit);
+    if (!done) co_return done.error();
+    context.events.record({severity::notice,
+                           "switchover_cancelled",
+                           fmt::format("{} was cancelled by {}", what, by),
+                           {}});
+    co_return "cancelled " + what;
+}
+
+task<result<std::string>> undo_switchover(cluster_service& cluster, std::string what,
+                                          std::string by, bool dry_run) {
+    const switchover_plan plan = *cluster.state()->switchover;
+    if (dry_run && plan.at == switchover_plan::phase::handing_over)
+        co_return std::string("would refuse: the lease is being handed over");
+    if (dry_run) co_return "would undo " + what;
+    abort_switchover order{by};
+    const auto decided = co_await cluster.request(std::move(order), commit_limit);
+    if (!decided) co_return decided.error();
+    const auto over = [&cluster, id = plan.id] {
+        const auto& running = cluster.state()->switchover;
+        return !cluster.leads() || !running || running->id != id;
+    };
+    const bool ended = co_await cluster.changes.until(over, platform::boot_now() + abort_limit);
+    if (!ended)
+        co_return error{errc::timed_out, fmt::format("{} is being undone; that goes on", what), "",
+                        "See \"replctl cluster status --operation\"."};
+    if (!cluster.leads())
+        co_return error{errc::needs_person,
+                        fmt::format("this node lost the lead while it undid {}", what), "",
+                        "See \"replctl cluster explain\"."};
+    co_return fmt::format("undid {}; {} is the primary as before", what,
+                          cluster.quoted_name(cluster.id()));
+}
+
+task<abort_reply> handle_abort(const abort_context& context, api::abort_request request,
+                               request_context call) {
+    const bool dry_run = request.dry_run;
+    const abort_target target = what_to_abort(context);
+    if (target == abort_target::upgrade)
+        co_return co_await abort_host_operation(context.operations, dry_run);
+    if (target == abort_target::ask_leader)
+        co_return co_await context.peers.forward_to_leader(request, call, abort_limit);
+    const node_set not_begun = context.requested.at(request_stage::waits);
+    if (!dry_run) co_await abort_requested(context, call.by);
+    const auto switchover = api::describe_switchover(*context.cluster.state());
+    api::abort_response response{switchover, !dry_run, dry_run, ""};
+    if (switchover) {
+        result<std::string> text = std::string();
+        const std::string what = fmt::format("switchover to \"{}\"", switchover->to);
+        if (context.cluster.state()->switchover)
+            text = co_await undo_switchover(context.cluster, "the " + what, call.by, dry_run);
+        else
+            text = co_await cancel_planned_switchover(context, "the planned " + what, call.by,
+                                                      dry_run);
+        if (!text) co_return text.error();
+        response.text = *text;
+    } else if (!not_begun.empty()) {
+        response.text = report_not_begun(context, not_begun, call.by, dry_run);
+    } else {
+        if (!dry_run) response.aborted = co_await context.cancel_upgrade_trial();
+        response.text = response.aborted ? "called off the trial of an upgrade on a copy"
+                                         : "no operation is under way";
+    }
+    co_return response;
 }
 
 }  // namespace
 
-task<json> api_abort(node_parts& here, command_call call) {
-    const bool dry_run = call.args.value("dry_run", false);
-    switch (what_to_abort(here)) {
-        case abort_target::upgrade: co_return co_await abort_upgrade(here, dry_run);
-        case abort_target::ask_leader:
-            co_return co_await here.ask_leader("cluster abort", std::move(call.args),
-                                               std::move(call.progress), abort_limit);
-        case abort_target::operation: break;
-    }
-    const auto by = call.args.value("by", std::string());
-    const node_set unbegun = here.asked.at(asked_switchover::stage::waits);
-    if (!dry_run) co_await abort_asked(here, by);
-    json operation = describe_operation(*here.state());
-    if (operation.is_null() && !unbegun.empty())
-        co_return answer_unbegun(here, unbegun, by, dry_run);
-    if (operation.is_null() && !dry_run) {
-        const bool ended = co_await here.trial.cancel_measurement();
-        if (ended)
-            co_return answer({{"operation", nullptr},
-                              {"aborted", true},
-                              {"dry_run", false},
-                              {"text", "called off the trial of an upgrade on a copy"}});
-    }
-    if (operation.is_null())
-        co_return answer({{"operation", nullptr},
-                          {"aborted", false},
-                          {"dry_run", dry_run},
-                          {"text", "no operation is under way"}});
-    const std::string what = "the switchover to \"" + operation["to"].get<std::string>() + "\"";
-    if (!here.state()->switchover)
-        co_return co_await cancel_planned(here, std::move(operation), std::move(call.args));
-    json result = {{"operation", operation}, {"aborted", !dry_run}, {"dry_run", dry_run}};
-    if (dry_run) {
-        const bool late = here.state()->switchover->at == switchover_plan::phase::handing_over;
-        result["text"] =
-            late ? "would refuse: the lease is being handed over" : "would undo " + what;
-        co_return answer(std::move(result));
-    }
-    abort_switchover order{by};
-    const auto id = here.state()->switchover->id;
-    const auto decided = co_await here.core.request(std::move(order), commit_limit);
-    if (!decided) co_return refuse(decided.error());
-    const boot_time deadline = platform::boot_now() + abort_limit;
-    while (here.leads() && here.state()->switchover && here.state()->switchover->id == id) {
-        if (platform::boot_now() >= deadline)
-            co_return refuse({errc::timed_out, what + " is being undone; that goes on", "",
-                              "See \"replctl cluster status --operation\"."});
-        co_await here.changes.next(deadline);
-    }
-    if (!here.leads())
-        co_return refuse({errc::needs_person, "this node lost the lead while it undid " + what, "",
-                          "See \"replctl cluster explain\"."});
-    result["text"] = "undid " + what + "; " + here.quoted_name(here.config.node.id) +
-                     " is the primary as before";
-    co_return answer(std::move(result));
+void add_abort_commands(command_table& table, const abort_context& context) {
+    table.add<api::abort_request>(handle_abort, context);
+    table.add<api::host_operation_request>(describe_own, std::cref(context.cluster),
+                                           std::cref(context.operations));
+}
+
+task<std::optional<api::host_operation>> find_host_operation(const cluster_service& cluster,
+                                                             peer_service& peers,
+                                                             const operation_lock& operations) {
+    if (operations.current() != nullptr || !another_leads(cluster))
+        co_return describe_own(cluster, operations).operation;
+    const api::host_operation_request request;
+    const auto reply = co_await peers.call(cluster.leader(), request);
+    if (!reply) co_return std::nullopt;
+    co_return reply->operation;
 }
 
 }  // namespace repld

@@ -56,7 +56,7 @@ std::optional<error> active_operation::why_no_abort() const {
 std::vector<operation_guard> operation_lock::holders() const {
     std::vector<operation_guard> alive;
     for (const auto& each : holders_)
-        if (auto held = each.lock()) alive.push_back(std::move(held));
+        if (auto held = each.guard.lock()) alive.push_back(std::move(held));
     return alive;
 }
 
@@ -70,12 +70,13 @@ result<void> operation_lock::check(operation::kind wanted, operation::phase at) 
 
 result<operation_guard> operation_lock::acquire(operation::kind wanted, operation::phase at) {
     if (auto free = check(wanted, at); !free) return free.error();
-    auto guard = std::make_shared<active_operation>();
+    const auto status = std::make_shared<active_operation>();
+    operation_guard guard(status.get(), [status](active_operation*) {});
     guard->is = wanted;
     guard->at = at;
     guard->title = name_of(wanted);
-    std::erase_if(holders_, [](const auto& each) { return each.expired(); });
-    holders_.push_back(guard);
+    std::erase_if(holders_, [](const auto& each) { return each.guard.expired(); });
+    holders_.push_back({status, guard});
     return guard;
 }
 
@@ -104,27 +105,33 @@ bool operation_lock::needs_pause(nonce pause) const {
     });
 }
 
+void operation_lock::request_abort(operation::kind is) {
+    for (const operation_guard& held : holders())
+        if (held->is == is) held->abort_requested = true;
+}
+
 task<result<void>> operation_lock::abort(operation::kind is, duration limit) {
     const boot_time deadline = platform::boot_now() + limit;
-    std::weak_ptr<active_operation> target;
-    for (const operation_guard& held : holders())
-        if (held->is == is) target = held;
-    REPLD_ASSERT(!target.expired());
-    if (const auto why = target.lock()->why_no_abort()) co_return *why;
-    target.lock()->abort_requested = true;
-    const auto interrupt = target.lock()->interrupt;
+    const auto found = std::find_if(holders_.begin(), holders_.end(), [is](const holder& each) {
+        return each.status->is == is && !each.guard.expired();
+    });
+    REPLD_ASSERT(found != holders_.end());
+    const holder target = *found;
+    if (const auto why = target.status->why_no_abort()) co_return *why;
+    target.status->abort_requested = true;
+    const auto interrupt = target.status->interrupt;
     if (interrupt) co_await interrupt();
     asio::steady_timer poll(co_await asio::this_coro::executor);
-    while (!target.expired()) {
-        if (const auto why = target.lock()->why_no_abort()) co_return *why;
+    for (;;) {
+        if (const auto why = target.status->why_no_abort()) co_return *why;
+        if (target.guard.expired()) co_return result<void>();
         if (platform::boot_now() >= deadline)
             co_return error{errc::timed_out,
                             fmt::format("the {} is being undone; that goes on", name_of(is)),
-                            target.lock()->progress, "See \"replctl cluster show\"."};
+                            target.status->progress, "See \"replctl cluster show\"."};
         poll.expires_after(abort_poll_interval);
         co_await poll.async_wait(as_result);
     }
-    co_return result<void>();
 }
 
 }  // namespace repld

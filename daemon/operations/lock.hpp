@@ -53,15 +53,22 @@ public:
     [[nodiscard]] bool owns_server() const;
     [[nodiscard]] bool needs_pause(nonce pause) const;
 
-    // Returns when that operation has been undone. Precondition: find(is). Errors: those of
+    // Makes the runner undo that operation before its next step, if it still can.
+    void request_abort(operation::kind is);
+    // The same, and interrupts the current step. Returns when the operation has been undone. Precondition: find(is). Errors: those of
     // why_no_abort(), timed_out (the undoing continues).
     task<result<void>> abort(operation::kind is, duration limit);
 
 private:
+    struct holder {
+        std::shared_ptr<active_operation> status;  // abort() reads it after the release
+        // Weak, because a suspended coroutine that holds the lock may outlive this object.
+        std::weak_ptr<active_operation> guard;
+    };
+
     [[nodiscard]] std::vector<operation_guard> holders() const;
 
-    // Weak, because a suspended coroutine that holds the lock may outlive this object.
-    std::vector<std::weak_ptr<active_operation>> holders_;
+    std::vector<holder> holders_;
 };
 
 [[nodiscard]] const char* name_of(operation::kind is);

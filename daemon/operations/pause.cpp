@@ -1,267 +1,287 @@
-// `cluster pause` and `cluster resume` (R34): the daemon's half. The leader commits both; a resume
-// by force is this node's own, since it is for when there is no leader.
+#include "operations/pause.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
 #include <tuple>
 
-#include "commands/promotion.hpp"
-#include "commands/remedies.hpp"
-#include "commands/table.hpp"
 #include "core/units.hpp"
-#include "platform/boottime.hpp"
-#include "runtime/node_parts.hpp"
+#include "failover/remedies.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
 
 namespace {
 
+using resume_reply = api::reply<api::resume_response>;
+
 constexpr duration acknowledge_limit = std::chrono::seconds(2);
-// A peer that was refused is dialed again after five seconds and a little more.
+// A peer that was refused is dialed again after a little more than five seconds.
 constexpr duration links_limit = std::chrono::seconds(8);
-// The pause between attempts to resume, for reasons that the core does not show.
+// Between attempts to resume, for obstacles that the core's view does not show.
 constexpr duration resume_again = std::chrono::seconds(1);
-constexpr std::int64_t pause_seconds_max = 30LL * 24 * 3600;
+constexpr std::chrono::seconds pause_max = std::chrono::days(30);
 constexpr std::size_t reason_bytes_max = 400;
 
-// The consequences when a person declares the paused primary fenced.
-json consequences(const std::string& primary) {
-    return json::array(
-        {"You state that the PostgreSQL of \"" + primary +
-             "\" is stopped, or can be reached by no client. repld cannot check that.",
-         "Another node is elected at once. If \"" + primary +
-             "\" still accepts writes there are two primaries, and the writes that one of them "
-             "acknowledges are lost.",
-         "Writes that \"" + primary +
-             "\" acknowledged and no standby has received are lost, as after a crash of its host.",
-         "When its daemon comes back, the PostgreSQL of \"" + primary +
-             "\" is stopped there and rejoins as a standby."});
+struct pause_context : node_services {
+    const operation_lock& operations;
+};
+
+// What it means to declare the paused primary fenced.
+std::vector<std::string> consequences(const std::string& primary) {
+    return {
+        fmt::format("You state that the PostgreSQL of \"{}\" is stopped, or can be reached by no "
+                    "client. repld cannot check that.",
+                    primary),
+        fmt::format("Another node is elected at once. If \"{}\" still accepts writes there are two "
+                    "primaries, and the writes that one of them acknowledges are lost.",
+                    primary),
+        fmt::format("Writes that \"{}\" acknowledged and no standby has received are lost, as "
+                    "after a crash of its host.",
+                    primary),
+        fmt::format("When its daemon comes back, the PostgreSQL of \"{}\" is stopped there and "
+                    "rejoins as a standby.",
+                    primary)};
 }
 
-// A pause allows a restart of all daemons. After that the links need some seconds, and the core
-// refuses until they are up.
-task<result<void>> resume_when_possible(node_parts& here) {
-    const boot_time patience = platform::boot_now() + links_limit;
-    const auto situation = [&here] {
-        const node_view core = here.core.core().view();
-        return std::make_tuple(core.state, core.leader, core.reached, core.has_quorum,
-                               here.core.core().server().state);
-    };
-    for (;;) {
-        const auto before = situation();
-        resume_cluster resume;
-        auto done = co_await here.core.request(resume, commit_limit);
-        const bool later = !done && done.error().code == errc::refused;
-        if (!later || platform::boot_now() >= patience) co_return done;
-        const auto changed = [&] { return situation() != before; };
-        co_await here.changes.until(changed, platform::boot_now() + resume_again);
+// The paused primary's own daemon decides, even if it no longer leads.
+task<resume_reply> forward_resume(const node_services& node, const api::resume_request& request,
+                                  const request_context& call) {
+    const cluster_service& cluster = node.cluster;
+    if (cluster.leader() != 0 || cluster.state()->paused) {
+        // That daemon may be alive although nobody leads, if its server died during the pause.
+        const node_id to = cluster.leader() != 0 ? cluster.leader() : cluster.state()->leader;
+        auto reply = co_await node.peers.forward(to, request, call);
+        if (cluster.leader() != 0 || reply.exit_code != api::exit_code_of(errc::unreachable))
+            co_return reply;
     }
+    if (!cluster.state()->paused) co_return api::resume_response{false, "it is not paused"};
+    co_return error{
+        errc::unreachable,
+        fmt::format("the paused leader {} does not answer",
+                    cluster.quoted_name(cluster.state()->leader)),
+        "The cluster is resumed by its own daemon.",
+        "Start repld on that host. If that is impossible and its PostgreSQL is certainly "
+        "stopped, type \"replctl cluster resume --force\" on a data node."};
 }
 
-task<json> resume_plainly(node_parts& here, json args) {
-    const bool dry_run = args.value("dry_run", false);
-    // The paused primary's own daemon decides, also when it does not lead any more.
-    const bool own =
-        here.leads() || (here.state()->paused && here.state()->leader == here.config.node.id);
-    if (!own) {
-        if (here.leader() != 0 || here.state()->paused) {
-            // Its daemon may live although nobody leads: its server has died in the pause.
-            const node_id to = here.leader() != 0 ? here.leader() : here.state()->leader;
-            json reply = co_await here.pass_to(to, "cluster resume", std::move(args));
-            if (here.leader() != 0 ||
-                reply.value("exit_code", 3) != exit_code_of(errc::unreachable))
-                co_return reply;
-        }
-        if (!here.state()->paused)
-            co_return answer({{"paused", false}, {"text", "it is not paused"}});
-        error why{
-            errc::unreachable,
-            "the paused leader " + here.quoted_name(here.state()->leader) + " does not answer",
-            "The cluster is resumed by its own daemon.",
-            "Start repld on that host. If that is impossible and its PostgreSQL is certainly "
-            "stopped, type \"replctl cluster resume --force\" on a data node."};
-        co_return refuse(why);
+task<resume_reply> resume_normally(const pause_context& node, const api::resume_request& request,
+                                   const request_context& call) {
+    const cluster_service& cluster = node.cluster;
+    const bool was_paused = cluster.state()->paused.has_value();
+    if (!cluster.leads() && !(was_paused && cluster.state()->leader == cluster.id()))
+        co_return co_await forward_resume(node, request, call);
+    if (node.operations.owns_server())
+        co_return error{errc::refused, "PostgreSQL is being upgraded", "",
+                        "The cluster resumes by itself when that is done, or undone."};
+    const bool dry_run = request.dry_run;
+    const bool manual = cluster.state()->settings.failover == failover_mode::manual;
+    const char* const text = !was_paused ? "the cluster is not paused"
+                             : dry_run   ? "would resume the cluster"
+                             : manual    ? "resumed the cluster"
+                                         : "resumed the cluster: failover is automatic again";
+    if (was_paused && !dry_run) {
+        const auto done = co_await resume_as_leader(node, call.by);
+        if (!done) co_return done.error();
     }
-    if (here.operations.owns_server())
-        co_return refuse({errc::refused, "PostgreSQL is being upgraded", "",
-                          "The cluster resumes by itself when that is done, or undone."});
-    const bool was = here.state()->paused.has_value();
-    json result = {{"paused", was && dry_run}, {"was_paused", was}, {"dry_run", dry_run}};
-    result["text"] = !was      ? "the cluster is not paused"
-                     : dry_run ? "would resume the cluster"
-                               : "resumed the cluster: failover is automatic again";
-    if (was && here.state()->settings.failover == failover_mode::manual)
-        result["text"] = dry_run ? "would resume the cluster" : "resumed the cluster";
-    if (was && !dry_run) {
-        here.tell(
-            {severity::notice, "", args.value("by", std::string()) + " resumes the cluster", {}});
-        // Its data may have been restored a moment ago.
-        if (here.server) co_await here.server->look();
-        const auto done = co_await resume_when_possible(here);
-        if (!done) co_return refuse(done.error());
-    }
-    json reply = answer(std::move(result));
-    if (was && here.server && here.server->last().core.state == server_state::stopped)
-        reply["notices"].push_back("PostgreSQL of " + here.quoted_name(here.config.node.id) +
-                                   ", the primary, is stopped: another node " +
-                                   (dry_run ? "would be" : "is") +
-                                   " elected. To keep it, start it before: \"replctl node service "
-                                   "--action start\"");
+    resume_reply reply(api::resume_response{was_paused && dry_run, text, dry_run, was_paused});
+    if (was_paused && node.server != nullptr &&
+        node.server->last().core.state == server_state::stopped)
+        reply.notices.push_back(
+            fmt::format("PostgreSQL of {}, the primary, is stopped: another node {} elected. To "
+                        "keep it, start it before: \"replctl node service --action start\"",
+                        cluster.quoted_name(cluster.id()), dry_run ? "would be" : "is"));
     co_return reply;
 }
 
-task<json> resume_by_force(node_parts& here, json args) {
-    const bool dry_run = args.value("dry_run", false);
+// A leader without a majority, whose server no operation is working on.
+bool is_stranded(const pause_context& node) {
+    const active_operation* const restore = node.operations.find(operation::kind::restore);
+    const bool restoring = restore != nullptr && restore->at != operation::phase::preparing;
+    return node.cluster.leads() && !node.cluster.view().has_quorum &&
+           !node.operations.owns_server() && !restoring;
+}
+
+task<resume_reply> resume_by_force(const pause_context& node, const api::resume_request& request,
+                                   const request_context& call) {
+    cluster_service& cluster = node.cluster;
     // This node may have missed the pause.
-    const survey found = co_await survey_members(here);
+    const survey found = co_await survey_members(cluster, node.peers);
     resume_cluster resume;
     resume.force = true;
-    resume.newest = remedy_for(here.config.node.id, found.reports).newest;
-    const cluster_state value = resume.newest->value;
-    if (!value.paused)
-        co_return refuse({errc::refused, "the cluster is not paused, as far as this node knows", "",
-                          "See \"replctl cluster show\"."});
-    const bool stranded = here.leads() && !here.core.core().view().has_quorum &&
-                          !here.operations.owns_server() &&
-                          here.operations.find(operation::kind::restore) == nullptr;
-    if (!stranded && here.state()->paused && (here.leads() || value.leader == here.config.node.id))
-        co_return co_await resume_plainly(here, std::move(args));
-    const std::string primary = quoted_name(&value, value.leader);
-    if (here.leader() != 0 && !stranded)
-        co_return refuse(
-            {errc::refused, "the leader " + primary + " is alive", "", "Resume without --force."});
-    if (!here.server)
-        co_return refuse({errc::refused, "this node is a witness", "",
-                          "Run it on the data node that is to become the primary."});
-    const member* old = value.find(value.leader);
-    const std::string name = old != nullptr ? old->name : std::to_string(value.leader);
-    // The question may have stood open while others worked.
-    const auto confirmed = args.value("primary", name);
-    if (confirmed != name)
-        co_return refuse({errc::refused, "cannot resume by force",
-                          "\"" + confirmed + "\" was confirmed, but " + primary +
-                              " has become the primary meanwhile.",
-                          "See \"replctl cluster show\"."});
-    json result = {{"paused", dry_run},
-                   {"primary", name},
-                   {"consequences", consequences(name)},
-                   {"dry_run", dry_run}};
+    resume.newest = remedy_for(cluster.id(), found.reports).newest;
+    const cluster_state newest = resume.newest->value;
+    if (!newest.paused)
+        co_return error{errc::refused, "the cluster is not paused, as far as this node knows", "",
+                        "See \"replctl cluster show\"."};
+    const bool stranded = is_stranded(node);
+    if (!stranded && cluster.state()->paused && (cluster.leads() || newest.leader == cluster.id()))
+        co_return co_await resume_normally(node, request, call);
+    const std::string primary = quoted_name(&newest, newest.leader);
+    if (cluster.leader() != 0 && !stranded)
+        co_return error{errc::refused, fmt::format("the leader {} is alive", primary), "",
+                        "Resume without --force."};
+    if (node.server == nullptr)
+        co_return error{errc::refused, "this node is a witness", "",
+                        "Run it on the data node that is to become the primary."};
+    const member* old = newest.find(newest.leader);
+    const std::string name = old != nullptr ? old->name : std::to_string(newest.leader);
+    // The cluster may have changed while the operator was being asked.
+    if (request.primary.value_or(name) != name)
+        co_return error{errc::refused, "cannot resume by force",
+                        fmt::format("\"{}\" was confirmed, but {} has become the primary meanwhile.",
+                                    *request.primary, primary),
+                        "See \"replctl cluster show\"."};
+    const bool dry_run = request.dry_run;
     if (!dry_run) {
-        here.tell({severity::warning,
-                   "",
-                   args.value("by", std::string()) +
-                       " resumes the cluster by force and says that " + primary + " is fenced",
-                   {}});
-        const auto done = co_await here.core.request(resume, commit_limit);
-        if (!done) co_return refuse(done.error());
+        const std::string text =
+            fmt::format("{} resumes the cluster by force and says that {} is fenced", call.by, primary);
+        node.events.record({severity::warning, "", text, {}});
+        const auto done = co_await cluster.request(resume, commit_limit);
+        if (!done) co_return done.error();
     }
-    result["text"] = dry_run ? "would resume the cluster without " + primary
-                             : "resumed the cluster without " + primary +
-                                   ": a primary is elected now, see \"replctl cluster show\"";
+    api::resume_response response{
+        .paused = dry_run, .dry_run = dry_run, .primary = name, .consequences = consequences(name)};
     if (stranded)
-        result["text"] = std::string(dry_run ? "would stop" : "stopped") +
-                         " accepting writes, since no majority answers; \"replctl cluster "
-                         "explain\" shows the next step";
-    co_return answer(std::move(result));
+        response.text = fmt::format(
+            "{} accepting writes, since no majority answers; \"replctl cluster explain\" shows the "
+            "next step",
+            dry_run ? "would stop" : "stopped");
+    else if (dry_run)
+        response.text = fmt::format("would resume the cluster without {}", primary);
+    else
+        response.text = fmt::format(
+            "resumed the cluster without {}: a primary is elected now, see \"replctl cluster show\"",
+            primary);
+    co_return response;
+}
+
+task<resume_reply> handle_resume(const pause_context& node, api::resume_request request,
+                                 request_context call) {
+    std::optional<std::vector<api::acknowledgement>> acknowledged;
+    if (request.acknowledge.value_or(false)) {
+        acknowledged.emplace();
+        if (!request.dry_run)
+            acknowledged = co_await acknowledge_everywhere(node.cluster, node.peers);
+        request.acknowledge.reset();
+        if (!node.cluster.state()->paused)
+            co_return api::resume_response{
+                .text = request.dry_run
+                            ? "would acknowledge the failovers on every node"
+                            : "acknowledged the failovers: failover_limit counts from now on",
+                .dry_run = request.dry_run,
+                .acknowledged = acknowledged};
+    }
+    const auto resume = request.force ? resume_by_force : resume_normally;
+    resume_reply reply = co_await resume(node, request, call);
+    if (acknowledged && reply) {
+        reply->acknowledged = std::move(acknowledged);
+        reply.received = nullptr;
+    }
+    co_return reply;
+}
+
+std::optional<error> validate_pause(const api::pause_request& request) {
+    if (request.limit < std::chrono::seconds(0) || request.limit > pause_max)
+        return error{errc::usage, "a pause with an end may last between 1s and 30d"};
+    if (request.reason.size() > reason_bytes_max)
+        return error{errc::usage,
+                     fmt::format("the reason has more than {} bytes", reason_bytes_max)};
+    return std::nullopt;
+}
+
+task<api::reply<api::pause_response>> handle_pause(cluster_service& cluster,
+                                                   api::pause_request request,
+                                                   request_context call) {
+    std::vector<std::string> notices;
+    if (const auto before = cluster.state()->paused)
+        notices.push_back(fmt::format("the cluster was paused already{}{}",
+                                      before->by.empty() ? "" : " by " + before->by,
+                                      before->reason.empty() ? "" : ": " + before->reason));
+    if (request.dry_run && cluster.state()->switchover)
+        co_return error{errc::refused, "cannot pause the cluster", "A switchover is under way."};
+    if (!request.dry_run) {
+        pause_cluster pause{{call.by, request.reason, request.limit}};
+        const auto done = co_await cluster.request(std::move(pause), commit_limit);
+        if (!done) co_return done.error();
+    }
+    const char* const verb = request.dry_run ? "would pause" : "paused";
+    api::pause_response response{
+        .paused = !request.dry_run,
+        .by = call.by,
+        .reason = request.reason,
+        .limit = request.limit,
+        .dry_run = request.dry_run,
+        .text = fmt::format("{} the cluster; it stays so until \"replctl cluster resume\"", verb),
+        .steps = {"nobody is elected, whatever fails",
+                  "no lease is enforced: a primary that is cut off goes on accepting writes",
+                  "standbys go on streaming"}};
+    if (request.limit.count() > 0)
+        response.text = fmt::format("{} the cluster; it resumes by itself after {}", verb,
+                                    format_duration(request.limit));
+    co_return api::reply<api::pause_response>(std::move(response), std::move(notices));
+}
+
+task<result<api::no_fields>> handle_acknowledge(cluster_service& cluster) {
+    const acknowledge_failovers order;
+    const auto done = co_await cluster.request(order, acknowledge_limit);
+    if (!done) co_return done.error();
+    co_return api::no_fields{};
 }
 
 }  // namespace
 
-task<json> acknowledge_everywhere(local_node& here) {
-    json outcome = json::array();
-    const std::vector<member> members = here.state()->members;
+void add_pause_commands(command_table& table, const node_services& node,
+                        const operation_lock& operations) {
+    table.add<api::pause_request>(handle_pause, std::ref(node.cluster));
+    table.before_forwarding<api::pause_request>(validate_pause);
+    table.add<api::resume_request>(handle_resume, pause_context{node, operations});
+    table.add<api::acknowledge_request>(handle_acknowledge, std::ref(node.cluster));
+}
+
+// All daemons may have been restarted during the pause. Their links then need some seconds, and the
+// core refuses until they are up.
+task<result<void>> resume_as_leader(const node_services& node, std::string by) {
+    node.events.record({severity::notice, "", fmt::format("{} resumes the cluster", by), {}});
+    // The server's data may have been restored a moment ago.
+    if (node.server != nullptr) co_await node.server->observe();
+    cluster_service& cluster = node.cluster;
+    const boot_time deadline = platform::boot_now() + links_limit;
+    const auto situation = [&cluster] {
+        const node_view view = cluster.view();
+        return std::make_tuple(view.state, view.leader, view.reached, view.has_quorum,
+                               cluster.core().server().state);
+    };
+    for (;;) {
+        const auto before = situation();
+        const resume_cluster resume;
+        auto done = co_await cluster.request(resume, commit_limit);
+        const bool retry = !done && done.error().code == errc::refused;
+        if (!retry || platform::boot_now() >= deadline) co_return done;
+        const auto changed = [&] { return situation() != before; };
+        co_await cluster.changes.until(changed, platform::boot_now() + resume_again);
+    }
+}
+
+task<std::vector<api::acknowledgement>> acknowledge_everywhere(cluster_service& cluster,
+                                                               peer_service& peers) {
+    std::vector<api::acknowledgement> outcomes;
+    const std::vector<member> members = cluster.state()->members;
     for (const member& m : members) {
-        bool done = false;
-        std::string why;
-        if (m.id == here.config.node.id) {
-            acknowledge_failovers order;
-            const auto own = co_await here.core.request(order, acknowledge_limit);
-            done = own.has_value();
-            if (!done) why = own.error().message;
+        api::acknowledgement outcome{m.name};
+        if (m.id == cluster.id()) {
+            const auto done = co_await handle_acknowledge(cluster);
+            outcome.acknowledged = done.has_value();
+            if (!done) outcome.reason = done.error().message;
         } else {
-            json request = {{"command", "cluster acknowledge"}, {"args", json::object()}};
-            const auto told =
-                co_await here.mesh.call(m.id, std::move(request), acknowledge_limit, {});
-            done = told && told->value("exit_code", 6) == 0;
-            if (!done) why = told ? "refused" : told.error().message;
+            const api::acknowledge_request request;
+            const auto reply = co_await peers.call(m.id, request, acknowledge_limit);
+            outcome.acknowledged = reply.succeeded();
+            if (!outcome.acknowledged)
+                outcome.reason = reply.answered ? "refused" : reply.error().message;
         }
-        outcome.push_back({{"node", m.name}, {"acknowledged", done}, {"reason", why}});
+        outcomes.push_back(std::move(outcome));
     }
-    co_return outcome;
-}
-
-std::optional<error> settle_pause(const node_parts&, json& args) {
-    const auto seconds = args.value("for_seconds", std::int64_t{0});
-    if (seconds < 0 || seconds > pause_seconds_max)
-        return error{errc::usage, "a pause with an end may last between 1s and 30d"};
-    if (args.value("reason", std::string()).size() > reason_bytes_max)
-        return error{errc::usage,
-                     "the reason has more than " + std::to_string(reason_bytes_max) + " bytes"};
-    return std::nullopt;
-}
-
-task<json> api_pause(node_parts& here, command_call call) {
-    const auto reason = call.args.value("reason", std::string());
-    const auto seconds = call.args.value("for_seconds", std::int64_t{0});
-    pause_cluster pause;
-    pause.note.by = call.args.value("by", std::string());
-    pause.note.reason = reason;
-    pause.note.for_at_most = std::chrono::seconds(seconds);
-    const bool dry_run = call.args.value("dry_run", false);
-    json notices = json::array();
-    if (const auto before = here.state()->paused)
-        notices.push_back("the cluster was paused already" +
-                          (before->by.empty() ? "" : " by " + before->by) +
-                          (before->reason.empty() ? "" : ": " + before->reason));
-    if (dry_run && here.state()->switchover)
-        co_return refuse({errc::refused, "cannot pause the cluster", "A switchover is under way."});
-    std::string text = dry_run ? "would pause the cluster" : "paused the cluster";
-    text += seconds > 0 ? "; it resumes by itself after " + format_duration(pause.note.for_at_most)
-                        : "; it stays so until \"replctl cluster resume\"";
-    json result = {{"paused", !dry_run},     {"by", pause.note.by}, {"reason", reason},
-                   {"for_seconds", seconds}, {"dry_run", dry_run},  {"text", text}};
-    result["steps"] = json::array({"nobody is elected, whatever fails",
-                                   "no lease is enforced: a primary that is cut off "
-                                   "goes on accepting writes",
-                                   "standbys go on streaming"});
-    if (!dry_run) {
-        const auto done = co_await here.core.request(std::move(pause), commit_limit);
-        if (!done) co_return refuse(done.error());
-    }
-    json reply = answer(std::move(result));
-    reply["notices"] = std::move(notices);
-    co_return reply;
-}
-
-task<json> api_resume(node_parts& here, command_call call) {
-    const bool dry_run = call.args.value("dry_run", false);
-    json acknowledged = nullptr;
-    if (call.args.value("acknowledge", false)) {
-        acknowledged = json::array();
-        if (!dry_run) acknowledged = co_await acknowledge_everywhere(here);
-        call.args.erase("acknowledge");
-        if (!here.state()->paused) {
-            json result = {{"paused", false}, {"dry_run", dry_run}, {"acknowledged", acknowledged}};
-            result["text"] = dry_run ? "would acknowledge the failovers on every node"
-                                     : "acknowledged the failovers: failover_limit counts from now "
-                                       "on";
-            co_return answer(std::move(result));
-        }
-    }
-    json reply;
-    // Not one conditional expression: g++ 12 destroys the temporaries of both branches.
-    if (call.args.value("force", false))
-        reply = co_await resume_by_force(here, std::move(call.args));
-    else
-        reply = co_await resume_plainly(here, std::move(call.args));
-    if (!acknowledged.is_null() && reply.contains("result"))
-        reply["result"]["acknowledged"] = std::move(acknowledged);
-    co_return reply;
-}
-
-task<json> api_acknowledge(node_parts& here, command_call) {
-    acknowledge_failovers order;
-    const auto done = co_await here.core.request(order, acknowledge_limit);
-    if (!done) co_return refuse(done.error());
-    co_return answer(json::object());
+    co_return outcomes;
 }
 
 }  // namespace repld

@@ -4,7 +4,6 @@
 
 #include "core/paused_start.hpp"
 #include "core/work_pause.hpp"
-#include "runtime/node_parts.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
@@ -15,7 +14,24 @@ constexpr duration own_stop_limit = std::chrono::seconds(60);
 constexpr duration own_question_limit = std::chrono::seconds(3);
 // Other hosts may be starting, too.
 constexpr duration majority_limit = std::chrono::minutes(10);
-constexpr duration majority_again = std::chrono::seconds(1);  // the others tell nothing unasked
+constexpr duration majority_again = std::chrono::seconds(1);
+constexpr duration work_pause_interval = std::chrono::seconds(5);
+const activity late_resume{"pause", "resume the cluster", "Run \"replctl cluster resume\"."};
+
+// The part of `cluster show` that is needed here.
+struct pause_report {
+    bool paused = false;
+    std::optional<std::string> leader{};
+
+    void fields(auto& field) {
+        field("paused", paused);
+        field("leader", leader);
+    }
+};
+struct pause_query : api::no_fields {
+    static constexpr api::command_spec command{.name = "cluster show"};
+    using response = pause_report;
+};
 
 result<void> refusal(const std::string& why) {
     return error{errc::needs_person, "PostgreSQL of this node may not be started", why,
@@ -23,25 +39,23 @@ result<void> refusal(const std::string& why) {
 }
 
 // This daemon was started in the pause and does not lead yet.
-task<result<void>> still_paused_for_us(local_node& here) {
-    const cluster_state known = *here.state();
+task<result<void>> still_paused_for_us(const node_services& node) {
+    const cluster_state known = *node.cluster.state();
     std::map<node_id, pause_answer> answers;
     std::string leads;
     for (const member& m : known.members) {
-        if (m.id == here.id()) continue;
-        json request = {{"command", "cluster show"}, {"args", json::object()}};
-        const auto reply =
-            co_await here.mesh.call(m.id, std::move(request), own_question_limit, {});
-        if (!reply) continue;
-        const json seen = reply->value("result", json::object());
-        const json leader = seen.value("leader", json());
-        pause_answer answer{seen.value("paused", false), 0};
+        if (m.id == node.cluster.id()) continue;
+        const pause_query query;
+        const auto reply = co_await node.peers.call(m.id, query, own_question_limit);
+        if (!reply.answered) continue;
+        const pause_report seen = reply.value_or(pause_report{});
+        pause_answer answer{seen.paused, 0};
         for (const member& each : known.members)
-            if (leader.is_string() && leader == each.name) answer.leader = each.id;
-        if (answer.leader != 0 && answer.leader != here.id()) leads = leader.get<std::string>();
+            if (seen.leader == each.name) answer.leader = each.id;
+        if (answer.leader != 0 && answer.leader != node.cluster.id()) leads = *seen.leader;
         answers[m.id] = answer;
     }
-    switch (judge_paused_start(known, here.id(), answers)) {
+    switch (judge_paused_start(known, node.cluster.id(), answers)) {
         case paused_start::may: co_return result<void>();
         case paused_start::another_leads: co_return refusal("\"" + leads + "\" leads now.");
         case paused_start::unconfirmed: break;
@@ -51,25 +65,24 @@ task<result<void>> still_paused_for_us(local_node& here) {
 
 // The core answers this when no earlier change is under way any more. Another leader's value has
 // no such pause: with it nobody is elected.
-task<bool> earlier_changes_are_settled(local_node& here, pause_note note) {
+task<bool> earlier_changes_are_settled(const node_services& node, pause_note note) {
     const change_settings nothing{};
-    const auto settled = co_await here.core.request(nothing, commit_limit);
-    const bool another_leads = here.leader() != 0 && here.leader() != here.id();
-    const auto& paused = here.state()->paused;
+    const auto settled = co_await node.cluster.request(nothing, commit_limit);
+    const auto& paused = node.cluster.state()->paused;
     co_return settled.has_value() ||
-        (another_leads && !(paused && paused->is_for(note.work, note.reason)));
+        (another_leads(node.cluster) && !(paused && paused->is_for(note.work, note.reason)));
 }
 
 }  // namespace
 
-task<result<void>> pause_for_work(local_node& here, pause_note note, std::function<bool()> wanted) {
+task<result<void>> pause_for_work(const node_services& node, pause_note note, std::function<bool()> wanted) {
     const boot_time asked = platform::boot_now();
     pause_cluster order{note};
-    auto done = co_await here.core.request(std::move(order), commit_limit);
+    auto done = co_await node.cluster.request(std::move(order), commit_limit);
     if (done || done.error().code != errc::timed_out) co_return done;
-    here.log.warning("waits until it is known whether the cluster is paused: " + note.reason);
-    while (!here.stopped) {
-        const bool settled = co_await earlier_changes_are_settled(here, note);
+    node.events.log.warning("waits until it is known whether the cluster is paused: " + note.reason);
+    while (!node.host.stopped()) {
+        const bool settled = co_await earlier_changes_are_settled(node, note);
         if (settled) break;
         const auto waits = judge_pause_wait(!wanted || wanted(), platform::boot_now() - asked);
         if (waits == pause_wait::called_off)
@@ -78,49 +91,90 @@ task<result<void>> pause_for_work(local_node& here, pause_note note, std::functi
             co_return error{errc::timed_out, "could not pause the cluster",
                             "No majority has answered for minutes.",
                             "See \"replctl cluster explain\"."};
-        const auto news = [&here, leader = here.leader()] {
-            return here.stopped || here.leader() != leader;
+        const auto news = [&node, leader = node.cluster.leader()] {
+            return node.host.stopped() || node.cluster.leader() != leader;
         };
-        co_await here.changes.until(news, platform::boot_now() + majority_again);
+        co_await node.cluster.changes.until(news, platform::boot_now() + majority_again);
     }
     co_return done;
 }
 
-task<result<void>> may_start_own(local_node& here) {
+task<result<void>> may_start_own(const node_services& node) {
     const boot_time end = platform::boot_now() + majority_limit;
     for (;;) {
-        here.core.feed(tick{platform::realtime_since_epoch()});
-        if (here.core.core().may_start(platform::boot_now()).as_it_is) co_return result<void>();
-        const auto may = co_await still_paused_for_us(here);
-        const bool later = may_start_later(here.id(), here.leader());
-        if (may || !later || here.stopped || platform::boot_now() >= end) co_return may;
-        const auto news = [&here, leader = here.leader()] {
-            return here.stopped || here.leader() != leader ||
-                   here.core.core().may_start(platform::boot_now()).as_it_is;
+        node.cluster.advance_clock();
+        if (node.cluster.core().may_start(platform::boot_now()).as_it_is) co_return result<void>();
+        const auto may = co_await still_paused_for_us(node);
+        const bool later = may_start_later(node.cluster.id(), node.cluster.leader());
+        if (may || !later || node.host.stopped() || platform::boot_now() >= end) co_return may;
+        const auto news = [&node, leader = node.cluster.leader()] {
+            return node.host.stopped() || node.cluster.leader() != leader ||
+                   node.cluster.core().may_start(platform::boot_now()).as_it_is;
         };
-        co_await here.changes.until(news, platform::boot_now() + majority_again);
+        co_await node.cluster.changes.until(news, platform::boot_now() + majority_again);
     }
 }
 
-task<result<void>> stop_own(node_parts& here) {
-    co_await here.server->look();
-    if (here.server->last().postmaster == 0) co_return result<void>();
+task<result<void>> stop_own(const node_services& node) {
+    co_await node.server->observe();
+    if (node.server->last().postmaster == 0) co_return result<void>();
     const auto stopped =
-        co_await here.server->server().stop(postgres::stop_mode::fast, own_stop_limit);
+        co_await node.server->instance().stop(postgres::stop_mode::fast, own_stop_limit);
     if (!stopped) co_return stopped;
-    here.server->expect_no_restart();
-    co_await here.server->look();
+    node.server->expect_no_restart();
+    co_await node.server->observe();
     co_return result<void>();
 }
 
-task<result<void>> start_own(node_parts& here) {
-    co_await here.server->look();
-    if (here.server->last().postmaster != 0) co_return result<void>();
-    const auto may = co_await may_start_own(here);
+task<result<void>> start_own(const node_services& node) {
+    co_await node.server->observe();
+    if (node.server->last().postmaster != 0) co_return result<void>();
+    const auto may = co_await may_start_own(node);
     if (!may) co_return may;
-    const auto up = co_await here.server->server().start_as_primary(start_limit);
-    co_await here.server->look();
+    const auto up = co_await node.server->instance().start_as_primary(start_limit);
+    co_await node.server->observe();
     co_return up;
+}
+
+work_pause_watch::work_pause_watch(const node_services& node, question is_needed)
+    : cluster_(node.cluster),
+      events_(node.events),
+      host_(node.host),
+      is_needed_(std::move(is_needed)),
+      timer_(node.host.loop) {}
+
+task<void> work_pause_watch::run() {
+    while (!host_.stopped()) {
+        co_await host_.beat.next(timer_, work_pause_interval);
+        if (!cluster_.leads() || cluster_.state() == nullptr || !cluster_.state()->paused)
+            events_.health.clear(late_resume);
+        if (host_.stopped() || host_.leaving() || !cluster_.leads() || cluster_.state() == nullptr) continue;
+        const auto& paused = cluster_.state()->paused;
+        if (!paused || paused->work == 0) continue;
+        const nonce work = paused->work;
+        const bool needed = co_await is_needed_(work);
+        // The pause may be another one by now.
+        const cluster_state* known = cluster_.state();
+        if (!host_.stopped() && cluster_.leads() && known != nullptr &&
+            outlasts_its_work(*known, cluster_.id(), work, needed))
+            co_await end_pause(work);
+    }
+}
+
+task<void> work_pause_watch::end_pause(nonce work) {
+    const std::string reason = cluster_.state()->paused->reason;
+    const resume_cluster order;
+    const auto done = co_await cluster_.request(order, commit_limit);
+    const auto& left = cluster_.state()->paused;
+    if (!done && left && left->work == work)
+        events_.health.failed(late_resume, done.error());
+    else
+        events_.health.clear(late_resume);
+    if (done)
+        events_.record({severity::notice,
+                    "",
+                    "resumed the cluster, which was still paused for work that is over: " + reason,
+                    {}});
 }
 
 }  // namespace repld

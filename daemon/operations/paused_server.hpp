@@ -1,5 +1,5 @@
-// A pause for work on the primary's server, and how that is stopped and started in it by a command
-// that replaces its data.
+// The pause of an operation (R34): requests it, stops and starts the primary during it, and ends it
+// if it outlasts the operation.
 #pragma once
 
 #include <functional>
@@ -7,27 +7,53 @@
 #include "async/asio.hpp"
 #include "core/cluster_state.hpp"
 #include "core/result.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-class local_node;
-class node_parts;
+// How long a daemon that started during a pause may take to lead again.
+inline constexpr duration lead_again_limit = std::chrono::seconds(30);
 
-// A majority that does not answer in time may still agree later. So an error comes when state()
-// says for good whether the cluster is paused for this; until then the server runs on. It comes
-// earlier when the work is not `wanted` any more (empty: it always is), or after two minutes. A
-// pause that is agreed on after that is ended by work_pause_watch, if it has a number. Errors:
-// those of a change of the register.
-[[nodiscard]] task<result<void>> pause_for_work(local_node& here, pause_note note,
+[[nodiscard]] inline bool another_leads(const cluster_service& cluster) {
+    return cluster.leader() != 0 && cluster.leader() != cluster.id();
+}
+
+// A majority that does not answer in time may still agree later. So an error is returned only once
+// state() says for certain whether the cluster is paused for this, when the work is no longer
+// `wanted` (empty: it always is), or after two minutes. work_pause_watch ends a pause that is
+// committed later still, if it has a number. Errors: those of a change of the register.
+[[nodiscard]] task<result<void>> pause_for_work(const node_services& node, pause_note note,
                                                 std::function<bool()> wanted = {});
 
-// Waits until the core or a majority says that no other node leads. Errors: needs_person.
-[[nodiscard]] task<result<void>> may_start_own(local_node& here);
+// Waits until the core or a majority confirms that no other node leads. Errors: needs_person.
+[[nodiscard]] task<result<void>> may_start_own(const node_services& node);
 
-// Succeeds also when the server is down already.
-[[nodiscard]] task<result<void>> stop_own(node_parts& here);
-// Starts the server as the primary that it was, unless another node may lead meanwhile. Succeeds
-// also when it runs already. Errors: needs_person, those of a start.
-[[nodiscard]] task<result<void>> start_own(node_parts& here);
+// Succeeds also if the server is down already.
+[[nodiscard]] task<result<void>> stop_own(const node_services& node);
+// Starts the server as the primary, unless another node may lead by now. Succeeds also if it runs
+// already. Errors: needs_person, those of a start.
+[[nodiscard]] task<result<void>> start_own(const node_services& node);
+
+// Resumes a cluster that is paused for an operation that is over: the majority committed the pause
+// after the operation gave up waiting for it, or the operation died.
+class work_pause_watch {
+public:
+    // Whether an operation on this host needs the pause with that number, or may need it.
+    using question = std::function<task<bool>(nonce work)>;
+    work_pause_watch(const node_services& node, question is_needed);
+    task<void> run();
+    // Call this when the register has changed.
+    void soon() { timer_.cancel(); }
+    void stop() { timer_.cancel(); }
+
+private:
+    task<void> end_pause(nonce work);
+
+    cluster_service& cluster_;
+    event_service& events_;
+    host_service& host_;
+    question is_needed_;
+    asio::steady_timer timer_;
+};
 
 }  // namespace repld

@@ -3,13 +3,12 @@
 #include <system_error>
 #include <vector>
 
-#include "operations/restore/restore_target.hpp"
+#include "operations/restore/target.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "platform/paths.hpp"
 #include "postgres/clone/clone_config.hpp"
-#include "postgres/datadir/clone_place.hpp"
-#include "postgres/datadir/clone_tablespaces.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/data_mode.hpp"
 #include "postgres/format/member_mark.hpp"
@@ -27,22 +26,10 @@ fs::path kept_configuration(const fs::path& root) {
     return root / "backup-config";
 }
 
-result<std::vector<fs::path>> tablespace_links(const fs::path& data) {
-    std::error_code failed;
-    std::vector<fs::path> links;
-    fs::directory_iterator it(data / "pg_tblspc", failed);
-    for (const fs::directory_iterator end; !failed && it != end; it.increment(failed)) {
-        std::error_code unseen;
-        if (it->is_symlink(unseen)) links.push_back(it->path());
-    }
-    if (failed) return platform::path_error("read directory", data / "pg_tblspc", failed);
-    return links;
-}
-
 // The path of a tablespace in the folder that the backup tool got for them; empty: it lies
 // elsewhere. The tool may have followed symbolic links on the way there, or have ended the path
 // with a slash.
-result<fs::path> part_of_tablespaces(const side_place& place, const fs::path& link) {
+result<fs::path> part_of_tablespaces(const staging_dir& place, const fs::path& link) {
     std::error_code failed;
     const fs::path target = fs::read_symlink(link, failed);
     fs::path home;
@@ -55,7 +42,7 @@ result<fs::path> part_of_tablespaces(const side_place& place, const fs::path& li
 
 // The files of the restore are removed when the data serve, except those that move away before.
 result<void> check_first_tablespaces(const fs::path& restored) {
-    const side_place place{restored.parent_path()};
+    const staging_dir place{restored.parent_path()};
     const auto links = tablespace_links(restored);
     if (!links) return links.error();
     for (const fs::path& link : *links) {
@@ -73,7 +60,7 @@ result<void> check_first_tablespaces(const fs::path& restored) {
 
 }  // namespace
 
-result<void> keep_configuration(const side_place& place) {
+result<void> keep_configuration(const staging_dir& place) {
     return postgres::save_local_files(place.data(), kept_configuration(place.root));
 }
 
@@ -91,15 +78,15 @@ postgres::setting_changes first_data_settings(const std::string& archive_command
     return changes;
 }
 
-result<data_exchange> plan_first(const fs::path& own, const fs::path& restored) {
+result<datadir_swap> plan_first(const fs::path& own, const fs::path& restored) {
     std::error_code failed;
     if (!postgres::lies_there(own)) {
         fs::create_directory(own, failed);
         if (!failed) fs::permissions(own, fs::perms::owner_all, failed);
         if (failed) return platform::path_error("create directory", own, failed);
     }
-    auto x = plan_exchange(own, restored);
-    if (!x || !has_tablespaces(restored)) return x;
+    auto x = plan_swap(own, restored);
+    if (!x || !postgres::has_tablespaces(restored)) return x;
     const fs::path home = home_of_tablespaces(own);
     const std::string hint = "Restore by hand, as docs/restore.md tells.";
     if (postgres::stays_in_place(own))
@@ -116,38 +103,38 @@ result<data_exchange> plan_first(const fs::path& own, const fs::path& restored) 
     return x;
 }
 
-result<void> make_first(const data_exchange& x, const std::string& archive_command) {
-    const auto vacant = postgres::is_vacant(x.own);
+result<void> make_first(const datadir_swap& x, const std::string& archive_command) {
+    const auto vacant = postgres::is_vacant(x.live);
     if (!vacant) return vacant.error();
-    const auto major = postgres::data_directory_version(x.restored);
+    const auto major = postgres::data_directory_version(x.staged);
     if (!major) return major.error();
-    const fs::path root = x.restored.parent_path();
+    const fs::path root = x.staged.parent_path();
     const fs::path saved = *vacant ? kept_configuration(root) : root / "config";
     if (!*vacant)
-        if (auto kept = postgres::save_local_files(x.own, saved); !kept) return kept;
-    if (auto put = postgres::restore_local_files(saved, x.restored); !put) return put;
+        if (auto kept = postgres::save_local_files(x.live, saved); !kept) return kept;
+    if (auto put = postgres::restore_local_files(saved, x.staged); !put) return put;
     postgres::setting_changes settings = first_data_settings(archive_command, *major);
     if (*vacant) {
         // The members of the other cluster, for which every commit would wait.
         settings["synchronous_standby_names"] = "";
         // It names files of the host where the backup was made.
-        if (auto gone = platform::remove_file_durably(x.restored / "postmaster.opts"); !gone)
+        if (auto gone = platform::remove_file_durably(x.staged / "postmaster.opts"); !gone)
             return gone;
     }
-    if (auto put = postgres::write_auto_settings(x.restored, settings); !put) return put;
-    if (auto gone = postgres::remove_mark(x.restored); !gone) return gone;
-    if (auto gone = platform::remove_file_durably(x.restored / "recovery.signal"); !gone)
+    if (auto put = postgres::write_auto_settings(x.staged, settings); !put) return put;
+    if (auto gone = postgres::remove_mark(x.staged); !gone) return gone;
+    if (auto gone = platform::remove_file_durably(x.staged / "recovery.signal"); !gone)
         return gone;
     // A host that boots may start them before the cluster is made.
-    if (auto put = postgres::put_standby_signal(x.restored); !put) return put;
-    return postgres::set_mode(x.restored, postgres::mode_of_copy(x.restored, x.own));
+    if (auto put = postgres::put_standby_signal(x.staged); !put) return put;
+    return postgres::set_mode(x.staged, postgres::mode_of_copy(x.staged, x.live));
 }
 
 fs::path home_of_tablespaces(const fs::path& own) {
     return own.string() + ".tablespaces";
 }
 
-result<void> settle_tablespaces(const fs::path& own, const side_place& place) {
+result<void> relocate_tablespaces(const fs::path& own, const staging_dir& place) {
     const auto links = tablespace_links(own);
     if (!links) return links.error();
     const fs::path home = home_of_tablespaces(own);

@@ -6,15 +6,15 @@
 #include <string>
 
 #include "core/result.hpp"
-#include "operations/restore/data_exchange.hpp"
-#include "operations/restore/side_place.hpp"
+#include "operations/restore/swap_preparation.hpp"
+#include "operations/restore/staging_dir.hpp"
 #include "postgres/format/settings_file.hpp"
 
 namespace repld {
 
 // Keeps the configuration that came with the backup, before the server beside the cluster gets its
 // own. Errors: io.
-[[nodiscard]] result<void> keep_configuration(const side_place& place);
+[[nodiscard]] result<void> keep_configuration(const staging_dir& place);
 
 // Settings for postgresql.auto.conf, which counts last. `archive_command`: the new cluster's;
 // empty: it does not archive. `major`: the server's version. Pure.
@@ -23,18 +23,18 @@ namespace repld {
 
 // Plans the exchange on a host that is in no cluster. Makes the data directory if it is missing.
 // Errors: refused (the restored data cannot serve there), io.
-[[nodiscard]] result<data_exchange> plan_first(const std::filesystem::path& own,
+[[nodiscard]] result<datadir_swap> plan_first(const std::filesystem::path& own,
                                                const std::filesystem::path& restored);
 
 // Gives the restored data the configuration of this host's server; if there is none, they keep that
 // of the backup. Precondition: no server runs on them. May be called again. Errors: io, corrupt.
-[[nodiscard]] result<void> make_first(const data_exchange& x, const std::string& archive_command);
+[[nodiscard]] result<void> make_first(const datadir_swap& x, const std::string& archive_command);
 
 // "<data directory>.tablespaces", the place where the new cluster has its tablespaces.
 [[nodiscard]] std::filesystem::path home_of_tablespaces(const std::filesystem::path& own);
 // Moves them there from the place where they were restored. Preconditions: the restored data are in
 // the data directory `own`, and no server runs there. May be called again. Errors: io.
-[[nodiscard]] result<void> settle_tablespaces(const std::filesystem::path& own,
-                                              const side_place& place);
+[[nodiscard]] result<void> relocate_tablespaces(const std::filesystem::path& own,
+                                              const staging_dir& place);
 
 }  // namespace repld

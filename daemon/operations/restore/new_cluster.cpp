@@ -1,39 +1,56 @@
 #include "operations/restore/new_cluster.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <system_error>
 
-#include "commands/table.hpp"
-#include "membership/create.hpp"
+#include "api/security.hpp"
 #include "operations/paused_server.hpp"
-#include "operations/restore/backup_tool.hpp"
 #include "operations/restore/first_data.hpp"
-#include "operations/restore/restore_back.hpp"
-#include "operations/restore/restore_host.hpp"
-#include "operations/restore/restored_standbys.hpp"
-#include "operations/restore/step_teller.hpp"
-#include "operations/restore/subscriptions.hpp"
+#include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
-#include "postgres/datadir/clone_place.hpp"
-#include "postgres/format/controldata.hpp"
-#include "runtime/node_parts.hpp"
+#include "security/secret_changes.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
 
-command_handler api_create;
-command_handler api_password;
+using operation::phase;
+
+// The previous data belongs to no cluster, so the point of no return comes before the swap.
+const step_table<new_cluster_restore>& new_cluster_restore::steps() {
+    using self = new_cluster_restore;
+    static const step_table<self> table{
+        .forward = {{"disable subscriptions", phase::preparing, &self::disable_subscriptions},
+                    {"stop staging server", phase::preparing, &self::stop_staging},
+                    {"configure", phase::replacing, &self::configure},
+                    {"stop previous server", phase::serving, &self::stop_previous},
+                    {"swap", phase::serving, &self::swap_data},
+                    {"start server", phase::serving, &self::start_server},
+                    {"create cluster", phase::finishing, &self::create},
+                    {"renew password", phase::finishing, &self::renew_password},
+                    {"remove staging directory", phase::finishing, &self::remove_staging}},
+        .undo = {{"restart staging server", phase::preparing, &self::restart_staging}}};
+    return table;
+}
 
 namespace {
 
 constexpr duration writable_limit = std::chrono::seconds(15);
+constexpr duration subscription_limit = std::chrono::seconds(10);
 
-error works_already() {
-    return {errc::refused, "this host works with the restored data already"};
+result<void> needs_finish(const char* message, const result<void>& done) {
+    if (done) return done;
+    return error{errc::needs_person, message,
+                 fmt::format("{}. {}", done.error().message, done.error().detail),
+                 R"(Type "replctl cluster restore --finish" here when that is mended.)"};
 }
 
-// The other cluster goes on archiving there, with the same system identifier.
-result<void> check_archives(const node_parts& here, const std::string& archive_command) {
-    const config::postgres_section& own = *here.config.postgres;
+result<void> not_serving(const result<void>& done) {
+    return needs_finish("the restored data do not serve yet", done);
+}
+
+// The other cluster continues to archive there, with the same system identifier.
+result<void> check_archives(const config::postgres_section& own, const std::string& archive_command) {
     if (names_archive(archive_command, own.backup))
         return error{errc::refused, "the new cluster needs an archive of its own",
                      "\"" + archive_command + "\" names the one that postgres.backup reads.",
@@ -49,247 +66,284 @@ result<void> check_archives(const node_parts& here, const std::string& archive_c
     return {};
 }
 
-task<result<void>> check_own_key(node_parts& here) {
+task<result<void>> check_own_key(const create_context& node) {
     std::function<result<void>(host_secrets&)> load = [](host_secrets& s) { return s.load_key(); };
-    const auto loaded = co_await here.secret_changes.make(std::move(load));
+    const auto loaded = co_await node.secrets.make(std::move(load));
     if (!loaded) co_return loaded;
-    if (!here.proofs.secrets().key()) co_return result<void>();
+    if (!node.proofs.secrets().key()) co_return result<void>();
     co_return error{
         errc::refused, "this host has a cluster key already", "A new cluster gets one of its own.",
-        "Move \"" + here.config.peer.key_file.string() + "\" away if no cluster needs it here."};
+        "Move \"" + node.host.config.peer.key_file.string() + "\" away if no cluster needs it here."};
 }
 
-task<result<void>> check_present_data(node_parts& here, bool replace) {
-    const auto seen = co_await here.server->look();
-    const std::filesystem::path own = here.config.postgres->data_directory;
+task<result<void>> check_present_data(const create_context& node, bool replace) {
+    const auto seen = co_await node.server->observe();
+    const std::filesystem::path own = node.host.config.postgres->data_directory;
     if (!seen.core.marked.empty())
         co_return error{errc::refused, "the data directory bears the mark of " + seen.core.marked,
                         "Its server may be a member that other hosts count on.",
                         "Restore on another host. If nobody needs these data, move \"" +
                             own.string() + "\" away first."};
-    std::function<result<bool>()> look = [own]() -> result<bool> {
-        if (const auto planned = plan_exchange(own); !planned) return planned.error();
+    std::function<result<bool>()> check = [own]() -> result<bool> {
+        if (const auto planned = plan_swap(own); !planned) return planned.error();
         return postgres::is_vacant(own);
     };
-    const auto vacant = co_await here.server->server().read_disk(std::move(look), look_limit);
+    const auto vacant = co_await node.server->instance().read_disk(std::move(check), look_limit);
     if (!vacant) co_return vacant.error();
     if (*vacant || replace) co_return result<void>();
     co_return error{errc::refused, "there are data in \"" + own.string() + "\"", "",
                     "Use --replace to set them aside; nothing in them is deleted."};
 }
 
-// The restored role has a password that only the other cluster knows.
-task<std::string> renew_password(node_parts& here, std::string by) {
-    const auto own = postgres::conninfo::parse(here.config.postgres->conninfo);
-    const bool of_owner = !own || own->has("password") || own->has("passfile");
-    if (of_owner || here.proofs.secrets().password()) co_return std::string();
-    const auto writable = [&here] { return here.core.core().view().writable || here.stopped; };
-    co_await here.changes.until(writable, platform::boot_now() + writable_limit);
-    command_call call;
-    call.args = {{"by", by}};
-    const json reply = co_await api_password(here, std::move(call));
-    const auto done = outcome_of(reply);
-    if (done) co_return std::string();
-    co_return "type \"replctl cluster password --generate\" before other hosts join: " +
-        done.error().message;
+}  // namespace
+
+new_cluster_restore::new_cluster_restore(restore_context& context, const create_context& creation,
+                                         net::progress_sink progress)
+    : context_(context),
+      creation_(creation),
+      stager_(context.stager),
+      progress_(context.host.loop.get_executor(), std::move(progress)) {}
+
+task<result<void>> new_cluster_restore::check_possible(const create_context& node,
+                                                       api::restore_new_request request) {
+    auto may = co_await may_create_cluster(node, request.name);
+    if (!may) co_return may;
+    if (const durable_state& d = node.cluster.durable(); d.in_cluster())
+        co_return error{errc::refused, fmt::format("this host has left cluster \"{}\"", d.cluster),
+                        "It still knows that cluster's history.",
+                        "Let it forget that first, as docs/restore.md tells."};
+    may = check_archives(*node.host.config.postgres, request.archive_command);
+    if (may) may = co_await check_own_key(node);
+    if (may) may = co_await check_present_data(node, request.replace);
+    co_return may;
 }
 
-task<result<void>> create_first(node_parts& here, std::string name) {
-    command_call call;
-    call.args = {{"name", name}, {"settings", json::object()}, {"restored", true}};
-    const json reply = co_await api_create(here, std::move(call));
-    const auto created = outcome_of(reply);
-    if (created) co_return created;
-    const error& why = created.error();
-    co_return error{errc::needs_person,
-                    "the restored data serve here, and there is no cluster \"" + name + "\" yet",
-                    why.message + ". " + why.detail + (why.hint.empty() ? "" : " " + why.hint),
-                    "Then type: replctl cluster restore --finish"};
+task<result<created_cluster>> new_cluster_restore::run(restore_context& context,
+                                                       const create_context& creation,
+                                                       api::restore_new_request request,
+                                                       net::progress_sink progress) {
+    // Staging may have taken hours.
+    const auto may = co_await check_possible(creation, request);
+    if (!may) co_return may.error();
+    const auto found = co_await context.stager.read_journal();
+    if (!found) co_return found.error();
+    if (!found->has_value() || !(*found)->ready)
+        co_return error{errc::refused, "there are no restored data on this host"};
+    new_cluster_restore restore(context, creation, std::move(progress));
+    restore.request_ = std::move(request);
+    restore.staged_ = **found;
+    restore.staged_.inspected = true;  // an operator has access to it after any failure
+    restore.journal_ = restore.staged_;
+    co_return co_await restore.drive(std::nullopt);
 }
 
-// The restored data serve as a primary that no cluster knows yet. True: there are old data.
-task<result<bool>> serve_first(node_parts& here, restore_note note, step_teller& tell) {
-    const data_exchange x = exchange_of(here, note);
-    const auto beside = co_await files_say(here, x, lies_beside);
-    if (!beside) co_return beside.error();
-    const auto seen = co_await here.server->look();
-    const bool serves = !*beside && seen.core.state == server_state::primary;
-    // A host that has booted meanwhile may run either of them.
-    result<void> done;
-    if (!serves) done = co_await stop_own(here);
-    if (!done) co_return done.error();
-    if (*beside) {
-        tell.at("replace", "puts the restored data into the data directory");
-        std::function<result<void>()> exchange = [x] { return bring_in(x); };
-        done = co_await here.restores->on_disk(std::move(exchange));
-        if (!done) co_return done.error();
-    }
-    std::function<result<bool>()> settle =
-        [x, place = here.restores->server_of(note).place]() -> result<bool> {
-        if (auto settled = settle_tablespaces(x.own, place); !settled) return settled.error();
-        std::error_code kept;
-        std::filesystem::remove(x.old_data, kept);  // only an empty one
-        return postgres::lies_there(x.old_data);
-    };
-    const auto old = co_await here.server->server().read_disk(std::move(settle), look_limit);
-    if (!old || serves) co_return old;
-    tell.at("start", "starts the server with the restored data");
-    done = co_await here.server->server().start_as_primary(start_limit);
-    if (!done) co_return done.error();
-    co_await here.server->look();
-    co_return old;
-}
-
-// From here on it only goes forward: the note says `replacing`, or `following` when they serve.
-task<result<begun_cluster>> go_on_with(node_parts& here, restore_note note, step_teller& tell) {
-    const auto old = co_await serve_first(here, note, tell);
-    if (!old)
-        co_return error{errc::needs_person, "the restored data do not serve yet",
-                        old.error().message + ". " + old.error().detail,
-                        "Type \"replctl cluster restore --finish\" here when that is mended."};
-    begun_cluster begun;
-    begun.name = note.cluster;
-    if (*old) begun.old_data = note.old_data.string();
-    // In a cluster, a daemon that is started later takes back what is `replacing`.
-    note.at = restore_step::following;
-    const auto written = co_await here.restores->write(note);
-    if (!written)
-        co_return error{errc::needs_person, "the restored data serve here, and that is not noted",
-                        written.error().message + ". " + written.error().detail,
-                        "Type \"replctl cluster restore --finish\" here when that is mended."};
-    tell.at("create", "creates cluster \"" + note.cluster + "\"");
-    const auto created = co_await create_first(here, note.cluster);
+task<result<std::optional<created_cluster>>> new_cluster_restore::finish(
+    restore_context& context, const create_context& creation, net::progress_sink progress) {
+    const auto found = co_await context.stager.read_journal();
+    if (!found) co_return found.error();
+    if (!found->has_value() || (*found)->cluster.empty())
+        co_return std::optional<created_cluster>();
+    new_cluster_restore restore(context, creation, std::move(progress));
+    restore.journal_ = **found;
+    restore.request_.name = restore.journal_.cluster;
+    // Even at `finishing`: no daemon starts the server before the cluster exists.
+    const auto created = co_await restore.drive(phase::serving);
     if (!created) co_return created.error();
-    std::string left = co_await renew_password(here, note.by);
-    if (!left.empty()) begun.steps.push_back(std::move(left));
-    const auto dropped = co_await here.restores->drop();
-    if (!dropped) here.log.warning("files of the restore are left: " + dropped.error().message);
-    co_return begun;
+    co_return std::optional(*created);
 }
 
-// What may be refused before anything of this host is touched.
-task<result<restore_note>> prepare_first(node_parts& here, restore_note note,
-                                         std::string archive_command) {
-    const side_server s = here.restores->server_of(note);
-    std::function<result<data_exchange>()> choose = [s] {
-        return plan_first(s.own_data, s.place.data());
-    };
-    const auto planned = co_await here.server->server().read_disk(std::move(choose), look_limit);
-    if (!planned) co_return planned.error();
-    const data_exchange& x = *planned;
-    auto done = co_await here.restores->stop_server(note);
-    if (!done) co_return done.error();
-    const auto stopped =
-        co_await postgres::read_control_data(s.bin_directory, x.restored, look_limit);
-    if (!stopped) co_return stopped.error();
-    note.old_data = x.old_data;
-    note.linked = x.linked;
-    // The note comes first: whoever removes the restored data finds their WAL on another disk.
-    done = co_await here.restores->write(note);
-    if (!done) co_return done.error();
-    std::function<result<void>()> prepare = [x, control = *stopped,
-                                             archive_command]() -> result<void> {
-        if (auto carried = carry_wal(x, control); !carried) return carried;
-        return make_first(x, archive_command);
-    };
-    done = co_await here.restores->on_disk(std::move(prepare));
-    if (!done) co_return done.error();
-    co_return note;
-}
-
-// Nothing of this host was touched.
-task<error> show_them_again(node_parts& here, restore_note before, error why) {
-    const auto there = co_await here.restores->note();
-    if (there && there->has_value()) {
-        const data_exchange x = exchange_of(here, **there);
-        std::function<result<void>()> fetch = [x] { return return_wal(x); };
-        const auto fetched = co_await here.restores->on_disk(std::move(fetch));
-        if (!fetched) before.linked = x.linked;  // to be removed with the rest
+task<result<created_cluster>> new_cluster_restore::drive(std::optional<phase> recorded) {
+    const auto lock = context_.operations.acquire(operation::kind::restore);
+    if (!lock) co_return error{errc::refused, "this host works with the restored data already"};
+    active_operation& status = **lock;
+    status.title = fmt::format("restore to {}", describe(journal_.target));
+    status.by = journal_.by;
+    resumed_ = recorded.has_value();
+    created_.name = request_.name;
+    task<operation_result> work =
+        resumed_ ? resume_operation(*this, status, *recorded) : run_operation(*this, status);
+    const operation_result ended = co_await std::move(work);
+    if (ended.end == operation::outcome::done) {
+        for (const std::string& name : disabled_subscriptions_)
+            created_.remarks.push_back(fmt::format(
+                "subscription \"{}\" is disabled: its slot belongs to the other cluster", name));
+        co_return created_;
     }
-    const auto kept = co_await here.restores->keep(before);
-    if (!kept) co_return why;
-    static_cast<void>(co_await here.restores->show_again(before));
-    if (why.hint.empty())
+    error why = ended.cause.value();
+    if (ended.end == operation::outcome::undone && staging_stopped_ && why.hint.empty())
         why.hint = "The restored data stay beside: \"replctl cluster restore --inspect\".";
     co_return why;
 }
 
-}  // namespace
-
-task<result<void>> may_begin_cluster(node_parts& here, new_cluster_wish wish) {
-    auto may = co_await may_create_cluster(here.services, wish.name);
-    if (!may) co_return may;
-    const durable_state& d = here.core.core().durable();
-    if (d.in_cluster())
-        co_return error{errc::refused, "this host has left cluster \"" + d.cluster + "\"",
-                        "It still knows that cluster's history.",
-                        "Let it forget that first, as docs/restore.md tells."};
-    may = check_archives(here, wish.archive_command);
-    if (!may) co_return may;
-    may = co_await check_own_key(here);
-    if (!may) co_return may;
-    co_return co_await check_present_data(here, wish.replace);
-}
-
-task<result<begun_cluster>> begin_cluster(node_parts& here, new_cluster_wish wish,
-                                          net::progress_sink progress) {
-    const auto lock = here.operations.acquire(operation::kind::restore);
-    if (!lock) co_return works_already();
-    step_teller tell(here.loop.get_executor(), std::move(progress));
-    const auto there = co_await here.restores->note();
-    if (!there) co_return there.error();
-    if (!there->has_value() || !(*there)->ready)
-        co_return error{errc::refused, "there are no restored data on this host"};
-    restore_note before = **there;
-    before.inspected = true;  // people get to them from now on
-    // Hours may have passed since the first look.
-    const auto may = co_await may_begin_cluster(here, wish);
-    if (!may) co_return may.error();
-    tell.at("subscriptions", "disables the subscriptions of the restored data");
-    const auto disabled = co_await disable_subscriptions(here.restores->server_of(before));
-    if (!disabled) co_return disabled.error();
-    tell.at("stop", "stops the server beside the data directory");
-    auto prepared = co_await prepare_first(here, before, wish.archive_command);
-    if (!prepared) co_return co_await show_them_again(here, before, prepared.error());
-    restore_note note = std::move(*prepared);
-    note.cluster = wish.name;
-    note.at = restore_step::replacing;
-    // Before the server that is here is stopped: the next daemon tells why it does not run.
-    const auto written = co_await here.restores->write(note);
-    if (!written) co_return co_await show_them_again(here, before, written.error());
-    const auto stopped = co_await stop_own(here);
-    if (!stopped) {
-        error why = stopped.error();
-        why.detail += " It may stop later, and has its data.";
-        co_return co_await show_them_again(here, before, std::move(why));
+// The file's steps are those of a restore in place, which is what a daemon takes it for once the
+// cluster exists. The name of the cluster marks the point of no return.
+task<result<void>> new_cluster_restore::record(phase at) {
+    if (at == phase::preparing) co_return result<void>();  // the stager has written that one
+    if (at == phase::serving) {
+        journal_.cluster = request_.name;
+        journal_.at = std::max(journal_.at, phase::replacing);
     }
-    auto begun = co_await go_on_with(here, note, tell);
-    if (!begun) co_return begun;
-    for (const std::string& name : *disabled)
-        begun->steps.push_back("subscription \"" + name +
-                               "\" is disabled: its slot belongs to the other cluster");
-    co_return begun;
+    if (at == phase::finishing) journal_.at = at;
+    const auto written = co_await stager_.write_journal(journal_);
+    if (at != phase::finishing) co_return written;
+    co_return needs_finish("the restored data serve here, and that is not noted", written);
 }
 
-task<result<begun_cluster>> finish_new_cluster(node_parts& here, net::progress_sink progress) {
-    const auto lock = here.operations.acquire(operation::kind::restore);
-    if (!lock) co_return works_already();
-    const auto there = co_await here.restores->note();
-    if (!there) co_return there.error();
-    if (!there->has_value() || (*there)->cluster.empty()) co_return begun_cluster();
-    const restore_note note = **there;
-    step_teller tell(here.loop.get_executor(), std::move(progress));
-    co_return co_await go_on_with(here, note, tell);
+task<result<void>> new_cluster_restore::withdraw(phase) {
+    journal_.cluster.clear();
+    journal_.at = phase::preparing;
+    return stager_.force_journal(journal_);
 }
 
-task<void> tell_of_unfinished_cluster(node_parts& here) {
-    const auto there = co_await here.restores->note();
-    if (!there || !there->has_value() || (*there)->cluster.empty()) co_return;
-    here.tell({severity::warning,
-               "",
-               "new cluster \"" + (*there)->cluster +
-                   "\" was interrupted: \"replctl cluster restore --finish\" goes on",
-               {}});
+// Their slots belong to the original cluster, whose own subscriber would miss rows.
+task<result<void>> new_cluster_restore::disable_subscriptions() {
+    progress_.at("subscriptions", "disables the subscriptions of the restored data");
+    const staging_server s = stager_.server_of(journal_);
+    auto link = co_await postgres::connection::open(s.conninfo(), subscription_limit);
+    if (!link) co_return link.error();
+    const auto enabled = co_await (*link)->query_simple(
+        "SELECT d.datname, s.subname FROM pg_catalog.pg_subscription s"
+        " JOIN pg_catalog.pg_database d ON d.oid = s.subdbid WHERE s.subenabled ORDER BY 1, 2",
+        subscription_limit);
+    if (!enabled) co_return enabled.error();
+    for (std::size_t row = 0; row < enabled->size(); ++row) {
+        const std::string database = enabled->text(row, "datname");
+        const std::string name = enabled->text(row, "subname");
+        auto there = co_await postgres::connection::open(s.conninfo(database), subscription_limit);
+        if (!there) co_return there.error();
+        const std::string disable =
+            fmt::format("ALTER SUBSCRIPTION {} DISABLE", postgres::quote_identifier(name));
+        const auto done = co_await (*there)->query_simple(disable, subscription_limit);
+        if (!done) co_return done.error();
+        disabled_subscriptions_.push_back(fmt::format("{}.{}", database, name));
+    }
+    co_return result<void>();
+}
+
+task<result<void>> new_cluster_restore::stop_staging() {
+    progress_.at("stop", "stops the server beside the data directory");
+    staging_stopped_ = true;
+    const staging_server s = stager_.server_of(journal_);
+    const auto choose = [s] { return plan_first(s.own_data, s.place.data()); };
+    const auto swap = co_await stager_.on_disk(choose, look_limit);
+    if (!swap) co_return swap.error();
+    const auto done = co_await stager_.stop_server(journal_);
+    if (!done) co_return done;
+    const auto control =
+        co_await postgres::read_control_data(s.bin_directory, swap->staged, look_limit);
+    if (!control) co_return control.error();
+    stopped_ = *control;
+    // Recorded before the next step, so that a removal also finds the WAL on another disk.
+    journal_.old_data = swap->old;
+    journal_.linked = swap->linked;
+    co_return result<void>();
+}
+
+task<result<void>> new_cluster_restore::configure() {
+    return stager_.on_disk([x = stager_.swap_of(journal_), stopped = stopped_,
+                            archive_command = request_.archive_command] {
+        const auto carried = carry_wal(x, stopped);
+        return carried ? make_first(x, archive_command) : carried;
+    });
+}
+
+// After a reboot the server may run on either data.
+task<result<void>> new_cluster_restore::stop_previous() {
+    if (resumed_) {
+        const auto check = [x = stager_.swap_of(journal_)] {
+            return result<bool>(postgres::is_staged(x));
+        };
+        const auto staged = co_await stager_.on_disk(check, look_limit);
+        if (!staged) co_return not_serving(staged.error());
+        const auto seen = co_await context_.server->observe();
+        already_serving_ = !*staged && seen.core.state == server_state::primary;
+        if (already_serving_) co_return result<void>();
+    }
+    const auto stopped = co_await stop_own(context_);
+    if (stopped || resumed_) co_return not_serving(stopped);
+    facts_.new_data_unused = true;
+    error why = stopped.error();
+    why.detail += " It may stop later, and has its data.";
+    co_return why;
+}
+
+task<result<void>> new_cluster_restore::swap_data() {
+    progress_.at("replace", "puts the restored data into the data directory");
+    const auto swap = [x = stager_.swap_of(journal_),
+                       place = staging_dir{journal_.place}]() -> result<bool> {
+        auto done = postgres::is_staged(x) ? postgres::install(x) : result<void>();
+        if (done) done = relocate_tablespaces(x.live, place);
+        if (!done) return done.error();
+        std::error_code not_empty;
+        std::filesystem::remove(x.old, not_empty);
+        return postgres::lies_there(x.old);
+    };
+    const auto has_old_data = co_await stager_.on_disk(swap);
+    if (!has_old_data) co_return not_serving(has_old_data.error());
+    if (*has_old_data) created_.old_data = journal_.old_data.string();
+    co_return result<void>();
+}
+
+task<result<void>> new_cluster_restore::start_server() {
+    if (already_serving_) co_return result<void>();
+    progress_.at("start", "starts the server with the restored data");
+    const auto started = co_await context_.server->instance().start_as_primary(start_limit);
+    if (started) co_await context_.server->observe();
+    co_return not_serving(started);
+}
+
+task<result<void>> new_cluster_restore::create() {
+    progress_.at("create", fmt::format("creates cluster \"{}\"", journal_.cluster));
+    api::create_request request;
+    request.name = journal_.cluster;
+    request.restored = true;
+    const auto created = co_await found_cluster(creation_, std::move(request));
+    if (created) co_return result<void>();
+    const error& why = created.error();
+    co_return error{
+        errc::needs_person,
+        fmt::format("the restored data serve here, and there is no cluster \"{}\" yet",
+                    journal_.cluster),
+        fmt::format("{}. {}{}{}", why.message, why.detail, why.hint.empty() ? "" : " ", why.hint),
+        "Then type: replctl cluster restore --finish"};
+}
+
+// The restored role has a password that only the original cluster knows.
+task<result<void>> new_cluster_restore::renew_password() {
+    const auto own = postgres::conninfo::parse(context_.host.config.postgres->conninfo);
+    const bool managed_by_owner = !own || own->has("password") || own->has("passfile");
+    if (managed_by_owner || creation_.proofs.secrets().password()) co_return result<void>();
+    const auto writable = [this] {
+        return context_.cluster.view().writable || context_.host.stopped();
+    };
+    co_await context_.cluster.changes.until(writable, platform::boot_now() + writable_limit);
+    request_context call;
+    call.arguments = {{"by", journal_.by}};
+    const api::password_request request;
+    const auto done = co_await context_.peers.forward_to_leader(request, call);
+    if (!done)
+        created_.remarks.push_back(
+            fmt::format("type \"replctl cluster password --generate\" before other hosts join: {}",
+                        done.error().message));
+    co_return result<void>();
+}
+
+task<result<void>> new_cluster_restore::remove_staging() {
+    const auto removed = co_await stager_.remove();
+    if (!removed)
+        context_.events.log.warning(
+            fmt::format("files of the restore are left: {}", removed.error().message));
+    co_return result<void>();
+}
+
+task<result<void>> new_cluster_restore::restart_staging() {
+    if (!staging_stopped_) co_return result<void>();
+    const auto back = [x = stager_.swap_of(journal_)] { return return_wal(x); };
+    const auto returned = co_await stager_.on_disk(back);
+    if (!returned) staged_.linked = journal_.linked;  // to be removed with the rest
+    const auto written = co_await stager_.force_journal(staged_);
+    if (written) static_cast<void>(co_await stager_.restart_server(staged_));
+    co_return written;
 }
 
 }  // namespace repld

@@ -1,0 +1,263 @@
+#include "operations/restore/commands.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include "operations/paused_server.hpp"
+#include "operations/restore/in_place.hpp"
+#include "operations/restore/reports.hpp"
+
+namespace repld {
+
+namespace {
+
+using restore_reply = api::reply<api::restore_response>;
+
+constexpr duration in_place_limit = std::chrono::hours(60);
+constexpr int port_max = 65535;
+
+void announce(restore_context& context, severity level, std::string text) {
+    context.events.record({level, "", std::move(text), {}});
+}
+
+result<restore_options> parse_options(const api::restore_arguments& request, std::string by) {
+    if (!request.to) return error{errc::usage, "there is no moment to restore to"};
+    const auto target = parse_target(*request.to);
+    if (!target) return target.error();
+    const duration now = platform::realtime_since_epoch();
+    if (target->is == restore_target::kind::time &&
+        std::chrono::microseconds(target->time_us) > now)
+        return error{errc::usage, fmt::format("cannot restore \"{}\"", target->typed),
+                     fmt::format("{} lies in the future; it is {} now.", describe(*target),
+                                 utc_text(now / std::chrono::seconds(1) * 1'000'000))};
+    const std::filesystem::path directory = request.directory;
+    if (!directory.empty() && !directory.is_absolute())
+        return error{errc::usage, fmt::format("--directory needs an absolute path, not \"{}\"",
+                                              request.directory)};
+    if (request.port < 0 || request.port > port_max)
+        return error{errc::usage, fmt::format("there is no port {}", request.port)};
+    return restore_options{*target, request.backup, directory, static_cast<int>(request.port),
+                           std::move(by)};
+}
+
+// `reuse`: data that is already staged at the target would be taken.
+task<result<restore_plan>> plan_dry_run(restore_context& context, const restore_options& options,
+                                        const request_context& call, bool reuse) {
+    progress_reporter progress(context.host.loop.get_executor(), call.progress);
+    progress.at("plan", "looks for a backup");
+    auto plan = co_await context.stager.plan(options);
+    if (!plan) co_return plan;
+    const auto journal = co_await context.stager.read_journal();
+    if (!journal) co_return journal.error();
+    if (reuse) {
+        const auto staged = co_await context.stager.is_staged_at(options.target);
+        plan->taken = staged.value_or(false);
+    }
+    if (journal->has_value() && !plan->taken) plan->blocking_target = describe((*journal)->target);
+    co_return plan;
+}
+
+task<result<void>> stage_backup(restore_context& context, const restore_options& options,
+                                const request_context& call) {
+    progress_reporter progress(context.host.loop.get_executor(), call.progress);
+    co_return co_await context.stager.stage(options, progress);
+}
+
+task<restore_reply> show_staged(restore_context& context) {
+    const auto journal = co_await context.stager.read_journal();
+    if (!journal) co_return journal.error();
+    if (context.stager.busy())
+        co_return api::restore_response{.node = context.host.config.node.name,
+                                        .text = "this node restores: " + context.stager.doing(),
+                                        .ready = false};
+    if (!journal->has_value())
+        co_return error{errc::refused, "there are no restored data on this node", "",
+                        "Say which moment: --to \"2026-03-01 14:05\"."};
+    const auto seen = co_await context.stager.observe(**journal);
+    co_return describe_staged(context, **journal, seen);
+}
+
+task<restore_reply> remove_staged(restore_context& context, bool dry_run) {
+    const auto found = co_await context.stager.read_journal();
+    if (!found) co_return found.error();
+    const restore_journal journal = found->value_or(restore_journal{});
+    // The data of a new cluster serves, and the cluster does not exist yet.
+    const bool unfinished =
+        context.cluster.state() == nullptr && journal.at == operation::phase::finishing;
+    // A restore in place holds the lock while it stages, and can still be cancelled then.
+    const bool locked = context.operations.find(operation::kind::restore) != nullptr;
+    const bool cancels = locked && context.stager.busy();
+    const auto may = check_may_remove(unfinished ? operation::phase::replacing : journal.at,
+                                      locked && !cancels, another_leads(context.cluster));
+    if (!may) co_return may.error();
+    const std::string place = journal.place.string();
+    api::restore_response response{
+        .node = context.host.config.node.name,
+        .text = fmt::format("would end the restored server and remove \"{}\"", place),
+        .dry_run = dry_run,
+        .directory = place};
+    if (dry_run && place.empty())
+        co_return error{errc::refused, "there are no restored data on this node"};
+    if (dry_run) co_return response;
+    // No other command may take the data during its removal.
+    const auto lock =
+        context.operations.acquire(operation::kind::restore, operation::phase::finishing);
+    if (lock) (*lock)->title = "removal of restored data";
+    // The restore must not go on to the swap if staging succeeds at this very moment.
+    if (cancels) context.operations.request_abort(operation::kind::restore);
+    const auto removed = co_await context.stager.remove();
+    if (!removed) co_return removed.error();
+    response.text = fmt::format("ended the restored server and removed \"{}\"", place);
+    co_return response;
+}
+
+task<restore_reply> inspect_backup(restore_context& context, const api::restore_request& request,
+                                   const request_context& call) {
+    const bool dry_run = request.dry_run.value_or(false);
+    if (request.end) co_return co_await remove_staged(context, dry_run);
+    if (!request.to) co_return co_await show_staged(context);
+    const auto options = parse_options(request, call.by);
+    if (!options) co_return options.error();
+    if (dry_run) {
+        const auto plan = co_await plan_dry_run(context, *options, call, false);
+        if (!plan) co_return plan.error();
+        co_return describe_inspect_plan(context.host, options->target, *plan);
+    }
+    announce(context, severity::notice,
+             fmt::format("{} restores {} beside the cluster", call.by, describe(options->target)));
+    const auto staged = co_await stage_backup(context, *options, call);
+    if (!staged) co_return staged.error();
+    co_return co_await show_staged(context);
+}
+
+task<restore_reply> restore_in_place(restore_context& context, const api::restore_request& request,
+                                     const request_context& call) {
+    auto options = parse_options(request, call.by);
+    if (!options) co_return options.error();
+    if (!options->directory.empty())
+        co_return error{errc::usage, "--directory belongs to --inspect", "",
+                        "A restore in place needs the disk of the data directory."};
+    options->in_place = true;
+    const auto may = co_await in_place_restore::check_possible(context);
+    if (!may) co_return may.error();
+    if (request.dry_run.value_or(false)) {
+        const auto plan = co_await plan_dry_run(context, *options, call, true);
+        if (!plan) co_return plan.error();
+        co_return describe_in_place_plan(context, options->target, *plan);
+    }
+    announce(context, severity::warning,
+             fmt::format("{} restores the cluster to {}", call.by, describe(options->target)));
+    const auto done = co_await in_place_restore::run(context, *options, call.progress);
+    if (!done) co_return done.error();
+    co_return describe_restored(context, *done);
+}
+
+task<restore_reply> finish_interrupted(restore_context& context, const create_context& creation,
+                                       const request_context& call) {
+    api::restore_response response{context.host.config.node.name,
+                                   "no restore has to be finished here"};
+    if (context.cluster.state() == nullptr) {
+        const auto created = co_await new_cluster_restore::finish(context, creation, call.progress);
+        if (!created) co_return created.error();
+        if (created->has_value()) response = describe_created(context.host, **created);
+    } else {
+        const auto text = co_await in_place_restore::finish(context, call.progress);
+        if (!text) co_return text.error();
+        if (text->has_value()) response.text = **text;
+    }
+    co_return response;
+}
+
+task<restore_reply> handle_restore(restore_context& context, const create_context& creation,
+                                   api::restore_request request, request_context call) {
+    if (context.server == nullptr && (request.inspect || request.finish))
+        co_return error{errc::refused, "this node is a witness", "",
+                        "Type it on a data node, which has the programs of PostgreSQL."};
+    if (request.inspect) co_return co_await inspect_backup(context, request, call);
+    if (request.finish) co_return co_await finish_interrupted(context, creation, call);
+    if (context.cluster.state() == nullptr)
+        co_return error{errc::refused, "this host is in no cluster that could be restored", "",
+                        "Begin a new one with --new-cluster NAME, or only look: --inspect."};
+    if (!context.cluster.leads())
+        co_return co_await context.peers.forward_to_leader(request, call, in_place_limit);
+    co_return co_await restore_in_place(context, request, call);
+}
+
+task<restore_reply> handle_restore_new(restore_context& context, const create_context& creation,
+                                       api::restore_new_request request, request_context call) {
+    const auto options = parse_options(request, call.by);
+    if (!options) co_return options.error();
+    if (!options->directory.empty())
+        co_return error{errc::usage, "--directory belongs to --inspect", "",
+                        "A new cluster needs the disk of the data directory."};
+    const auto may = co_await new_cluster_restore::check_possible(creation, request);
+    if (!may) co_return may.error();
+    if (request.dry_run.value_or(false)) {
+        const auto plan = co_await plan_dry_run(context, *options, call, true);
+        if (!plan) co_return plan.error();
+        co_return describe_new_cluster_plan(context.host, options->target, *plan, request.name);
+    }
+    const auto staged = co_await context.stager.is_staged_at(options->target);
+    if (!staged) co_return staged.error();
+    if (!*staged) {
+        const auto done = co_await stage_backup(context, *options, call);
+        if (!done) co_return done.error();
+    }
+    const auto created = co_await new_cluster_restore::run(context, creation, request, call.progress);
+    if (!created) co_return created.error();
+    co_return describe_created(context.host, *created);
+}
+
+}  // namespace
+
+void add_restore_commands(command_table& table, restore_context& context,
+                          const create_context& creation) {
+    table.add<api::restore_request>(handle_restore, std::ref(context), creation);
+    table.add<api::restore_new_request>(handle_restore_new, std::ref(context), creation);
+    table.add<api::archive_wal_request>(archive_current_wal, std::cref(context));
+}
+
+task<void> resume_restore_at_start(restore_context& context) {
+    const cluster_service& cluster = context.cluster;
+    const auto known = [&] { return cluster.state() != nullptr || context.host.stopped(); };
+    co_await context.cluster.changes.until(known, platform::boot_now() + lead_again_limit);
+    // An operator may have been faster.
+    if (context.host.stopped() || context.operations.find(operation::kind::restore) != nullptr)
+        co_return;
+    const auto found = co_await context.stager.read_journal();
+    if (!found && cluster.state() != nullptr)
+        context.events.log.warning(fmt::format(
+            "could not see whether a restore was interrupted: {}", found.error().message));
+    if (!found || !found->has_value()) co_return;
+    const restore_journal& journal = **found;
+    if (cluster.state() == nullptr) {
+        if (!journal.cluster.empty())
+            announce(context, severity::warning,
+                     fmt::format("new cluster \"{}\" was interrupted: \"replctl cluster restore "
+                                 "--finish\" goes on",
+                                 journal.cluster));
+        co_return;
+    }
+    if (is_midway(journal.at) && cluster.state()->paused &&
+        !is_paused_for(journal, *cluster.state())) {
+        announce(context, severity::notice,
+                 "an interrupted restore waits, since the cluster is paused for another reason: "
+                 "\"replctl cluster restore --finish\" ends it");
+        co_return;
+    }
+    const net::progress_sink nobody;
+    const auto done = co_await in_place_restore::finish(context, nobody);
+    if (!done)
+        announce(context, severity::error,
+                 fmt::format("an interrupted restore is not at its end: {}. {} \"replctl cluster "
+                             "restore --finish\" goes on.",
+                             done.error().message, done.error().detail));
+    else if (done->has_value())
+        announce(context, severity::notice, **done);
+}
+
+task<bool> restore_needs_pause(restore_stager& stager, nonce work) {
+    const auto journal = co_await stager.read_journal();
+    co_return !journal || (journal->has_value() && needs_its_pause(**journal, work));
+}
+
+}  // namespace repld

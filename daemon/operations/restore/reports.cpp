@@ -1,0 +1,281 @@
+#include "operations/restore/reports.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+
+#include "core/units.hpp"
+#include "operations/restore/standbys.hpp"
+#include "platform/boottime.hpp"
+
+namespace repld {
+
+namespace {
+
+std::string about(std::uint64_t bytes) {
+    constexpr std::uint64_t mega = 1024 * 1024;
+    constexpr std::uint64_t giga = 1024 * mega;
+    const std::uint64_t unit = bytes >= 10 * giga ? giga : mega;
+    return format_size(std::max(unit, (bytes + unit / 2) / unit * unit));
+}
+
+// Rounded down to minutes. A span of less than ten minutes keeps its seconds.
+std::string span_text(duration span) {
+    const auto seconds = std::chrono::floor<std::chrono::seconds>(span);
+    if (seconds < std::chrono::minutes(10)) return format_duration(seconds);
+    const auto minutes = std::chrono::floor<std::chrono::minutes>(span);
+    const auto hours = std::chrono::floor<std::chrono::hours>(span);
+    const std::string rest = format_duration(minutes - hours);
+    return hours.count() == 0 ? rest : format_duration(hours) + " " + rest;
+}
+
+const char* fate_word(standby_fate fate) {
+    switch (fate) {
+        case standby_fate::stays: return "stays";
+        case standby_fate::cloned: return "cloned";
+        case standby_fate::perhaps: return "cloned if it has more";
+        case standby_fate::left_to_operator: return "left to a person";
+    }
+    return "";
+}
+
+std::string fate_text(standby_fate fate) {
+    switch (fate) {
+        case standby_fate::stays: return "has nothing from after that moment, and stays as it is";
+        case standby_fate::cloned:
+            return "has more, and is cloned; its present data are kept beside the new ones";
+        case standby_fate::perhaps:
+            return "is cloned if it has more; its present data are kept beside the new ones then";
+        case standby_fate::left_to_operator:
+            return "is not cloned by itself, since \"rejoin\" is follow; if it has more, type "
+                   "\"replctl standby clone\" there";
+    }
+    return {};
+}
+
+// A backup has no slots, and repld recreates only its own.
+std::vector<std::string> slots_of_others(const postgres::observation& seen) {
+    std::vector<std::string> names;
+    for (const postgres::slot_facts& slot : seen.slots)
+        if (!slot.name.starts_with("repld_")) names.push_back(fmt::format("\"{}\"", slot.name));
+    return names;
+}
+
+std::string bad_pages_warning(const std::string& label) {
+    return fmt::format(
+        "WARNING: backup \"{}\" has pages with checksum errors, which are restored as they are; "
+        "--backup selects another one",
+        label);
+}
+
+std::vector<std::string> staging_steps(const std::string& node, const restore_target& target,
+                                       const restore_plan& plan) {
+    if (plan.taken)
+        return {fmt::format(
+            R"(the data that "--inspect" shows on "{}" are taken, with all changes made there)",
+            node)};
+    std::vector<std::string> steps;
+    if (!plan.blocking_target.empty())
+        steps.push_back(
+            fmt::format("restored data of {} are on \"{}\" already: first type \"replctl cluster "
+                        "restore --inspect --end\" there",
+                        plan.blocking_target, node));
+    const backup& first = plan.backups.front();
+    steps.push_back(fmt::format(R"(backup "{}" of {}{} is restored to "{}", where {} are free)",
+                                first.label, utc_text(first.ended_us),
+                                first.bytes != 0 ? fmt::format(", {},", about(first.bytes)) : "",
+                                plan.place.root.string(), about(plan.free_bytes)));
+    if (first.bad_pages) steps.push_back(bad_pages_warning(first.label));
+    if (plan.backups.size() > 1)
+        steps.emplace_back("if it does not lead to the target, the backup before it is tried");
+    if (target.is == restore_target::kind::name)
+        steps.push_back(fmt::format(
+            "WARNING: only the replay can show whether restore point \"{}\" exists", target.name));
+    if (plan.timeline != 0)
+        steps.push_back(fmt::format("recovery follows timeline {}", plan.timeline));
+    steps.push_back(plan.replayed_bytes
+                        ? fmt::format("about {} of WAL are replayed", about(*plan.replayed_bytes))
+                        : "WAL is replayed; how much cannot be told");
+    if (plan.wal_room_bytes)
+        steps.back() +=
+            fmt::format("; it takes up to {} there at a time", about(*plan.wal_room_bytes));
+    if (first.seconds > 0)
+        steps.push_back(
+            fmt::format("the backup took {}: expect as much for the restore, and the replay on top",
+                        format_duration(std::chrono::seconds(first.seconds))));
+    return steps;
+}
+
+// The part of a dry run that all kinds of restore share.
+api::restore_response describe_staging(const host_service& host, const restore_target& target,
+                                       const restore_plan& plan) {
+    const backup& first = plan.backups.front();
+    api::restore_estimate estimate{{},
+                                   first.bytes,
+                                   plan.free_bytes,
+                                   plan.replayed_bytes,
+                                   plan.wal_room_bytes,
+                                   plan.later_bytes};
+    if (plan.timeline != 0) estimate.target_timeline = plan.timeline;
+    return {.node = host.config.node.name,
+            .steps = staging_steps(host.config.node.name, target, plan),
+            .dry_run = true,
+            .target = describe(target),
+            .backup = first.label,
+            .directory = plan.place.root.string(),
+            .estimate = estimate};
+}
+
+void add_reached(api::restore_response& response, const restore_journal& journal) {
+    if (journal.bad_pages) response.steps.push_back(bad_pages_warning(journal.backup));
+    if (journal.reached_timeline == 0) return;
+    response.reached_timeline = journal.reached_timeline;
+    response.last_commit = journal.last_commit;
+    response.steps.push_back(
+        journal.last_commit.empty()
+            ? fmt::format("recovery stopped on timeline {}; no transaction ended between the "
+                          "backup and the target",
+                          journal.reached_timeline)
+            : fmt::format(
+                  "recovery stopped on timeline {}; the last replayed transaction ended at {}",
+                  journal.reached_timeline, journal.last_commit));
+}
+
+std::string old_data_step(const std::vector<std::string>& directories) {
+    return fmt::format("the data of before are in \"{}\"; remove them when nobody needs them",
+                       fmt::join(directories, "\", and in \""));
+}
+
+}  // namespace
+
+api::restore_response describe_inspect_plan(const host_service& host, const restore_target& target,
+                                            const restore_plan& plan) {
+    api::restore_response response = describe_staging(host, target, plan);
+    response.steps.emplace_back(
+        "a read-only server of its own shows the data; nothing of the cluster is changed");
+    response.text = fmt::format("would show {} beside the cluster", describe(target));
+    return response;
+}
+
+api::restore_response describe_in_place_plan(const node_services& node,
+                                             const restore_target& target,
+                                             const restore_plan& plan) {
+    api::restore_response response = describe_staging(node.host, target, plan);
+    std::vector<std::string>& steps = response.steps;
+    steps.emplace_back(
+        "the cluster serves meanwhile; then the primary is stopped, and started with the restored "
+        "data");
+    steps.emplace_back("writes after that moment are gone from the cluster");
+    if (target.is == restore_target::kind::time) {
+        const duration since =
+            platform::realtime_since_epoch() - std::chrono::microseconds(target.time_us);
+        steps.back() += ": " + span_text(since);
+        response.gone_seconds = since / std::chrono::seconds(1);
+    }
+    if (plan.later_bytes) steps.back() += fmt::format(", about {} of WAL", about(*plan.later_bytes));
+    if (const auto slots = slots_of_others(node.server->last()); !slots.empty())
+        steps.push_back(fmt::format("replication slots of other tools and of subscribers are gone: {}",
+                                    fmt::join(slots, ", ")));
+    steps.emplace_back("the present data are set aside, and kept until you remove them");
+    response.standbys.emplace();
+    const cluster_state& state = *node.cluster.state();
+    for (const member& m : state.members) {
+        if (m.role != node_role::data || m.id == node.cluster.id()) continue;
+        const standby_fate fate = fate_of(state.settings.rejoin, target, node.peers.status(m.id));
+        steps.push_back(fmt::format("standby \"{}\" {}", m.name, fate_text(fate)));
+        response.standbys->push_back({m.name, fate_word(fate)});
+    }
+    response.text = fmt::format("would restore the cluster to {}", describe(target));
+    return response;
+}
+
+api::restore_response describe_new_cluster_plan(const host_service& host,
+                                                const restore_target& target,
+                                                const restore_plan& plan,
+                                                const std::string& cluster) {
+    api::restore_response response = describe_staging(host, target, plan);
+    response.steps.push_back(
+        fmt::format("data that are in \"{}\" now are set aside, and kept until you remove them",
+                    host.config.postgres->data_directory.string()));
+    response.steps.push_back(
+        fmt::format("the restored data are the first node of cluster \"{}\"; the one that the "
+                    "backup was made of is not touched",
+                    cluster));
+    response.cluster = cluster;
+    response.text = fmt::format("would begin cluster \"{}\" with {}", cluster, describe(target));
+    return response;
+}
+
+api::restore_response describe_staged(const restore_context& context,
+                                      const restore_journal& journal,
+                                      const result<staging_status>& seen) {
+    const staging_server s = context.stager.server_of(journal);
+    const std::string target = describe(journal.target);
+    api::restore_response response{.node = context.host.config.node.name,
+                                   .target = target,
+                                   .backup = journal.backup,
+                                   .directory = journal.place.string(),
+                                   .by = journal.by,
+                                   .conninfo = s.conninfo(),
+                                   .running = seen.has_value(),
+                                   .ready = seen && seen->ready};
+    std::vector<std::string>& steps = response.steps;
+    if (seen) {
+        response.reached_lsn = to_string(seen->reached);
+        response.last_commit = seen->last_commit;
+        add_reached(response, journal);
+        const std::string options =
+            fmt::format("-h {} -p {} -U {}", s.socket_directory.string(), s.port, s.user);
+        steps.push_back(fmt::format("look at it: psql {} DATABASE", options));
+        steps.push_back(fmt::format(
+            "fetch a table: pg_dump {} -t TABLE DATABASE | psql -h PRIMARY DATABASE", options));
+        response.text = fmt::format("a read-only server beside the cluster shows {}", target);
+    } else {
+        const error& why = seen.error();
+        steps.push_back(why.detail.empty() ? why.message
+                                           : fmt::format("{}: {}", why.message, why.detail));
+        response.text = fmt::format("restored data of {} lie in \"{}\", and no server shows them",
+                                    target, journal.place.string());
+    }
+    steps.emplace_back("end it and remove its files: replctl cluster restore --inspect --end");
+    return response;
+}
+
+api::restore_response describe_restored(const node_services& node, const restore_journal& journal) {
+    const cluster_state& state = *node.cluster.state();
+    std::vector<std::string> old_data{journal.old_data.string()};
+    for (const linked_dir& f : journal.linked)
+        if (!f.old.empty()) old_data.push_back(f.old.string());
+    const char* const standbys =
+        state.settings.rejoin == rejoin_policy::follow
+            ? "standbys that have more need \"replctl standby clone\" there, since \"rejoin\" is follow"
+            : "standbys that have more are cloned, one after the other: see \"replctl cluster show\"";
+    api::restore_response response{
+        .node = node.host.config.node.name,
+        .text = fmt::format("the cluster goes on from {}", describe(journal.target)),
+        .steps = {standbys, old_data_step(old_data), "make a base backup now"},
+        .dry_run = false,
+        .target = describe(journal.target),
+        .timeline = state.last_timeline(),
+        .old_data = old_data.front()};
+    add_reached(response, journal);
+    return response;
+}
+
+api::restore_response describe_created(const host_service& host, const created_cluster& created) {
+    api::restore_response response{
+        .node = host.config.node.name,
+        .text = fmt::format("cluster \"{}\" begins with the restored data", created.name),
+        .steps = created.remarks,
+        .dry_run = false,
+        .cluster = created.name,
+        .old_data = created.old_data};
+    if (!created.old_data.empty()) response.steps.push_back(old_data_step({created.old_data}));
+    response.steps.emplace_back(
+        "postgres.backup in repld.yaml still names the backups of the other cluster: change it, "
+        "and make a base backup");
+    response.steps.emplace_back("to add a host, type here: replctl cluster token");
+    return response;
+}
+
+}  // namespace repld

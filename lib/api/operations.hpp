@@ -1,0 +1,169 @@
+// `cluster pause`, `cluster resume` and `cluster abort`.
+#pragma once
+
+#include "api/codec.hpp"
+#include "api/command.hpp"
+
+namespace repld::api {
+
+struct pause_response {
+    bool paused = false;
+    std::string by;
+    std::string reason;
+    std::chrono::seconds limit{};
+    bool dry_run = false;
+    std::string text;
+    std::vector<std::string> steps;
+
+    void fields(auto& field) {
+        field("paused", paused);
+        field("by", by);
+        field("reason", reason);
+        field("for_seconds", limit);
+        field("dry_run", dry_run);
+        field("text", text);
+        field("steps", steps);
+    }
+};
+
+struct pause_request {
+    static constexpr command_spec command{.name = "cluster pause",
+                                          .callers = caller::cluster,
+                                          .needs = condition::led,
+                                          .runs_on = place::leader};
+    using response = pause_response;
+
+    std::string reason;
+    std::chrono::seconds limit{};  // zero: until `cluster resume`
+    bool dry_run = false;
+
+    void fields(auto& field) {
+        field("reason", reason);
+        field.if_set("for_seconds", limit);
+        field("dry_run", dry_run);
+    }
+};
+
+struct acknowledgement {
+    std::string node;
+    bool acknowledged = false;
+    std::string reason{};
+
+    void fields(auto& field) {
+        field("node", node);
+        field("acknowledged", acknowledged);
+        field("reason", reason);
+    }
+};
+
+struct resume_response {
+    bool paused = false;
+    std::string text{};
+    std::optional<bool> dry_run{};
+    std::optional<bool> was_paused{};
+    // With --force: the node that the operator has to declare fenced, and what that means.
+    std::string primary{};
+    std::vector<std::string> consequences{};
+    std::optional<std::vector<acknowledgement>> acknowledged{};
+
+    void fields(auto& field) {
+        field("paused", paused);
+        field("text", text);
+        field.if_set("dry_run", dry_run);
+        field.if_set("was_paused", was_paused);
+        field.if_set("primary", primary);
+        field.if_set("consequences", consequences);
+        field.if_set("acknowledged", acknowledged);
+    }
+};
+
+struct resume_request {
+    static constexpr command_spec command{
+        .name = "cluster resume", .callers = caller::cluster, .needs = condition::led};
+    using response = resume_response;
+
+    bool force = false;
+    std::optional<bool> acknowledge{};
+    bool dry_run = false;
+    std::optional<std::string> primary{};  // the one that the operator has confirmed
+
+    void fields(auto& field) {
+        field("force", force);
+        field.if_set("acknowledge", acknowledge);
+        field("dry_run", dry_run);
+        field.if_set("primary", primary);
+    }
+};
+
+// Restarts the count of failover_limit on the receiving node.
+struct acknowledge_request : no_fields {
+    static constexpr command_spec command{.name = "cluster acknowledge",
+                                          .callers = caller::cluster};
+    using response = no_fields;
+};
+
+// A restore, upgrade or clone, as the value of "operation" in `cluster status`.
+struct host_operation {
+    std::string id;
+    std::string kind;
+    std::string title;
+    std::string node;
+    std::string phase;
+    std::string step;
+    std::string progress;
+    std::string by;
+    bool abortable = false;
+
+    void fields(auto& field) {
+        field("id", id);
+        field("kind", kind);
+        field("title", title);
+        field("node", node);
+        // Readers that know only switchovers expect these two.
+        field("from", node);
+        field("to", node);
+        field("phase", phase);
+        field("step", step);
+        field("progress", progress);
+        field("by", by);
+        field("abortable", abortable);
+    }
+};
+
+struct host_operation_response {
+    std::optional<host_operation> operation{};
+
+    void fields(auto& field) { field("operation", operation); }
+};
+
+struct host_operation_request : no_fields {
+    static constexpr command_spec command{
+        .name = "node operation", .callers = caller::member, .limit = std::chrono::seconds(1)};
+    using response = host_operation_response;
+};
+
+struct abort_response {
+    json operation{};  // the switchover, as in `cluster status`, or null
+    bool aborted = false;
+    bool dry_run = false;
+    std::string text;
+
+    void fields(auto& field) {
+        field("operation", operation);
+        field("aborted", aborted);
+        field("dry_run", dry_run);
+        field("text", text);
+    }
+};
+
+struct abort_request {
+    static constexpr command_spec command{
+        .name = "cluster abort", .callers = caller::cluster, .needs = condition::led};
+    using response = abort_response;
+
+    bool dry_run = false;
+
+    void fields(auto& field) { field("dry_run", dry_run); }
+};
+
+}  // namespace repld::api

@@ -1,0 +1,172 @@
+// `cluster restore`.
+#pragma once
+
+#include "api/command.hpp"
+
+namespace repld::api {
+
+// Exactly one of time_us, lsn and name is set.
+struct recovery_target {
+    std::string typed{};  // as the operator wrote it
+    std::optional<std::int64_t> time_us{};
+    std::optional<std::string> lsn{};
+    std::optional<std::string> name{};
+    bool exclusive = false;
+    std::int64_t timeline = 0;
+
+    void fields(auto& field) {
+        field("typed", typed);
+        field.if_set("time_us", time_us);
+        field.if_set("lsn", lsn);
+        field.if_set("name", name);
+        field.if_set("exclusive", exclusive);
+        field.if_set("timeline", timeline);
+    }
+};
+
+struct standby_outcome {
+    std::string node;
+    std::string outcome;
+
+    void fields(auto& field) {
+        field("node", node);
+        field("outcome", outcome);
+    }
+};
+
+// The figures of a dry run; null where one is not known.
+struct restore_estimate {
+    std::optional<std::uint32_t> target_timeline{};
+    std::uint64_t backup_bytes = 0;
+    std::uint64_t free_bytes = 0;
+    std::optional<std::uint64_t> wal_bytes{};
+    std::optional<std::uint64_t> wal_room_bytes{};
+    std::optional<std::uint64_t> later_wal_bytes{};
+
+    void fields(auto& field) {
+        field("target_timeline", target_timeline);
+        field("backup_bytes", backup_bytes);
+        field("free_bytes", free_bytes);
+        field("wal_bytes", wal_bytes);
+        field("wal_room_bytes", wal_room_bytes);
+        field("later_wal_bytes", later_wal_bytes);
+    }
+};
+
+// Which of the optional fields are set depends on the mode of the command.
+struct restore_response {
+    std::string node;
+    std::string text{};
+    std::vector<std::string> steps{};
+    std::optional<bool> dry_run{};
+    std::optional<std::string> target{};
+    std::optional<std::string> backup{};
+    std::optional<std::string> directory{};
+    std::optional<std::string> cluster{};
+    // A dry run. The estimate's fields are flattened into this object, and are not read back.
+    std::optional<restore_estimate> estimate{};
+    std::optional<std::int64_t> gone_seconds{};
+    std::optional<std::vector<standby_outcome>> standbys{};
+    // The staging server.
+    std::optional<std::string> by{};
+    std::optional<std::string> conninfo{};
+    std::optional<bool> running{};
+    std::optional<bool> ready{};
+    std::optional<std::string> reached_lsn{};
+    std::uint32_t reached_timeline = 0;
+    std::optional<std::string> last_commit{};
+    // After the swap.
+    std::optional<std::uint32_t> timeline{};
+    std::optional<std::string> old_data{};
+
+    void fields(auto& field) {
+        field("node", node);
+        field("text", text);
+        field.if_set("steps", steps);
+        field.if_set("dry_run", dry_run);
+        field.if_set("target", target);
+        field.if_set("backup", backup);
+        field.if_set("directory", directory);
+        field.if_set("cluster", cluster);
+        if (estimate) estimate->fields(field);
+        field.if_set("gone_seconds", gone_seconds);
+        field.if_set("standbys", standbys);
+        field.if_set("by", by);
+        field.if_set("conninfo", conninfo);
+        field.if_set("running", running);
+        field.if_set("ready", ready);
+        field.if_set("reached_lsn", reached_lsn);
+        field.if_set("reached_timeline", reached_timeline);
+        field.if_set("last_commit", last_commit);
+        field.if_set("timeline", timeline);
+        field.if_set("old_data", old_data);
+    }
+};
+
+struct restore_arguments {
+    std::optional<recovery_target> to{};
+    std::string backup{};
+    std::string directory{};
+    std::int64_t port = 0;
+    std::optional<bool> dry_run{};
+
+    void fields(auto& field) {
+        field.if_set("to", to);
+        field.if_set("backup", backup);
+        field.if_set("directory", directory);
+        field.if_set("port", port);
+        field.if_set("dry_run", dry_run);
+    }
+};
+
+struct restore_request : restore_arguments {
+    static constexpr command_spec command{
+        .name = "cluster restore", .callers = caller::cluster, .needs = condition::anywhere};
+    using response = restore_response;
+
+    bool inspect = false;
+    bool end = false;
+    bool finish = false;
+
+    void fields(auto& field) {
+        restore_arguments::fields(field);
+        field.if_set("inspect", inspect);
+        field.if_set("end", end);
+        field.if_set("finish", finish);
+    }
+};
+
+// A command of its own, so that an older daemon does not take it for a restore in place.
+struct restore_new_request : restore_arguments {
+    static constexpr command_spec command{.name = "cluster restore-new",
+                                          .needs = condition::anywhere};
+    using response = restore_response;
+
+    std::string name{};
+    std::string archive_command{};  // empty: the new cluster does not archive yet
+    bool replace = false;           // existing data may be set aside
+
+    void fields(auto& field) {
+        restore_arguments::fields(field);
+        field("name", name);
+        field.if_set("archive_command", archive_command);
+        field("replace", replace);
+    }
+};
+
+struct archive_wal_response {
+    std::string segment;
+
+    void fields(auto& field) { field("segment", segment); }
+};
+
+// Switches the primary's WAL segment and waits until it is archived.
+struct archive_wal_request : no_fields {
+    static constexpr command_spec command{.name = "wal close",
+                                          .callers = caller::member,
+                                          .runs_on = place::leader,
+                                          .limit = std::chrono::seconds(75)};
+    using response = archive_wal_response;
+};
+
+}  // namespace repld::api
