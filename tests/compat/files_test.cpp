@@ -6,7 +6,7 @@
 #include "guard/note.hpp"
 #include "guard/record.hpp"
 #include "guard/wire.hpp"
-#include "operations/restore/restore_note.hpp"
+#include "operations/restore/journal.hpp"
 #include "operations/upgrade/upgrade_journal.hpp"
 #include "poolers/pooler_record.hpp"
 #include "postgres/format/member_mark.hpp"
@@ -97,7 +97,7 @@ TEST_CASE("compat: the journal of an interrupted operation is read, and written 
             CHECK(testing::lost(testing::released_json(name), json::parse(encode(*read))) == "");
         }
     };
-    check_all("state/restored.json", decode_restore_note);
+    check_all("state/restored.json", decode_restore_journal);
     check_all("state/upgrade.json", decode_journal);
     check_all("state/paused-poolers", decode_pooler_record);
 }

@@ -35,30 +35,30 @@ std::string set_to(const fs::path& data, const char* name) {
 
 TEST_CASE("new cluster: nothing in its first data leads to the other one") {
     const restored_pair pair(false, false);
-    const data_exchange& x = pair.x;
-    configure_restored(x.restored);
-    REQUIRE(keep_configuration({x.restored.parent_path()}));
+    const datadir_swap& x = pair.x;
+    configure_restored(x.staged);
+    REQUIRE(keep_configuration({x.staged.parent_path()}));
     const bool vacant = GENERATE(false, true);
     CAPTURE(vacant);
-    lay_down(x.own / "postgresql.conf", "port = 1\n");
+    lay_down(x.live / "postgresql.conf", "port = 1\n");
     if (vacant) {
-        fs::remove_all(x.own);
-        fs::create_directory(x.own);
+        fs::remove_all(x.live);
+        fs::create_directory(x.live);
     }
     // Twice: the first attempt may have been interrupted.
     REQUIRE(make_first(x, own_archive));
     REQUIRE(make_first(x, own_archive));
-    CHECK(said_in(x.restored / "postgresql.conf") == (vacant ? "port = 2\n" : "port = 1\n"));
-    CHECK(set_to(x.restored, "archive_mode") == "on");
-    CHECK(set_to(x.restored, "archive_command") == own_archive);
+    CHECK(said_in(x.staged / "postgresql.conf") == (vacant ? "port = 2\n" : "port = 1\n"));
+    CHECK(set_to(x.staged, "archive_mode") == "on");
+    CHECK(set_to(x.staged, "archive_command") == own_archive);
     for (const char* name : {"restore_command", "archive_cleanup_command", "primary_conninfo"})
-        CHECK(set_to(x.restored, name).empty());
-    CHECK(set_to(x.restored, "recovery_target_name") == "(not set)");
+        CHECK(set_to(x.staged, name).empty());
+    CHECK(set_to(x.staged, "recovery_target_name") == "(not set)");
     // No commit waits for a standby of the other cluster.
-    CHECK(set_to(x.restored, "synchronous_standby_names") == (vacant ? "" : "(not set)"));
-    CHECK_FALSE(fs::exists(x.restored / postgres::mark_name));
-    CHECK_FALSE(fs::exists(x.restored / "postmaster.opts"));
-    CHECK(fs::exists(x.restored / "standby.signal"));
+    CHECK(set_to(x.staged, "synchronous_standby_names") == (vacant ? "" : "(not set)"));
+    CHECK_FALSE(fs::exists(x.staged / postgres::mark_name));
+    CHECK_FALSE(fs::exists(x.staged / "postmaster.opts"));
+    CHECK(fs::exists(x.staged / "standby.signal"));
 }
 
 TEST_CASE("new cluster: it does not archive before it has an archive") {
@@ -72,26 +72,26 @@ TEST_CASE("new cluster: it does not archive before it has an archive") {
 
 TEST_CASE("new cluster: its tablespaces do not go with the files of the restore") {
     const restored_pair pair(false, false);
-    const fs::path own = pair.x.own;
-    const side_place place{pair.x.restored.parent_path()};
+    const fs::path own = pair.x.live;
+    const staging_dir place{pair.x.staged.parent_path()};
     lay_down(place.tablespaces() / "slow/PG_15_202209061/5/1", "row");
     fs::create_directory(own / "pg_tblspc");
     fs::create_directory_symlink(place.tablespaces() / "slow", own / "pg_tblspc/16384");
     const fs::path settled = home_of_tablespaces(own) / "slow";
-    REQUIRE(settle_tablespaces(own, place));
+    REQUIRE(relocate_tablespaces(own, place));
     CHECK(fs::read_symlink(own / "pg_tblspc/16384") == settled);
     CHECK(said_in(own / "pg_tblspc/16384/PG_15_202209061/5/1") == "row");
     // The host died before the link was changed.
     fs::remove(own / "pg_tblspc/16384");
     fs::create_directory_symlink(place.tablespaces() / "slow", own / "pg_tblspc/16384");
-    REQUIRE(settle_tablespaces(own, place));
+    REQUIRE(relocate_tablespaces(own, place));
     CHECK(said_in(own / "pg_tblspc/16384/PG_15_202209061/5/1") == "row");
 }
 
 TEST_CASE("new cluster: tablespaces are found however the backup tool has written their path") {
     const restored_pair pair(false, false);
-    const fs::path own = pair.x.own;
-    const side_place place{pair.x.restored.parent_path()};
+    const fs::path own = pair.x.live;
+    const staging_dir place{pair.x.staged.parent_path()};
     lay_down(place.tablespaces() / "slow/deep/PG_15_202209061/5/1", "row");
     fs::create_directory(own / "pg_tblspc");
     const fs::path another_way = pair.root.path() / "way";
@@ -103,24 +103,24 @@ TEST_CASE("new cluster: tablespaces are found however the backup tool has writte
     const std::size_t written = GENERATE(0U, 1U, 2U);
     CAPTURE(paths.at(written));
     fs::create_directory_symlink(paths.at(written), own / "pg_tblspc/16384");
-    REQUIRE(settle_tablespaces(own, place));
+    REQUIRE(relocate_tablespaces(own, place));
     fs::remove_all(place.root);
     CHECK(said_in(own / "pg_tblspc/16384/PG_15_202209061/5/1") == "row");
 }
 
 TEST_CASE("new cluster: a tablespace that would go with the files of the restore is refused") {
     const restored_pair pair(false, false);
-    const side_place place{pair.x.restored.parent_path()};
+    const staging_dir place{pair.x.staged.parent_path()};
     lay_down(place.tablespaces() / "slow/PG_15_202209061/5/1", "row");
     lay_down(place.root / "beside/PG_15_202209061/5/1", "row");
-    const fs::path link = pair.x.restored / "pg_tblspc/16384";
+    const fs::path link = pair.x.staged / "pg_tblspc/16384";
     fs::create_directory(link.parent_path());
     fs::create_directory_symlink(place.tablespaces() / "slow", link);
-    CHECK(plan_first(pair.x.own, pair.x.restored).has_value());
+    CHECK(plan_first(pair.x.live, pair.x.staged).has_value());
     for (const fs::path& wrong : {place.tablespaces(), place.root / "beside"}) {
         fs::remove(link);
         fs::create_directory_symlink(wrong, link);
-        const auto planned = plan_first(pair.x.own, pair.x.restored);
+        const auto planned = plan_first(pair.x.live, pair.x.staged);
         REQUIRE_FALSE(planned.has_value());
         CHECK(planned.error().message.find("16384") != std::string::npos);
     }
@@ -128,10 +128,10 @@ TEST_CASE("new cluster: a tablespace that would go with the files of the restore
 
 TEST_CASE("new cluster: a missing data directory is made") {
     const restored_pair pair(false, false);
-    fs::remove_all(pair.x.own);
-    const auto planned = plan_first(pair.x.own, pair.x.restored);
+    fs::remove_all(pair.x.live);
+    const auto planned = plan_first(pair.x.live, pair.x.staged);
     REQUIRE(planned.has_value());
-    CHECK(fs::is_empty(pair.x.own));
-    REQUIRE(bring_in(*planned));
-    CHECK(pair.has_new(pair.x.own));
+    CHECK(fs::is_empty(pair.x.live));
+    REQUIRE(install(*planned));
+    CHECK(pair.has_new(pair.x.live));
 }

@@ -9,8 +9,8 @@
 #include "../process/temporary_directory.hpp"
 #include "async/spawn.hpp"
 #include "catch.hpp"
-#include "operations/restore/note_file.hpp"
-#include "operations/restore/restore_host.hpp"
+#include "operations/restore/journal.hpp"
+#include "operations/restore/stager.hpp"
 #include "operations/upgrade/upgrade_journal.hpp"
 #include "runtime/daemon_loop.hpp"
 #include "runtime/node_parts.hpp"
@@ -92,9 +92,9 @@ TEST_CASE("R34 an upgrade under way needs its pause, and one that cannot be read
 TEST_CASE("R34 a restore under way needs its pause, and one that cannot be read may need any") {
     pausing_host host;
     const auto file = host.state() / "restored.json";
-    restore_note note;
+    restore_journal note;
     note.target.time_us = 1;
-    note.at = restore_note::step::replacing;
+    note.at = operation::phase::replacing;
     note.work = 7;
     REQUIRE(write_restore_note(file, note));
     CHECK(host.needs(7));

@@ -5,12 +5,11 @@
 #include <system_error>
 
 #include "catch.hpp"
-#include "operations/restore/note_file.hpp"
-#include "operations/restore/side_place.hpp"
-#include "operations/restore/side_server.hpp"
-#include "operations/restore/tablespaces.hpp"
+#include "operations/restore/journal.hpp"
+#include "operations/restore/staging_dir.hpp"
+#include "operations/restore/staging_server.hpp"
 #include "platform/os_error.hpp"
-#include "postgres/datadir/folder_exchange.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/settings_file.hpp"
 #include "restored_pair.hpp"
 
@@ -30,159 +29,159 @@ TEST_CASE("restore: data change places and back, wherever they and their WAL are
     const bool linked = GENERATE(false, true);
     CAPTURE(mount_point, linked);
     const restored_pair pair(mount_point, linked);
-    const data_exchange& x = pair.x;
+    const datadir_swap& x = pair.x;
     REQUIRE(carry_wal(x, pair.stopped));
-    REQUIRE(make_own(x, pair.stopped));
+    REQUIRE(adopt_configuration(x, pair.stopped));
     // Should the host boot now, nobody writes into them.
-    CHECK(fs::exists(x.restored / "standby.signal"));
+    CHECK(fs::exists(x.staged / "standby.signal"));
     CHECK(
-        fs::exists(x.restored / "pg_wal/archive_status" / (first_segment + std::string(".ready"))));
-    CHECK(lies_beside(x));
-    CHECK_FALSE(is_exchanged(x));
+        fs::exists(x.staged / "pg_wal/archive_status" / (first_segment + std::string(".ready"))));
+    CHECK(is_staged(x));
+    CHECK_FALSE(swap_has_begun(x));
     for (int times = 0; times < 2; ++times) {
-        REQUIRE(bring_in(x));
-        CHECK(pair.has_new(x.own));
-        CHECK(pair.has_old(x.old_data));
-        CHECK(is_exchanged(x));
-        CHECK_FALSE(lies_beside(x));
+        REQUIRE(install(x));
+        CHECK(pair.has_new(x.live));
+        CHECK(pair.has_old(x.old));
+        CHECK(swap_has_begun(x));
+        CHECK_FALSE(is_staged(x));
     }
-    CHECK(fs::exists((mount_point ? x.own : x.old_data) / "lost+found"));
+    CHECK(fs::exists((mount_point ? x.live : x.old) / "lost+found"));
     if (linked) {
-        CHECK(fs::read_symlink(x.own / "pg_wal") == "../disk/wal");
-        CHECK(fs::read_symlink(x.own / "pg_tblspc/16384") == pair.root.path() / "slow");
+        CHECK(fs::read_symlink(x.live / "pg_wal") == "../disk/wal");
+        CHECK(fs::read_symlink(x.live / "pg_tblspc/16384") == pair.root.path() / "slow");
         CHECK(said_in(pair.root.path() / "slow/PG_17_202406281/5/1") == "of another server");
         // Archived WAL needs no room on that disk.
-        CHECK_FALSE(fs::exists(x.own / "pg_wal" / archived_segment));
+        CHECK_FALSE(fs::exists(x.live / "pg_wal" / archived_segment));
     }
     for (int times = 0; times < 2; ++times) {
-        REQUIRE(take_back(x));
-        CHECK(pair.has_old(x.own));
-        CHECK(pair.has_new(x.restored));
-        CHECK_FALSE(is_exchanged(x));
+        REQUIRE(roll_back(x));
+        CHECK(pair.has_old(x.live));
+        CHECK(pair.has_new(x.staged));
+        CHECK_FALSE(swap_has_begun(x));
     }
-    CHECK(fs::exists(x.own / "lost+found"));
+    CHECK(fs::exists(x.live / "lost+found"));
 }
 
 TEST_CASE("restore: the old data come back from the middle of an exchange") {
     const bool mount_point = GENERATE(false, true);
     CAPTURE(mount_point);
     const restored_pair pair(mount_point, true);
-    const data_exchange& x = pair.x;
+    const datadir_swap& x = pair.x;
     REQUIRE(carry_wal(x, pair.stopped));
     SECTION("the restored WAL does not come") {
         const fs::path hidden = pair.root.path() / "hidden";
-        fs::rename(x.linked.front().fresh, hidden);
-        CHECK_FALSE(bring_in(x));
-        CHECK_FALSE(fs::exists(x.own / "global"));
-        fs::rename(hidden, x.linked.front().fresh);
+        fs::rename(x.linked.front().staged, hidden);
+        CHECK_FALSE(install(x));
+        CHECK_FALSE(fs::exists(x.live / "global"));
+        fs::rename(hidden, x.linked.front().staged);
     }
     SECTION("the restored tablespace does not come") {
-        const fs::path place = x.linked.back().folder / "PG_15_202209061";
+        const fs::path place = x.linked.back().target / "PG_15_202209061";
         const fs::path hidden = pair.root.path() / "hidden";
-        fs::rename(x.linked.back().fresh / "PG_15_202209061", hidden);
-        CHECK_FALSE(bring_in(x));
+        fs::rename(x.linked.back().staged / "PG_15_202209061", hidden);
+        CHECK_FALSE(install(x));
         CHECK_FALSE(fs::exists(place));
-        fs::rename(hidden, x.linked.back().fresh / "PG_15_202209061");
+        fs::rename(hidden, x.linked.back().staged / "PG_15_202209061");
     }
     SECTION("the old data are aside, and their WAL is not") {
-        REQUIRE(set_aside({x.own, x.old_data, x.restored}));
+        REQUIRE(set_aside({x.live, x.old, x.staged}));
     }
     SECTION("a disk is not mounted after a reboot") {
         const bool with_wal = GENERATE(false, true);
         const fs::path disk = pair.root.path() / (with_wal ? "disk" : "slow");
         const fs::path hidden = pair.root.path() / "hidden";
-        REQUIRE(bring_in(x));
+        REQUIRE(install(x));
         fs::rename(disk, hidden);
-        CHECK_FALSE(take_back(x));
-        CHECK(said_in(x.own / "global/pg_control") == "new");
+        CHECK_FALSE(roll_back(x));
+        CHECK(said_in(x.live / "global/pg_control") == "new");
         fs::rename(hidden, disk);
     }
-    REQUIRE(take_back(x));
-    CHECK(pair.has_old(x.own));
-    CHECK(fs::read_symlink(x.own / "pg_wal") == "../disk/wal");
-    REQUIRE(bring_in(x));
-    CHECK(pair.has_new(x.own));
+    REQUIRE(roll_back(x));
+    CHECK(pair.has_old(x.live));
+    CHECK(fs::read_symlink(x.live / "pg_wal") == "../disk/wal");
+    REQUIRE(install(x));
+    CHECK(pair.has_new(x.live));
 }
 
 TEST_CASE("restore: half of the files of a mount point were moved") {
     const restored_pair pair(true, false);
-    const folder_exchange f{pair.x.own, pair.x.old_data, pair.x.restored};
+    const folder_exchange f{pair.x.live, pair.x.old, pair.x.staged};
     SECTION("out of it") {
         fs::create_directory(f.old);
         fs::rename(f.own / "global", f.old / "global");
     }
     SECTION("into it") {
         REQUIRE(set_aside(f));
-        fs::rename(f.fresh / "base", f.own / "base");
+        fs::rename(f.staged / "base", f.own / "base");
     }
     SECTION("out of it again") {
         REQUIRE(set_aside(f));
         REQUIRE(bring(f));
-        fs::rename(f.own / "global", f.fresh / "global");
-        CHECK(lies_beside(pair.x));
+        fs::rename(f.own / "global", f.staged / "global");
+        CHECK(is_staged(pair.x));
     }
     SECTION("back into it") {
         REQUIRE(set_aside(f));
-        fs::rename(f.fresh / "base", f.own / "base");
+        fs::rename(f.staged / "base", f.own / "base");
         REQUIRE(take_out(f));
         fs::rename(f.old / "base", f.own / "base");
     }
-    REQUIRE(take_back(pair.x));
+    REQUIRE(roll_back(pair.x));
     CHECK(pair.has_old(f.own));
-    CHECK(pair.has_new(f.fresh));
+    CHECK(pair.has_new(f.staged));
     CHECK_FALSE(fs::exists(f.old));
 }
 
 TEST_CASE("restore: each linked folder has its place, and a tablespace its counterpart") {
     const restored_pair pair(false, true);
-    const data_exchange& x = pair.x;
-    const auto placed = place_tablespaces(x.own, {{"16384", "slow"}, {"1663", "pg_default"}});
+    const datadir_swap& x = pair.x;
+    const auto placed = place_tablespaces(x.live, {{"16384", "slow"}, {"1663", "pg_default"}});
     REQUIRE(placed);
     REQUIRE(placed->size() == 1);
-    const auto planned = plan_exchange(x.own, x.restored, *placed);
+    const auto planned = plan_swap(x.live, x.staged, *placed);
     REQUIRE(planned);
-    CHECK(planned->old_data == x.old_data);
+    CHECK(planned->old_data == x.old);
     REQUIRE(planned->linked.size() == 2);
     CHECK(planned->linked.front().old.filename() == "wal.repld-old-1");
     CHECK(planned->linked.back().part == "PG_15_202209061");
     CHECK(planned->linked.back().old.filename() == "repld-old-1.DS_Store");
 
-    CHECK(place_tablespaces(x.own, {{"16384", "a/b"}})->empty());
+    CHECK(place_tablespaces(x.live, {{"16384", "a/b"}})->empty());
     // It was dropped since, or the tool has put it into the folder that is removed at the end.
-    CHECK(plan_exchange(x.own, x.restored, {}).error().code == errc::refused);
+    CHECK(plan_swap(x.live, x.staged, {}).error().code == errc::refused);
     lay_down(pair.root.path() / "elsewhere/PG_15_202209061/1", "");
-    fs::remove(x.restored / "pg_tblspc/16384");
-    fs::create_symlink(pair.root.path() / "elsewhere", x.restored / "pg_tblspc/16384");
-    CHECK(plan_exchange(x.own, x.restored, *placed).error().code == errc::refused);
-    CHECK(check_later_tablespaces(x.own, x.restored));
+    fs::remove(x.staged / "pg_tblspc/16384");
+    fs::create_symlink(pair.root.path() / "elsewhere", x.staged / "pg_tblspc/16384");
+    CHECK(plan_swap(x.live, x.staged, *placed).error().code == errc::refused);
+    CHECK(check_later_tablespaces(x.live, x.staged));
     // One that only the present server has stays with it. The replay of its creation would write
     // into it.
-    fs::remove(x.restored / "pg_tblspc/16384");
-    CHECK(check_later_tablespaces(x.own, x.restored).error().code == errc::refused);
-    CHECK(plan_exchange(x.own, x.restored, *placed)->linked.back().old.empty());
+    fs::remove(x.staged / "pg_tblspc/16384");
+    CHECK(check_later_tablespaces(x.live, x.staged).error().code == errc::refused);
+    CHECK(plan_swap(x.live, x.staged, *placed)->linked.back().old.empty());
 }
 
 TEST_CASE("restore: data without the beginning of their own WAL take nobody's place") {
     const restored_pair pair(false, GENERATE(false, true));
     CHECK(check_wal(pair.x, pair.stopped));
-    fs::remove(pair.x.restored / "pg_wal" / first_segment);
+    fs::remove(pair.x.staged / "pg_wal" / first_segment);
     CHECK(check_wal(pair.x, pair.stopped).error().code == errc::refused);
     const auto carried = carry_wal(pair.x, pair.stopped);
     REQUIRE_FALSE(carried);
     CHECK(carried.error().code == errc::refused);
-    CHECK(pair.has_new(pair.x.restored));
+    CHECK(pair.has_new(pair.x.staged));
 }
 
 TEST_CASE("restore: WAL that was carried to another disk leaves it again, and nothing is lost") {
     const restored_pair pair(GENERATE(false, true), true);
-    const data_exchange& x = pair.x;
-    const fs::path wal = x.restored / "pg_wal";
+    const datadir_swap& x = pair.x;
+    const fs::path wal = x.staged / "pg_wal";
     REQUIRE(carry_wal(x, pair.stopped));
     REQUIRE(fs::is_symlink(wal));
     SECTION("before the data change places") {}
     SECTION("after they did") {
-        REQUIRE(bring_in(x));
-        REQUIRE(take_back(x));
+        REQUIRE(install(x));
+        REQUIRE(roll_back(x));
     }
     SECTION("from the middle of it") {
         fs::remove(wal);
@@ -191,12 +190,12 @@ TEST_CASE("restore: WAL that was carried to another disk leaves it again, and no
         REQUIRE(return_wal(x));
         CHECK(fs::is_directory(fs::symlink_status(wal)));
         CHECK(said_in(wal / archived_segment) == "new");
-        CHECK_FALSE(fs::exists(x.linked.front().fresh));
-        CHECK(pair.has_old(x.own));
-        CHECK(pair.has_new(x.restored));
+        CHECK_FALSE(fs::exists(x.linked.front().staged));
+        CHECK(pair.has_old(x.live));
+        CHECK(pair.has_new(x.staged));
     }
     // They can be taken once more.
-    const auto planned = plan_exchange(x.own, x.restored, x.linked);
+    const auto planned = plan_swap(x.live, x.staged, x.linked);
     REQUIRE(planned);
     CHECK(planned->linked.size() == 2);
     CHECK(carry_wal(x, pair.stopped));
@@ -205,73 +204,73 @@ TEST_CASE("restore: WAL that was carried to another disk leaves it again, and no
 TEST_CASE("restore: a server that needs room gets it on every disk") {
     const restored_pair pair(GENERATE(false, true), true);
     REQUIRE(carry_wal(pair.x, pair.stopped));
-    REQUIRE(make_room({pair.x.restored.parent_path()}, pair.x.linked));
-    for (const linked_folder& f : pair.x.linked) CHECK_FALSE(fs::exists(f.fresh));
-    CHECK(pair.has_old(pair.x.own));
-    CHECK(lies_beside(pair.x));
+    REQUIRE(free_staged_space({pair.x.staged.parent_path()}, pair.x.linked));
+    for (const linked_dir& f : pair.x.linked) CHECK_FALSE(fs::exists(f.staged));
+    CHECK(pair.has_old(pair.x.live));
+    CHECK(is_staged(pair.x));
 }
 
 TEST_CASE("restore: data that come back from the cluster's place reach nobody") {
     const restored_pair pair(false, false);
-    const data_exchange& x = pair.x;
-    lay_down(x.restored / "PG_VERSION", "15\n");
-    lay_down(x.own / "postgresql.auto.conf", "archive_mode = 'on'\nlisten_addresses = '*'\n");
-    REQUIRE(make_own(x, pair.stopped));
-    side_server s;
-    s.place.root = x.restored.parent_path();
-    REQUIRE(prepare_again(s));
+    const datadir_swap& x = pair.x;
+    lay_down(x.staged / "PG_VERSION", "15\n");
+    lay_down(x.live / "postgresql.auto.conf", "archive_mode = 'on'\nlisten_addresses = '*'\n");
+    REQUIRE(adopt_configuration(x, pair.stopped));
+    staging_server s;
+    s.place.root = x.staged.parent_path();
+    REQUIRE(prepare_restart(s));
     const auto says = [&x](const char* name) {
-        return postgres::read_auto_setting(x.restored, name)->value_or("nothing");
+        return postgres::read_auto_setting(x.staged, name)->value_or("nothing");
     };
     CHECK(says("archive_mode") == "off");
     CHECK(says("listen_addresses").empty());
     // If these data are taken, the WAL of people's changes must be complete.
     CHECK(says("wal_keep_size") == "1TB");
-    CHECK_FALSE(fs::exists(x.restored / "standby.signal"));
+    CHECK_FALSE(fs::exists(x.staged / "standby.signal"));
 }
 
 TEST_CASE("restore: data that are not complete in their folder take nobody's place") {
     const restored_pair pair(false, false);
-    const data_exchange& x = pair.x;
-    const fs::path wal = x.restored / "pg_wal";
-    fs::create_symlink("base", x.restored / "moves-along");
-    CHECK(plan_exchange(x.own, x.restored, {}));
+    const datadir_swap& x = pair.x;
+    const fs::path wal = x.staged / "pg_wal";
+    fs::create_symlink("base", x.staged / "moves-along");
+    CHECK(plan_swap(x.live, x.staged, {}));
     // A tool has put it beside them, into the folder that is removed at the end.
-    fs::rename(wal, x.restored.parent_path() / "pg_wal");
-    fs::create_symlink(x.restored.parent_path() / "pg_wal", wal);
-    const auto planned = plan_exchange(x.own, x.restored, {});
+    fs::rename(wal, x.staged.parent_path() / "pg_wal");
+    fs::create_symlink(x.staged.parent_path() / "pg_wal", wal);
+    const auto planned = plan_swap(x.live, x.staged, {});
     REQUIRE_FALSE(planned);
     CHECK(planned.error().detail.find("\"pg_wal\" of the restored data") == 0);
 }
 
 TEST_CASE("restore: a tablespace in the data directory cannot change places") {
     const restored_pair pair(false, false);
-    const data_exchange& x = pair.x;
-    linked_folder inner;
+    const datadir_swap& x = pair.x;
+    linked_dir inner;
     inner.label = "inner";
     inner.name = "pg_tblspc/16384";
-    inner.link = inner.folder = fs::canonical(x.own) / "inner";
-    inner.fresh = inner.folder / "repld-restore.DS_Store";
-    lay_down(inner.folder / "PG_15_202209061/5/1", "old");
-    lay_down(inner.fresh / "PG_15_202209061/5/1", "new");
-    fs::create_directory(x.restored / "pg_tblspc");
-    fs::create_symlink(inner.fresh, x.restored / "pg_tblspc/16384");
-    const auto planned = plan_exchange(x.own, x.restored, {inner});
+    inner.link = inner.target = fs::canonical(x.live) / "inner";
+    inner.staged = inner.target / "repld-restore.DS_Store";
+    lay_down(inner.target / "PG_15_202209061/5/1", "old");
+    lay_down(inner.staged / "PG_15_202209061/5/1", "new");
+    fs::create_directory(x.staged / "pg_tblspc");
+    fs::create_symlink(inner.staged, x.staged / "pg_tblspc/16384");
+    const auto planned = plan_swap(x.live, x.staged, {inner});
     REQUIRE_FALSE(planned);
     CHECK(planned.error().detail == "Tablespace \"inner\" lies in the data directory.");
 }
 
 TEST_CASE("restore: a tool finds the disk of each tablespace under its name") {
     const testing::temporary_directory root;
-    const side_place place{root.path() / "restored"};
-    linked_folder slow;
+    const staging_dir place{root.path() / "restored"};
+    linked_dir slow;
     slow.label = "slow";
-    slow.folder = root.path() / "disk";
-    slow.fresh = slow.folder / "repld-restore.DS_Store";
-    fs::create_directory(slow.folder);
-    REQUIRE(make_all_folders(place, {slow}));
+    slow.target = root.path() / "disk";
+    slow.staged = slow.target / "repld-restore.DS_Store";
+    fs::create_directory(slow.target);
+    REQUIRE(create_staging_dirs(place, {slow}));
     lay_down(place.tablespaces() / "slow/PG_15_202209061/1", "new");
-    CHECK(said_in(slow.fresh / "PG_15_202209061/1") == "new");
+    CHECK(said_in(slow.staged / "PG_15_202209061/1") == "new");
     fs::create_directory(place.data() / "pg_tblspc");
     fs::create_symlink(place.tablespaces() / "slow", place.data() / "pg_tblspc/16384");
     CHECK(check_links(place, {slow}));
@@ -283,40 +282,40 @@ TEST_CASE("restore: a tool finds the disk of each tablespace under its name") {
     CHECK(check_links(place, {slow}).error().message.find("16385") != std::string::npos);
     // Nothing is taken that is there already.
     fs::remove_all(place.root);
-    CHECK(make_all_folders(place, {slow}).error().code == errc::refused);
+    CHECK(create_staging_dirs(place, {slow}).error().code == errc::refused);
     CHECK_FALSE(fs::exists(place.root));
 }
 
 TEST_CASE("restore: half a removal can go on") {
     const testing::temporary_directory root;
-    const side_place place{root.path() / "restored"};
-    REQUIRE(make_folders(place));
+    const staging_dir place{root.path() / "restored"};
+    REQUIRE(create_staging_dir(place));
     lay_down(place.data() / "base/1", "");
-    linked_folder wal;
-    wal.fresh = root.path() / "wal";
-    const auto folders = folders_of(place, {wal});
+    linked_dir wal;
+    wal.staged = root.path() / "wal";
+    const auto folders = staged_directories(place, {wal});
     REQUIRE(folders.size() == 4);
     for (const std::string& folder : folders) {
-        CHECK(may_remove(place.root));
+        CHECK(check_removable(place.root));
         fs::remove_all(folder);
     }
     CHECK_FALSE(fs::exists(place.root));
-    CHECK(folders_of(place, {}).size() == 3);
+    CHECK(staged_directories(place, {}).size() == 3);
 }
 
 TEST_CASE("restore: a note that comes late does not count") {
     const testing::temporary_directory root;
     const fs::path file = root.path() / "restored.json";
-    restore_note note;
+    restore_journal note;
     note.target.time_us = 1;
-    note.at = restore_note::step::serving;
+    note.at = operation::phase::serving;
     REQUIRE(write_restore_note(file, note));
-    note.at = restore_note::step::replacing;
+    note.at = operation::phase::replacing;
     REQUIRE(keep_restore_note(file, note));
     const auto seen = read_restore_note(file);
     REQUIRE(seen);
     REQUIRE(seen->has_value());
-    CHECK((*seen)->at == restore_note::step::replacing);
+    CHECK((*seen)->at == operation::phase::replacing);
     // A full disk keeps nobody from going back: it is not written again.
     const auto inode = [&file] {
         struct stat info {};
@@ -332,27 +331,27 @@ TEST_CASE("restore: a note that comes late does not count") {
 
 TEST_CASE("restore: data that are given up make room for their own note") {
     const restored_pair pair(false, false);
-    const side_place place{pair.x.restored.parent_path()};
+    const staging_dir place{pair.x.staged.parent_path()};
     const fs::path file = pair.root.path() / "restored.json";
-    restore_note note;
+    restore_journal note;
     note.target.time_us = 1;
-    note.at = restore_note::step::serving;
+    note.at = operation::phase::serving;
     REQUIRE(write_restore_note(file, note));
-    note.at = restore_note::step::beside;
+    note.at = operation::phase::preparing;
     int trouble = ENOSPC;
-    const note_writer full = [&](const fs::path& to, const restore_note& what) -> result<void> {
+    const note_writer full = [&](const fs::path& to, const restore_journal& what) -> result<void> {
         if (fs::exists(place.data() / "base"))
             return platform::os_error("could not write file", trouble);
         return write_restore_note(to, what);
     };
     SECTION("on a full disk") {
         REQUIRE(keep_last_note(file, note, place, full));
-        CHECK((*read_restore_note(file))->at == restore_note::step::beside);
+        CHECK((*read_restore_note(file))->at == operation::phase::preparing);
         CHECK_FALSE(fs::exists(place.data() / "pg_wal"));
         // Had the host died before the note was written: the old data serve, and the rest goes.
-        CHECK(lies_beside(pair.x));
-        CHECK(end_of(restore_note::step::serving, lies_beside(pair.x)) == restore_end::back);
-        CHECK(pair.has_old(pair.x.own));
+        CHECK(is_staged(pair.x));
+        CHECK(end_of(operation::phase::serving, is_staged(pair.x)) == restore_end::back);
+        CHECK(pair.has_old(pair.x.live));
     }
     SECTION("for no other reason") {
         trouble = EACCES;

@@ -1,9 +1,8 @@
 #include "catch.hpp"
-#include "operations/restore/backup_list.hpp"
-#include "operations/restore/backup_tool.hpp"
-#include "operations/restore/restore_note.hpp"
-#include "operations/restore/restored_standbys.hpp"
-#include "operations/restore/side_server.hpp"
+#include "operations/restore/backups.hpp"
+#include "operations/restore/journal.hpp"
+#include "operations/restore/standbys.hpp"
+#include "operations/restore/staging_server.hpp"
 
 using namespace repld;
 
@@ -195,11 +194,11 @@ TEST_CASE("restore: the archive that a tool reads is known by its name") {
 }
 
 TEST_CASE("restore: a restored server knows no way to the cluster, and nobody else gets in") {
-    side_server s;
+    staging_server s;
     s.port = 7433;
     s.socket_directory = "/run/repld";
     s.target = moment(1797809042);
-    auto settings = side_settings(s, 15);
+    auto settings = staging_settings(s, 15);
     for (const char* name :
          {"listen_addresses", "primary_conninfo", "primary_slot_name", "synchronous_standby_names"})
         CHECK(settings[name] == std::string());
@@ -212,7 +211,7 @@ TEST_CASE("restore: a restored server knows no way to the cluster, and nobody el
     CHECK(settings["max_worker_processes"] == std::string("0"));
     // A server of 15 does not start with it.
     CHECK(!settings.contains("stats_temp_directory"));
-    CHECK(side_settings(s, 14).contains("stats_temp_directory"));
+    CHECK(staging_settings(s, 14).contains("stats_temp_directory"));
     // PostgreSQL refuses two targets, also where one is empty.
     CHECK_FALSE(settings.at("recovery_target_lsn").has_value());
 }
@@ -225,31 +224,31 @@ TEST_CASE("restore: the WAL of an old backup does not fill the disk") {
     CHECK(room_for_wal(500 * giga, std::nullopt) == 500 * giga);
     CHECK_FALSE(room_for_wal(std::nullopt, std::nullopt));
     // The WAL that PostgreSQL keeps fits into that, with any settings of the cluster.
-    const auto settings = side_settings(side_server(), 15);
+    const auto settings = staging_settings(staging_server(), 15);
     CHECK(settings.at("wal_keep_size") == std::string("1024MB"));
     CHECK(settings.at("max_wal_size") == std::string("2048MB"));
 }
 
 TEST_CASE("restore: why the recovery ended") {
-    const side_end early = why_side_ended(
+    const recovery_failure early = explain_recovery_failure(
         "LOG:  last completed transaction was at log time 2026-12-20 23:00:00+00\n"
         "FATAL:  recovery ended before configured recovery target was reached\n");
-    CHECK(early.is == side_end::reason::target_not_reached);
+    CHECK(early.is == recovery_failure::reason::target_not_reached);
     CHECK(early.text.find("2026-12-20 23:00:00+00") != std::string::npos);
     CHECK(
-        why_side_ended("FATAL:  requested recovery stop point is before consistent recovery point")
-            .is == side_end::reason::target_before_backup);
-    CHECK(why_side_ended("FATAL:  no room\n").text == "It says: no room.");
+        explain_recovery_failure("FATAL:  requested recovery stop point is before consistent recovery point")
+            .is == recovery_failure::reason::target_before_backup);
+    CHECK(explain_recovery_failure("FATAL:  no room\n").text == "It says: no room.");
     restore_target point;
     point.is = restore_target::kind::name;
     point.name = "release 7";
-    CHECK(why_side_ended("FATAL:  recovery ended before configured recovery target was reached\n",
+    CHECK(explain_recovery_failure("FATAL:  recovery ended before configured recovery target was reached\n",
                          point)
               .text == "The archive has no restore point \"release 7\" after this backup.");
 }
 
 TEST_CASE("restore: a target and a note come back as they were written") {
-    restore_note note;
+    restore_journal note;
     note.place = "/a";
     note.port = 1;
     note.backup = "b";
@@ -258,7 +257,7 @@ TEST_CASE("restore: a target and a note come back as they were written") {
     note.target.time_us += 250'000;
     note.target.typed = "then";
     note.target.exclusive = true;
-    note.at = restore_note::step::serving;
+    note.at = operation::phase::serving;
     note.old_data = "/a.old";
     note.newest = 3;
     note.timeline = 5;
@@ -268,42 +267,42 @@ TEST_CASE("restore: a target and a note come back as they were written") {
     note.inspected = true;
     note.reached_timeline = 1;
     note.last_commit = "then";
-    CHECK(*decode_restore_note(encode(note)) == note);
+    CHECK(*decode_restore_journal(encode(note)) == note);
     note.linked = {{"", "pg_wal", "../wal", "/wal", "", "/wal.old", "/wal.new"},
                    {"slow", "pg_tblspc/1", "/s", "/s", "PG_15", "/s/old", "/s/new"}};
-    CHECK(*decode_restore_note(encode(note)) == note);
-    CHECK(decode_restore_note("{}").error().code == errc::corrupt);
+    CHECK(*decode_restore_journal(encode(note)) == note);
+    CHECK(decode_restore_journal("{}").error().code == errc::corrupt);
     CHECK(describe(note.target) == "right before 1970-01-01 00:00:05.25+00");
     CHECK(decode_target({{"typed", "x"}, {"lsn", "0"}}).error().code == errc::usage);
     CHECK(decode_target({{"name", std::string(64, 'a')}}).error().code == errc::usage);
 }
 
 TEST_CASE("restore: where an interrupted one ends") {
-    using step = restore_note::step;
+    using step = restore_journal::step;
     for (const bool beside : {false, true}) {
-        CHECK(end_of(step::beside, beside) == restore_end::nothing);
-        CHECK(end_of(step::replacing, beside) == restore_end::back);
-        CHECK(end_of(step::following, beside) == restore_end::follow);
+        CHECK(end_of(operation::phase::preparing, beside) == restore_end::nothing);
+        CHECK(end_of(operation::phase::replacing, beside) == restore_end::back);
+        CHECK(end_of(operation::phase::finishing, beside) == restore_end::follow);
     }
-    CHECK(end_of(step::serving, false) == restore_end::forward);
+    CHECK(end_of(operation::phase::serving, false) == restore_end::forward);
     // The note was written, and the old data had been put back.
-    CHECK(end_of(step::serving, true) == restore_end::back);
+    CHECK(end_of(operation::phase::serving, true) == restore_end::back);
 }
 
 TEST_CASE("restore: only the node that still leads finishes an interrupted one") {
-    using step = restore_note::step;
-    for (const step at : {step::replacing, step::serving}) {
+    using step = restore_journal::step;
+    for (const step at : {operation::phase::replacing, operation::phase::serving}) {
         CHECK(right_to_finish({at, true, true, false}) == finish_right::granted);
         // Its disk says that the cluster is paused for it, and the others were resumed by force.
         CHECK(right_to_finish({at, true, false, true}) == finish_right::another_leads);
         CHECK(right_to_finish({at, true, false, false}) == finish_right::nobody_leads);
         CHECK(right_to_finish({at, false, false, true}) == finish_right::another_leads);
     }
-    CHECK(right_to_finish({step::following, false, false, true}) == finish_right::granted);
+    CHECK(right_to_finish({operation::phase::finishing, false, false, true}) == finish_right::granted);
 }
 
 TEST_CASE("restore: an interrupted one changes nothing after an election") {
-    restore_note note;
+    restore_journal note;
     note.newest = 3;
     note.timeline = 5;
     cluster_state known;
@@ -322,20 +321,20 @@ TEST_CASE("restore: an interrupted one changes nothing after an election") {
 }
 
 TEST_CASE("restore: it needs its pause only in the middle of its work") {
-    restore_note note;
+    restore_journal note;
     note.work = 7;
     CHECK_FALSE(needs_its_pause(note, 7));
-    for (const auto at : {restore_note::step::replacing, restore_note::step::serving}) {
+    for (const auto at : {operation::phase::replacing, operation::phase::serving}) {
         note.at = at;
         CHECK(needs_its_pause(note, 7));
         CHECK_FALSE(needs_its_pause(note, 8));
     }
-    note.at = restore_note::step::following;
+    note.at = operation::phase::finishing;
     CHECK_FALSE(needs_its_pause(note, 7));
 }
 
 TEST_CASE("restore: a pause of the owner is not taken for its own") {
-    restore_note note;
+    restore_journal note;
     note.pause = "restore to then";
     cluster_state known;
     CHECK_FALSE(is_paused_for(note, known));
@@ -357,12 +356,12 @@ TEST_CASE("restore: a pause of the owner is not taken for its own") {
 }
 
 TEST_CASE("restore: nobody removes data that are needed") {
-    using step = restore_note::step;
-    for (const step at : {step::beside, step::replacing, step::serving, step::following}) {
-        CHECK_FALSE(may_end(at, true, false));
-        CHECK(may_end(at, false, true));
-        const bool settled = at == step::beside || at == step::following;
-        CHECK(may_end(at, false, false).has_value() == settled);
+    using step = restore_journal::step;
+    for (const step at : {operation::phase::preparing, operation::phase::replacing, operation::phase::serving, operation::phase::finishing}) {
+        CHECK_FALSE(check_may_remove(at, true, false));
+        CHECK(check_may_remove(at, false, true));
+        const bool settled = at == operation::phase::preparing || at == operation::phase::finishing;
+        CHECK(check_may_remove(at, false, false).has_value() == settled);
     }
 }
 
@@ -396,7 +395,7 @@ TEST_CASE("restore: what will happen to a standby is told beforehand") {
     seen.receive = lsn{0x3000000};
     seen.streaming = true;
     CHECK(fate_of(rejoin_policy::rewind, target, &seen) == standby_fate::cloned);
-    CHECK(fate_of(rejoin_policy::follow, target, &seen) == standby_fate::by_person);
+    CHECK(fate_of(rejoin_policy::follow, target, &seen) == standby_fate::left_to_operator);
     seen.streaming = false;
     CHECK(fate_of(rejoin_policy::clone, target, &seen) == standby_fate::perhaps);
     CHECK(fate_of(rejoin_policy::clone, target, nullptr) == standby_fate::perhaps);
@@ -409,9 +408,9 @@ TEST_CASE("restore: what will happen to a standby is told beforehand") {
 }
 
 TEST_CASE("restore: a leader that waits for its lease goes on leading standbys back") {
-    CHECK_FALSE(has_led_back({1, 1, false, true}));
-    CHECK_FALSE(has_led_back({1, 0, false, false}));
-    CHECK_FALSE(has_led_back({1, 1, true, false}));
-    CHECK(has_led_back({1, 1, true, true}));
-    CHECK(has_led_back({1, 2, false, false}));
+    CHECK_FALSE(standbys_are_done({1, 1, false, true}));
+    CHECK_FALSE(standbys_are_done({1, 0, false, false}));
+    CHECK_FALSE(standbys_are_done({1, 1, true, false}));
+    CHECK(standbys_are_done({1, 1, true, true}));
+    CHECK(standbys_are_done({1, 2, false, false}));
 }

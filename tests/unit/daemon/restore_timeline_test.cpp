@@ -1,7 +1,7 @@
-#include "operations/restore/restore_timeline.hpp"
+#include "operations/restore/timeline.hpp"
 
 #include "catch.hpp"
-#include "operations/restore/backup_list.hpp"
+#include "operations/restore/backups.hpp"
 #include "postgres/format/wal_file.hpp"
 
 using namespace repld;

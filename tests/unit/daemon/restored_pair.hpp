@@ -6,7 +6,7 @@
 #include <string>
 
 #include "../process/temporary_directory.hpp"
-#include "operations/restore/data_exchange.hpp"
+#include "operations/restore/swap_preparation.hpp"
 
 namespace repld::testing {
 
@@ -28,31 +28,31 @@ inline std::string said_in(const std::filesystem::path& file) {
 // A server with old data, and new ones restored; each where a mount point or a plain folder has it.
 struct restored_pair {
     temporary_directory root{};
-    data_exchange x{};
+    datadir_swap x{};
     postgres::control_data stopped{};
 
     restored_pair(bool mount_point, bool linked) {
-        x.own = root.path() / "data";
-        x.old_data = aside(x.own, mount_point);
-        x.restored = growing(x.own, mount_point) / "data";
+        x.live = root.path() / "data";
+        x.old = aside(x.live, mount_point);
+        x.staged = growing(x.live, mount_point) / "data";
         for (const char* name : {"global/pg_control", "base/1"}) {
-            lay_down(x.own / name, "old");
-            lay_down(x.restored / name, "new");
+            lay_down(x.live / name, "old");
+            lay_down(x.staged / name, "new");
         }
-        std::filesystem::create_directory(x.own / "lost+found");
+        std::filesystem::create_directory(x.live / "lost+found");
         if (linked) {
             const std::filesystem::path wal = root.path() / "disk/wal";
             std::filesystem::create_directories(wal);
-            std::filesystem::create_symlink("../disk/wal", x.own / "pg_wal");
+            std::filesystem::create_symlink("../disk/wal", x.live / "pg_wal");
             x.linked.push_back({"", "pg_wal", "../disk/wal", wal, "", aside(wal, mount_point),
                                 growing(wal, mount_point)});
             add_tablespace();
         }
-        lay_down(x.own / "pg_wal" / old_segment, "old");
+        lay_down(x.live / "pg_wal" / old_segment, "old");
         for (const char* name : {archived_segment, first_segment, last_segment})
-            lay_down(x.restored / "pg_wal" / name, "new");
-        lay_down(x.restored / "pg_wal/00000005.history", "3\t0/2000100\tat restore point\n");
-        std::filesystem::create_directory(x.restored / "pg_wal/archive_status");
+            lay_down(x.staged / "pg_wal" / name, "new");
+        lay_down(x.staged / "pg_wal/00000005.history", "3\t0/2000100\tat restore point\n");
+        std::filesystem::create_directory(x.staged / "pg_wal/archive_status");
         stopped.wal_segment_size = 16 * 1024 * 1024;
         stopped.timeline = 5;
         stopped.checkpoint = stopped.redo = lsn{0x3000028};
@@ -64,11 +64,11 @@ struct restored_pair {
         lay_down(slow / "PG_15_202209061/5/1", "old");
         lay_down(slow / "PG_17_202406281/5/1", "of another server");
         lay_down(slow / "repld-restore.DS_Store/PG_15_202209061/5/1", "new");
-        std::filesystem::create_directory(x.own / "pg_tblspc");
-        std::filesystem::create_directory(x.restored / "pg_tblspc");
-        std::filesystem::create_symlink(slow, x.own / "pg_tblspc/16384");
+        std::filesystem::create_directory(x.live / "pg_tblspc");
+        std::filesystem::create_directory(x.staged / "pg_tblspc");
+        std::filesystem::create_symlink(slow, x.live / "pg_tblspc/16384");
         std::filesystem::create_symlink(slow / "repld-restore.DS_Store",
-                                        x.restored / "pg_tblspc/16384");
+                                        x.staged / "pg_tblspc/16384");
         x.linked.push_back({"slow", "pg_tblspc/16384", slow, slow, "PG_15_202209061",
                             aside(slow, true), growing(slow, true)});
     }
