@@ -2,6 +2,7 @@
 // it.
 #include <memory>
 
+#include "api/operations.hpp"
 #include "commands.hpp"
 #include "outcome_view.hpp"
 #include "text.hpp"
@@ -39,7 +40,10 @@ void show_status(const session& s, const json& status, bool operation_only) {
     if (operations.empty()) rows.add({"Operation", std::string("none")});
     s.out.print(rows);
     if (operations.empty() || s.out.format != output_format::as_table) return;
-    if (!operation.is_object() || text_of(operation, "phase") == "planned")
+    if (const auto abortable = bool_of(operation, "abortable"))
+        s.out.remark(*abortable ? "\"replctl cluster abort\" undoes it."
+                                : "It can no longer be undone with \"replctl cluster abort\".");
+    else if (!operation.is_object() || text_of(operation, "phase") == "planned")
         s.out.remark(
             "The primary's daemon begins it then, if all checks allow it. \"replctl cluster "
             "abort\" "
@@ -58,9 +62,7 @@ exit_code run_status(session& s, bool operation_only) {
 }
 
 exit_code run_abort(session& s, bool dry_run) {
-    request question{"cluster abort", effect::changes};
-    question.args = {{"dry_run", dry_run}};
-    return ask_and_show(s, question, {abort_limit});
+    return ask_and_show(s, to_request(api::abort_request{dry_run}, effect::changes), {abort_limit});
 }
 
 }  // namespace
@@ -74,11 +76,10 @@ void add_cluster_operation(CLI::App* group, command& chosen) {
     status->callback(
         [only, &chosen] { chosen = [only](session& s) { return run_status(s, *only); }; });
 
-    auto* abort =
-        add_command(group, "abort",
-                    "Undo the switchover or major upgrade under way, if it can be, or cancel a "
-                    "planned switchover.",
-                    "replctl cluster abort");
+    auto* abort = add_command(group, "abort",
+                              "Undo the switchover, restore or major upgrade under way, if it can "
+                              "be, or cancel a planned switchover.",
+                              "replctl cluster abort");
     auto dry_run = std::make_shared<bool>(false);
     abort->add_flag("--dry-run", *dry_run,
                     "show the operation that would be undone, change nothing");

@@ -1,6 +1,9 @@
 // `replctl cluster pause` and `replctl cluster resume`.
+#include <spdlog/fmt/fmt.h>
+
 #include <memory>
 
+#include "api/operations.hpp"
 #include "commands.hpp"
 #include "confirm.hpp"
 #include "core/units.hpp"
@@ -24,45 +27,38 @@ struct resume_options {
 };
 
 exit_code run_pause(session& s, const pause_options& options) {
-    request question{"cluster pause", effect::changes};
-    question.args = {{"reason", options.reason}, {"dry_run", options.dry_run}};
+    api::pause_request question{.reason = options.reason, .dry_run = options.dry_run};
     if (!options.span.empty()) {
         const auto span = parse_duration(options.span);
-        const auto seconds =
-            span ? std::chrono::duration_cast<std::chrono::seconds>(*span).count() : 0;
-        if (seconds < 1) {
+        if (span) question.limit = std::chrono::duration_cast<std::chrono::seconds>(*span);
+        if (question.limit < std::chrono::seconds(1)) {
             s.out.fail({errc::usage, "invalid value \"" + printable(options.span) + "\" of --for",
                         span ? "It is shorter than one second." : span.error().message,
                         "Give a number with a unit, such as 30min or 2h."});
             return exit_code::usage;
         }
-        question.args["for_seconds"] = seconds;
     }
-    return ask_and_show(s, question, {changing_limit});
+    return ask_and_show(s, to_request(question, effect::changes), {changing_limit});
 }
 
-void tell_acknowledged(const session& s, const json& result) {
-    for (const auto& node : array_of(result, "acknowledged")) {
-        if (bool_of(node, "acknowledged") == true) continue;
-        s.out.warning(
-            "node " + text_of(node, "node") +
-            " could not be told, and still counts its failovers: " + text_of(node, "reason"));
-    }
+void warn_unacknowledged(const session& s, const api::resume_response& response) {
+    if (!response.acknowledged) return;
+    for (const api::acknowledgement& each : *response.acknowledged)
+        if (!each.acknowledged)
+            s.out.warning(
+                fmt::format("node {} could not be told, and still counts its failovers: {}",
+                            printable(each.node), printable(each.reason)));
 }
 
-// The daemon knows the consequences. A dry run asks for them. `primary`: the one that was
-// confirmed.
-exit_code confirm_force(session& s, json args, std::string& primary) {
-    args["dry_run"] = true;
-    request question{"cluster resume", effect::reads};
-    question.args = std::move(args);
-    auto [code, answer] = ask(s, question, {reading_limit});
-    if (!answer) return code;
-    primary = text_of(answer->result, "primary");
-    if (primary.empty()) return exit_code::done;  // it needs nobody's word
+// Gets the consequences from a dry run. `primary`: set to the one that the operator has confirmed.
+exit_code confirm_force(session& s, std::string& primary) {
+    const api::resume_request question{.force = true, .dry_run = true};
+    const auto plan = ask(s, question, effect::reads, {reading_limit});
+    if (!plan.answer) return plan.code;
+    primary = printable(plan.answer->primary);
+    if (primary.empty()) return exit_code::done;  // there is nothing to confirm
     std::string text = "Resuming by force means:";
-    for (const auto& line : array_of(answer->result, "consequences"))
-        text += "\n - " + text_of(line);
+    for (const std::string& line : plan.answer->consequences) text += "\n - " + printable(line);
     if (const auto sure = confirm(s, text, primary); !sure) {
         s.out.fail(sure.error());
         return exit_code_of(sure.error().code);
@@ -71,21 +67,18 @@ exit_code confirm_force(session& s, json args, std::string& primary) {
 }
 
 exit_code run_resume(session& s, const resume_options& options) {
-    request question{"cluster resume", effect::changes};
-    question.args = {{"force", options.force},
-                     {"acknowledge", options.acknowledge},
-                     {"dry_run", options.dry_run}};
+    api::resume_request question{options.force, options.acknowledge, options.dry_run};
     if (options.force && !options.yes && !options.dry_run) {
         std::string primary;
-        const exit_code sure = confirm_force(s, {{"force", true}}, primary);
+        const exit_code sure = confirm_force(s, primary);
         if (sure != exit_code::done) return sure;
-        if (!primary.empty()) question.args["primary"] = primary;
+        if (!primary.empty()) question.primary = primary;
     }
-    auto [code, answer] = ask(s, question, {changing_limit});
+    const auto [code, answer, result] = ask(s, question, effect::changes, {changing_limit});
     if (!answer) return code;
-    tell_acknowledged(s, answer->result);
-    if (options.dry_run) show_consequences(s, answer->result);
-    show_outcome(s, answer->result);
+    warn_unacknowledged(s, *answer);
+    if (options.dry_run) show_consequences(s, result);
+    show_outcome(s, result);
     return code;
 }
 

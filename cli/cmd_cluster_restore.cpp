@@ -1,8 +1,10 @@
 // `replctl cluster restore`.
+#include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
 #include <memory>
 
+#include "api/restore.hpp"
 #include "commands.hpp"
 #include "confirm.hpp"
 #include "outcome_view.hpp"
@@ -31,13 +33,13 @@ struct restore_options {
     bool dry_run = false;
 };
 
-json target_args(const restore_options& options, const point_in_time& point) {
-    json target = {{"typed", options.to}};
-    if (point.time_us) target["time_us"] = *point.time_us;
-    if (point.position) target["lsn"] = to_string(*point.position);
-    if (!point.restore_point.empty()) target["name"] = point.restore_point;
-    if (options.exclusive) target["exclusive"] = true;
-    if (options.timeline != 0) target["timeline"] = options.timeline;
+api::recovery_target target_of(const restore_options& options, const point_in_time& point) {
+    api::recovery_target target{.typed = options.to,
+                                .time_us = point.time_us,
+                                .exclusive = options.exclusive,
+                                .timeline = options.timeline};
+    if (point.position) target.lsn = to_string(*point.position);
+    if (!point.restore_point.empty()) target.name = point.restore_point;
     return target;
 }
 
@@ -74,14 +76,14 @@ exit_code ask_for_restore(session& s, const request& question) {
 }
 
 // Shows the steps of a dry run, then asks for confirmation.
-exit_code confirm_restore(session& s, request question) {
-    question.args["dry_run"] = true;
+exit_code confirm_restore(session& s, api::restore_request question) {
+    question.dry_run = true;
     progress_display display(isatty(STDERR_FILENO) == 1);
-    auto [code, answer] = ask(s, question, {changing_limit, silence_limit}, &display);
-    if (!answer) return code;
-    std::string text = "This " + text_of(answer->result, "text") + ":";
-    for (const auto& line : array_of(answer->result, "steps")) text += "\n - " + text_of(line);
-    const auto sure = confirm(s, text, text_of(answer->result, "node"));
+    const auto plan = ask(s, question, effect::changes, {changing_limit, silence_limit}, &display);
+    if (!plan.answer) return plan.code;
+    std::string text = fmt::format("This {}:", printable(plan.answer->text));
+    for (const std::string& step : plan.answer->steps) text += "\n - " + printable(step);
+    const auto sure = confirm(s, text, printable(plan.answer->node));
     if (sure) return exit_code::done;
     s.out.fail(sure.error());
     return exit_code_of(sure.error().code);
@@ -90,38 +92,30 @@ exit_code confirm_restore(session& s, request question) {
 exit_code run_restore(session& s, const restore_options& options) {
     if (!fit_together(s, options)) return exit_code::usage;
     const bool shows = options.inspect && options.to.empty() && !options.end;
-    request question{"cluster restore", shows ? effect::reads : effect::changes};
-    if (options.inspect) question.args["inspect"] = true;
-    if (options.end) question.args["end"] = true;
-    if (options.finish) question.args["finish"] = true;
+    api::restore_arguments common{
+        .backup = options.backup, .directory = options.directory, .port = options.port};
+    if (!shows) common.dry_run = options.dry_run;
     if (!options.to.empty()) {
         const auto point = parse_point_in_time(options.to, platform::realtime_since_epoch());
         if (!point) {
             error why = point.error();
-            why.message = "invalid value \"" + printable(options.to) + "\" of --to";
+            why.message = fmt::format("invalid value \"{}\" of --to", printable(options.to));
             s.out.fail(why);
             return exit_code::usage;
         }
-        question.args["to"] = target_args(options, *point);
+        common.to = target_of(options, *point);
     }
-    if (!options.backup.empty()) question.args["backup"] = options.backup;
-    if (!options.directory.empty()) question.args["directory"] = options.directory;
-    if (options.port != 0) question.args["port"] = options.port;
     if (options.begins) {
-        // A daemon that does not know this must not take it for a restore in place.
-        question.command = "cluster restore-new";
-        question.args["name"] = options.new_cluster;
-        question.args["replace"] = options.replace;
-        if (!options.archive_command.empty())
-            question.args["archive_command"] = options.archive_command;
+        const api::restore_new_request question{common, options.new_cluster,
+                                                options.archive_command, options.replace};
+        return ask_for_restore(s, to_request(question, effect::changes));
     }
-    const bool replaces = !options.inspect && !options.finish && !options.begins;
-    if (replaces && !options.yes && !options.dry_run) {
+    const api::restore_request question{common, options.inspect, options.end, options.finish};
+    if (!options.inspect && !options.finish && !options.yes && !options.dry_run) {
         const exit_code sure = confirm_restore(s, question);
         if (sure != exit_code::done) return sure;
     }
-    if (!shows) question.args["dry_run"] = options.dry_run;
-    return ask_for_restore(s, question);
+    return ask_for_restore(s, to_request(question, shows ? effect::reads : effect::changes));
 }
 
 }  // namespace

@@ -29,7 +29,8 @@ api::host_operation_response describe_own(const cluster_service& cluster,
                                 .step = running->step,
                                 .progress = running->progress,
                                 .by = running->by,
-                                .abortable = !running->why_no_abort()}};
+                                .abortable = !running->why_no_abort(),
+                                .abort_requested = running->abort_requested}};
 }
 
 abort_target what_to_abort(const abort_context& context) {

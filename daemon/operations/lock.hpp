@@ -55,8 +55,8 @@ public:
 
     // Makes the runner undo that operation before its next step, if it still can.
     void request_abort(operation::kind is);
-    // The same, and interrupts the current step. Returns when the operation has been undone. Precondition: find(is). Errors: those of
-    // why_no_abort(), timed_out (the undoing continues).
+    // The same, and interrupts the current step. Returns when the operation has been undone.
+    // Precondition: find(is). Errors: those of why_no_abort(), timed_out (the undoing continues).
     task<result<void>> abort(operation::kind is, duration limit);
 
 private:

@@ -127,14 +127,15 @@ task<resume_reply> resume_by_force(const pause_context& node, const api::resume_
     const std::string name = old != nullptr ? old->name : std::to_string(newest.leader);
     // The cluster may have changed while the operator was being asked.
     if (request.primary.value_or(name) != name)
-        co_return error{errc::refused, "cannot resume by force",
-                        fmt::format("\"{}\" was confirmed, but {} has become the primary meanwhile.",
-                                    *request.primary, primary),
-                        "See \"replctl cluster show\"."};
+        co_return error{
+            errc::refused, "cannot resume by force",
+            fmt::format("\"{}\" was confirmed, but {} has become the primary meanwhile.",
+                        *request.primary, primary),
+            "See \"replctl cluster show\"."};
     const bool dry_run = request.dry_run;
     if (!dry_run) {
-        const std::string text =
-            fmt::format("{} resumes the cluster by force and says that {} is fenced", call.by, primary);
+        const std::string text = fmt::format(
+            "{} resumes the cluster by force and says that {} is fenced", call.by, primary);
         node.events.record({severity::warning, "", text, {}});
         const auto done = co_await cluster.request(resume, commit_limit);
         if (!done) co_return done.error();
@@ -150,7 +151,8 @@ task<resume_reply> resume_by_force(const pause_context& node, const api::resume_
         response.text = fmt::format("would resume the cluster without {}", primary);
     else
         response.text = fmt::format(
-            "resumed the cluster without {}: a primary is elected now, see \"replctl cluster show\"",
+            "resumed the cluster without {}: a primary is elected now, see \"replctl cluster "
+            "show\"",
             primary);
     co_return response;
 }

@@ -75,12 +75,14 @@ task<bool> earlier_changes_are_settled(const node_services& node, pause_note not
 
 }  // namespace
 
-task<result<void>> pause_for_work(const node_services& node, pause_note note, std::function<bool()> wanted) {
+task<result<void>> pause_for_work(const node_services& node, pause_note note,
+                                  std::function<bool()> wanted) {
     const boot_time asked = platform::boot_now();
     pause_cluster order{note};
     auto done = co_await node.cluster.request(std::move(order), commit_limit);
     if (done || done.error().code != errc::timed_out) co_return done;
-    node.events.log.warning("waits until it is known whether the cluster is paused: " + note.reason);
+    node.events.log.warning("waits until it is known whether the cluster is paused: " +
+                            note.reason);
     while (!node.host.stopped()) {
         const bool settled = co_await earlier_changes_are_settled(node, note);
         if (settled) break;
@@ -148,7 +150,8 @@ task<void> work_pause_watch::run() {
         co_await host_.beat.next(timer_, work_pause_interval);
         if (!cluster_.leads() || cluster_.state() == nullptr || !cluster_.state()->paused)
             events_.health.clear(late_resume);
-        if (host_.stopped() || host_.leaving() || !cluster_.leads() || cluster_.state() == nullptr) continue;
+        if (host_.stopped() || host_.leaving() || !cluster_.leads() || cluster_.state() == nullptr)
+            continue;
         const auto& paused = cluster_.state()->paused;
         if (!paused || paused->work == 0) continue;
         const nonce work = paused->work;
@@ -171,10 +174,11 @@ task<void> work_pause_watch::end_pause(nonce work) {
     else
         events_.health.clear(late_resume);
     if (done)
-        events_.record({severity::notice,
-                    "",
-                    "resumed the cluster, which was still paused for work that is over: " + reason,
-                    {}});
+        events_.record(
+            {severity::notice,
+             "",
+             "resumed the cluster, which was still paused for work that is over: " + reason,
+             {}});
 }
 
 }  // namespace repld

@@ -113,6 +113,7 @@ struct host_operation {
     std::string progress;
     std::string by;
     bool abortable = false;
+    bool abort_requested = false;
 
     void fields(auto& field) {
         field("id", id);
@@ -127,6 +128,7 @@ struct host_operation {
         field("progress", progress);
         field("by", by);
         field("abortable", abortable);
+        field("abort_requested", abort_requested);
     }
 };
 

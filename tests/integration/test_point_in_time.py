@@ -1,4 +1,5 @@
 """`cluster restore`: a moment in the past beside the cluster, and in its place (docs/restore.md)."""
+import concurrent.futures
 import json
 import os
 import signal
@@ -117,6 +118,31 @@ def test_it_goes_on_without_its_command(archived):
     archived.wait_healthy(90)
     assert archived.primary() is primary
     has_data(archived, restored=True)
+
+
+def test_a_restore_is_shown_and_aborted_from_any_node(archived):
+    primary, standby = archived["n1"], archived["n2"]
+    moment = mistake(primary)
+
+    def operation():
+        return standby.replctl("cluster", "status", "--operation", form="json").json["operation"] or {}
+
+    # Holds the restore in its step "checkpoint", with the cluster paused.
+    checkpointer = primary.value("select pid from pg_stat_activity where backend_type = 'checkpointer'")
+    os.kill(checkpointer, signal.SIGSTOP)
+    with begin(primary, moment) as command, concurrent.futures.ThreadPoolExecutor() as pool:
+        try:
+            wait_for(lambda: operation().get("step") == "checkpoint", 120, "the restore waits for the checkpoint")
+            assert [operation()[key] for key in ("kind", "node", "phase", "abortable")] == ["restore", "n1", "replacing", True]
+            aborted = pool.submit(standby.replctl, "cluster", "abort", limit=90)
+            wait_for(lambda: operation()["abort_requested"], 30, "the abort has arrived")
+        finally:
+            os.kill(checkpointer, signal.SIGCONT)
+        assert "undid the restore" in aborted.result().out
+        assert command.wait(30) != 0
+    assert operation() == {} and note_of(primary) is None
+    assert archived.wait_healthy(60) is primary and archived.show(primary)["paused"] is False
+    has_data(archived, restored=False)
 
 
 @pytest.mark.parametrize("dies, moment", [

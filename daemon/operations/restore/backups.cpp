@@ -204,7 +204,6 @@ result<std::vector<backup>> named_backup(const std::vector<backup>& known,
     return error{errc::usage, "there is no backup \"" + label + "\"", "There are: " + there + "."};
 }
 
-
 std::string tool_call(const config::backup_section& tool, const char* program) {
     return program + (tool.options.empty() ? std::string() : " " + tool.options);
 }
@@ -224,8 +223,6 @@ bool has_name(std::string_view text, std::string_view name) {
 }
 
 }  // namespace
-
-
 
 result<std::vector<backup>> parse_backups(std::string_view text, const wanted_data& wanted) {
     listing list{wanted};
@@ -318,10 +315,7 @@ std::optional<lsn> estimate_position(const std::vector<backup>& known, const res
     return lsn{before->position.value + static_cast<std::uint64_t>(share * wal)};
 }
 
-
-
 using config::backup_tool;
-
 
 std::string shell_word(std::string_view text) {
     std::string out = "'";

@@ -202,7 +202,8 @@ task<restore_reply> handle_restore_new(restore_context& context, const create_co
         const auto done = co_await stage_backup(context, *options, call);
         if (!done) co_return done.error();
     }
-    const auto created = co_await new_cluster_restore::run(context, creation, request, call.progress);
+    const auto created =
+        co_await new_cluster_restore::run(context, creation, request, call.progress);
     if (!created) co_return created.error();
     co_return describe_created(context.host, *created);
 }

@@ -123,8 +123,7 @@ result<void> make_first(const datadir_swap& x, const std::string& archive_comman
     }
     if (auto put = postgres::write_auto_settings(x.staged, settings); !put) return put;
     if (auto gone = postgres::remove_mark(x.staged); !gone) return gone;
-    if (auto gone = platform::remove_file_durably(x.staged / "recovery.signal"); !gone)
-        return gone;
+    if (auto gone = platform::remove_file_durably(x.staged / "recovery.signal"); !gone) return gone;
     // A host that boots may start them before the cluster is made.
     if (auto put = postgres::put_standby_signal(x.staged); !put) return put;
     return postgres::set_mode(x.staged, postgres::mode_of_copy(x.staged, x.live));

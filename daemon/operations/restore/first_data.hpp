@@ -6,8 +6,8 @@
 #include <string>
 
 #include "core/result.hpp"
-#include "operations/restore/swap_preparation.hpp"
 #include "operations/restore/staging_dir.hpp"
+#include "operations/restore/swap_preparation.hpp"
 #include "postgres/format/settings_file.hpp"
 
 namespace repld {
@@ -24,7 +24,7 @@ namespace repld {
 // Plans the exchange on a host that is in no cluster. Makes the data directory if it is missing.
 // Errors: refused (the restored data cannot serve there), io.
 [[nodiscard]] result<datadir_swap> plan_first(const std::filesystem::path& own,
-                                               const std::filesystem::path& restored);
+                                              const std::filesystem::path& restored);
 
 // Gives the restored data the configuration of this host's server; if there is none, they keep that
 // of the backup. Precondition: no server runs on them. May be called again. Errors: io, corrupt.
@@ -35,6 +35,6 @@ namespace repld {
 // Moves them there from the place where they were restored. Preconditions: the restored data are in
 // the data directory `own`, and no server runs there. May be called again. Errors: io.
 [[nodiscard]] result<void> relocate_tablespaces(const std::filesystem::path& own,
-                                              const staging_dir& place);
+                                                const staging_dir& place);
 
 }  // namespace repld

@@ -144,8 +144,10 @@ task<result<restore_journal>> in_place_restore::run(restore_context& context,
     status.interrupt = [&stager = context.stager] { return cancel_staging(stager); };
     restore.progress_.copy_to(status.progress);
     const operation_result ended = co_await run_operation(restore, status);
-    if (ended.end != operation::outcome::done) co_return restore.describe_failure(ended);
-    co_return restore.journal_;
+    if (ended.end == operation::outcome::done) co_return restore.journal_;
+    if (status.abort_requested && !restore.staging_stopped_)
+        co_return error{errc::failed_undone, "the restore was given up"};
+    co_return restore.describe_failure(ended);
 }
 
 error in_place_restore::describe_failure(const operation_result& ended) const {
@@ -519,8 +521,9 @@ task<result<std::string>> in_place_restore::abandon(bool overtaken) {
                         "\"replctl cluster restore --inspect --end\" forgets the restore."};
     const auto done = co_await give_up();
     if (!done) co_return done.error();
-    std::string text = fmt::format("the restore to {} was given up: {}", describe(journal_.target),
-                                   overtaken ? "a node was elected since" : "another node leads now");
+    std::string text =
+        fmt::format("the restore to {} was given up: {}", describe(journal_.target),
+                    overtaken ? "a node was elected since" : "another node leads now");
     if (*begun) text += fmt::format("; older data are in \"{}\"", old_data);
     co_return text;
 }

@@ -109,8 +109,7 @@ result<void> check_may_remove(operation::phase at, bool in_use, bool another_lea
     if (in_use)
         return error{errc::refused, "a restore of the cluster is under way", "",
                      "See \"replctl cluster show\"."};
-    if (another_leads || !is_midway(at))
-        return {};
+    if (another_leads || !is_midway(at)) return {};
     return error{errc::refused, "these data are being put in the place of the cluster's", "",
                  "\"replctl cluster restore --finish\" brings that to its end."};
 }
@@ -118,12 +117,14 @@ result<void> check_may_remove(operation::phase at, bool in_use, bool another_lea
 bool is_overtaken(const restore_journal& journal, const cluster_state& known) {
     if (known.last_timeline() <= journal.newest) return false;
     // An election may have given out the same number.
-    return std::none_of(known.timelines.begin(), known.timelines.end(),
-                        [&](const auto& e) { return e.restored && e.timeline == journal.timeline; });
+    return std::none_of(known.timelines.begin(), known.timelines.end(), [&](const auto& e) {
+        return e.restored && e.timeline == journal.timeline;
+    });
 }
 
 bool is_paused_for(const restore_journal& journal, const cluster_state& known) {
-    return known.paused && (journal.pause.empty() || known.paused->is_for(journal.work, journal.pause));
+    return known.paused &&
+           (journal.pause.empty() || known.paused->is_for(journal.work, journal.pause));
 }
 
 bool needs_its_pause(const restore_journal& journal, nonce work) {

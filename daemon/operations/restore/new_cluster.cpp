@@ -50,7 +50,8 @@ result<void> not_serving(const result<void>& done) {
 }
 
 // The other cluster continues to archive there, with the same system identifier.
-result<void> check_archives(const config::postgres_section& own, const std::string& archive_command) {
+result<void> check_archives(const config::postgres_section& own,
+                            const std::string& archive_command) {
     if (names_archive(archive_command, own.backup))
         return error{errc::refused, "the new cluster needs an archive of its own",
                      "\"" + archive_command + "\" names the one that postgres.backup reads.",
@@ -71,9 +72,10 @@ task<result<void>> check_own_key(const create_context& node) {
     const auto loaded = co_await node.secrets.make(std::move(load));
     if (!loaded) co_return loaded;
     if (!node.proofs.secrets().key()) co_return result<void>();
-    co_return error{
-        errc::refused, "this host has a cluster key already", "A new cluster gets one of its own.",
-        "Move \"" + node.host.config.peer.key_file.string() + "\" away if no cluster needs it here."};
+    co_return error{errc::refused, "this host has a cluster key already",
+                    "A new cluster gets one of its own.",
+                    "Move \"" + node.host.config.peer.key_file.string() +
+                        "\" away if no cluster needs it here."};
 }
 
 task<result<void>> check_present_data(const create_context& node, bool replace) {

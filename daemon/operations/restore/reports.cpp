@@ -172,10 +172,12 @@ api::restore_response describe_in_place_plan(const node_services& node,
         steps.back() += ": " + span_text(since);
         response.gone_seconds = since / std::chrono::seconds(1);
     }
-    if (plan.later_bytes) steps.back() += fmt::format(", about {} of WAL", about(*plan.later_bytes));
+    if (plan.later_bytes)
+        steps.back() += fmt::format(", about {} of WAL", about(*plan.later_bytes));
     if (const auto slots = slots_of_others(node.server->last()); !slots.empty())
-        steps.push_back(fmt::format("replication slots of other tools and of subscribers are gone: {}",
-                                    fmt::join(slots, ", ")));
+        steps.push_back(
+            fmt::format("replication slots of other tools and of subscribers are gone: {}",
+                        fmt::join(slots, ", ")));
     steps.emplace_back("the present data are set aside, and kept until you remove them");
     response.standbys.emplace();
     const cluster_state& state = *node.cluster.state();
@@ -246,10 +248,11 @@ api::restore_response describe_restored(const node_services& node, const restore
     std::vector<std::string> old_data{journal.old_data.string()};
     for (const linked_dir& f : journal.linked)
         if (!f.old.empty()) old_data.push_back(f.old.string());
-    const char* const standbys =
-        state.settings.rejoin == rejoin_policy::follow
-            ? "standbys that have more need \"replctl standby clone\" there, since \"rejoin\" is follow"
-            : "standbys that have more are cloned, one after the other: see \"replctl cluster show\"";
+    const char* const standbys = state.settings.rejoin == rejoin_policy::follow
+                                     ? "standbys that have more need \"replctl standby clone\" "
+                                       "there, since \"rejoin\" is follow"
+                                     : "standbys that have more are cloned, one after the other: "
+                                       "see \"replctl cluster show\"";
     api::restore_response response{
         .node = node.host.config.node.name,
         .text = fmt::format("the cluster goes on from {}", describe(journal.target)),

@@ -53,7 +53,6 @@ struct clear_on_exit {
     ~clear_on_exit() { doing.clear(); }
 };
 
-
 constexpr duration list_limit = std::chrono::minutes(5);
 constexpr duration names_limit = std::chrono::seconds(5);
 constexpr std::size_t list_bytes_max = 16 * 1024 * 1024;
@@ -71,7 +70,10 @@ result<void> check_room(const restore_plan& plan) {
     const std::uint64_t wal = plan.replayed_bytes ? plan.wal_room_bytes.value_or(0) : 0;
     if (first.bytes + wal <= plan.free_bytes) return {};
     return error{errc::refused, "there is no room to restore backup \"" + first.label + "\"",
-                 fmt::format("It has {}, its WAL takes up to {} more, and {} are free in \"{}\".", postgres::rounded_size(first.bytes), postgres::rounded_size(wal), postgres::rounded_size(plan.free_bytes), plan.place.root.parent_path().string()),
+                 fmt::format("It has {}, its WAL takes up to {} more, and {} are free in \"{}\".",
+                             postgres::rounded_size(first.bytes), postgres::rounded_size(wal),
+                             postgres::rounded_size(plan.free_bytes),
+                             plan.place.root.parent_path().string()),
                  "Take a later backup (--backup), or restore elsewhere: --directory FOLDER."};
 }
 
@@ -88,7 +90,6 @@ postgres::history_check history_of_timeline(const cluster_state* known, timeline
                                                                              : "another branch";
     };
 }
-
 
 constexpr duration journal_limit = std::chrono::seconds(10);
 constexpr duration slow_disk_limit = std::chrono::minutes(5);
@@ -111,9 +112,6 @@ result<std::uintmax_t> room_to_start(const fs::path& own) {
 }
 
 }  // namespace
-
-
-
 
 restore_stager::restore_stager(const node_services& node)
     : node_(node),
@@ -161,7 +159,8 @@ task<result<void>> restore_stager::archive_last_wal(progress_reporter& progress)
     co_return as_refusal(archived);
 }
 
-task<result<void>> restore_stager::run_tool(staging_server s, backup chosen, progress_reporter& progress) {
+task<result<void>> restore_stager::run_tool(staging_server s, backup chosen,
+                                            progress_reporter& progress) {
     const staging_dir& place = s.place;
     report(progress, "restore", "restores backup \"" + chosen.label + "\"");
     const config::backup_section& tool = node_.host.config.postgres->backup;
@@ -175,12 +174,12 @@ task<result<void>> restore_stager::run_tool(staging_server s, backup chosen, pro
         if (const auto done = percent_in(line)) progress.percent(*done);
     };
     auto outcome = co_await process::run_command(std::move(what), restore_limit);
-    const auto log =
-        [file = place.log(),
-         text = fmt::format("repld: restore of backup \"{}\" to {}\n{}", chosen.label,
-                            describe(s.target), outcome ? logging::redact(outcome->output) : "")] {
-            return platform::write_file_durably(file, text, 0600);
-        };
+    const auto log = [file = place.log(),
+                      text = fmt::format("repld: restore of backup \"{}\" to {}\n{}", chosen.label,
+                                         describe(s.target),
+                                         outcome ? logging::redact(outcome->output) : "")] {
+        return platform::write_file_durably(file, text, 0600);
+    };
     static_cast<void>(co_await on_disk(log, restore_disk_limit));
     const auto done =
         process::require_success(std::move(outcome), "restore backup \"" + chosen.label + "\"");
@@ -202,9 +201,13 @@ task<result<postgres::control_data>> restore_stager::verify_and_configure(stagin
     if (known != nullptr && restored->system_identifier != known->data_identifier()) {
         std::string hint;
         if (known->upgraded)
-            hint = fmt::format("If the backup is older than the upgrade to PostgreSQL {}, restore it on another host, as docs/restore.md tells.", known->upgraded->version);
+            hint = fmt::format(
+                "If the backup is older than the upgrade to PostgreSQL {}, restore it on another "
+                "host, as docs/restore.md tells.",
+                known->upgraded->version);
         co_return error{errc::refused, "the restored data are another cluster's",
-                        fmt::format("Their system identifier is {}, this cluster's is {}.", restored->system_identifier, known->data_identifier()),
+                        fmt::format("Their system identifier is {}, this cluster's is {}.",
+                                    restored->system_identifier, known->data_identifier()),
                         hint};
     }
     // The server needs room for prepared transactions when it leaves recovery.
@@ -212,8 +215,7 @@ task<result<postgres::control_data>> restore_stager::verify_and_configure(stagin
     postgres::limit_values wanted;
     if (restored->primary_limits.contains(prepared))
         wanted[prepared] = restored->primary_limits.at(prepared);
-    const auto prepare = [s, wanted,
-                                             first = known == nullptr]() -> result<void> {
+    const auto prepare = [s, wanted, first = known == nullptr]() -> result<void> {
         if (auto early = check_backup_time(s); !early) return early;
         if (first)
             if (auto kept = keep_configuration(s.place); !kept) return kept;
@@ -226,7 +228,8 @@ task<result<postgres::control_data>> restore_stager::verify_and_configure(stagin
     co_return restored;
 }
 
-task<result<staging_status>> restore_stager::wait_for_target(staging_server s, progress_reporter& progress) {
+task<result<staging_status>> restore_stager::wait_for_target(staging_server s,
+                                                             progress_reporter& progress) {
     const boot_time deadline = platform::boot_now() + restore_limit;
     // pg_ctl returns before there is a sign of the postmaster.
     const boot_time appears = platform::boot_now() + appears_within;
@@ -239,7 +242,7 @@ task<result<staging_status>> restore_stager::wait_for_target(staging_server s, p
         if (ended && (has_run || platform::boot_now() >= appears)) co_return seen.error();
         if (seen && seen->ready) co_return seen;
         report(progress, "replay",
-            "replays WAL" + (seen && !seen->recovers.empty() ? ": " + seen->recovers : ""));
+               "replays WAL" + (seen && !seen->recovers.empty() ? ": " + seen->recovers : ""));
         pause.expires_after(replay_poll_interval);
         co_await pause.async_wait(as_result);
     }
@@ -247,7 +250,7 @@ task<result<staging_status>> restore_stager::wait_for_target(staging_server s, p
 }
 
 task<result<restore_stager::attempt>> restore_stager::restore_from(staging_server s, backup chosen,
-                                                               progress_reporter& progress) {
+                                                                   progress_reporter& progress) {
     auto done = co_await run_tool(s, std::move(chosen), progress);
     if (!done) co_return done.error();
     const auto control = co_await verify_and_configure(s);
@@ -267,7 +270,8 @@ task<result<restore_stager::attempt>> restore_stager::restore_from(staging_serve
     co_return attempt{reached->last_commit, *end};
 }
 
-task<result<timeline_id>> restore_stager::stage_planned(restore_options options, progress_reporter& progress) {
+task<result<timeline_id>> restore_stager::stage_planned(restore_options options,
+                                                        progress_reporter& progress) {
     const auto planned = co_await plan(options);
     if (!planned) co_return planned.error();
     restore_journal own;
@@ -291,9 +295,7 @@ task<result<timeline_id>> restore_stager::stage_planned(restore_options options,
         auto done = co_await write_journal(own);
         staging_server s = server_of(own);
         s.target.timeline = planned->timeline;
-        const auto make_place = [s] {
-            return create_staging_dirs(s.place, s.linked);
-        };
+        const auto make_place = [s] { return create_staging_dirs(s.place, s.linked); };
         if (done) done = co_await on_disk(make_place, restore_disk_limit);
         if (!done) {
             static_cast<void>(co_await journal_.remove(journal_limit));
@@ -345,15 +347,17 @@ task<result<void>> restore_stager::stage(restore_options options, progress_repor
     const auto existing = co_await read_journal();
     if (!existing) co_return existing.error();
     if (existing->has_value())
-        co_return error{errc::refused, "there are restored data already",
-                        describe((*existing)->target) + ", in \"" + (*existing)->place.string() + "\".",
-                        "\"replctl cluster restore --inspect --end\" removes them."};
+        co_return error{
+            errc::refused, "there are restored data already",
+            describe((*existing)->target) + ", in \"" + (*existing)->place.string() + "\".",
+            "\"replctl cluster restore --inspect --end\" removes them."};
     const auto archived = co_await archive_last_wal(progress);
     // The data could not be put in place afterwards, which may be hours later.
     if (!archived && options.in_place) co_return archived;
     if (!archived)
-        node_.events.log.warning(fmt::format("the primary's last WAL may not be in the archive: {} {}",
-                                      archived.error().message, archived.error().detail));
+        node_.events.log.warning(
+            fmt::format("the primary's last WAL may not be in the archive: {} {}",
+                        archived.error().message, archived.error().detail));
     for (;;) {
         report(progress, "plan", "looks for a backup");
         const auto instead = co_await stage_planned(options, progress);
@@ -385,10 +389,6 @@ task<result<timeline_id>> restore_stager::highest_timeline() {
     co_return highest;
 }
 
-
-
-
-
 task<result<std::vector<backup>>> restore_stager::list_backups() {
     const config::backup_section& tool = node_.host.config.postgres->backup;
     if (tool.tool == config::backup_tool::none) co_return no_tool();
@@ -402,7 +402,8 @@ task<result<std::vector<backup>>> restore_stager::list_backups() {
         co_return e;
     }
     wanted_data wanted;
-    if (node_.cluster.state() != nullptr) wanted.system_identifier = node_.cluster.state()->data_identifier();
+    if (node_.cluster.state() != nullptr)
+        wanted.system_identifier = node_.cluster.state()->data_identifier();
     const fs::path programs = node_.server->instance().settings().bin_directory;
     const auto major = co_await postgres::server_programs_version(programs, names_limit);
     if (major) wanted.major = *major;
@@ -427,7 +428,8 @@ task<result<void>> restore_stager::check_target(restore_target target) {
     if (target.timeline > *highest + 1)
         co_return error{errc::refused, fmt::format("timeline {} does not exist", target.timeline),
                         fmt::format("The cluster's newest timeline is {}.", *highest)};
-    const bool present = target.timeline == 0 || target.timeline == node_.cluster.state()->last_timeline();
+    const bool present =
+        target.timeline == 0 || target.timeline == node_.cluster.state()->last_timeline();
     const node_status* const primary = node_.peers.status(node_.cluster.leader());
     if (target.is != restore_target::kind::position || !present || primary == nullptr ||
         !primary->receive.valid())
@@ -454,7 +456,7 @@ task<result<timeline_id>> restore_stager::timeline_to_follow(restore_options opt
     timeline_id then = 0;
     if (options.target.is == restore_target::kind::time) {
         const auto read = [own = node_.host.config.postgres->data_directory,
-                                                     time = options.target.time_us] {
+                           time = options.target.time_us] {
             return result<timeline_id>(timeline_at(read_takeovers(own), time));
         };
         const auto found = co_await on_disk(read, postgres::file_limit);
@@ -505,7 +507,7 @@ task<result<restore_plan>> restore_stager::plan(restore_options options) {
     const config::backup_section& tool = node_.host.config.postgres->backup;
     const auto names = co_await tablespace_names();
     const auto locate_staging = [plan, own, tool, names, in_cluster,
-                                                  directory = options.directory]() -> result<restore_plan> {
+                                 directory = options.directory]() -> result<restore_plan> {
         restore_plan found = plan;
         found.place.root = directory.empty() ? staging_path_for(own) : directory / "repld-restore";
         if (postgres::has_tablespaces(own) && !places_tablespaces(tool))
@@ -540,10 +542,6 @@ task<result<restore_plan>> restore_stager::plan(restore_options options) {
     co_return found;
 }
 
-
-
-
-
 fs::path restore_stager::log_file() const {
     return node_.host.config.paths.state / "restore.log";
 }
@@ -569,7 +567,7 @@ task<result<void>> write_making_room(const journal_file<restore_journal>& file,
                                      restore_journal journal, async::disk_worker& disk) {
     auto done = co_await file.write(journal, remove_limit);
     if (done || done.error().kind != error_kind::disk_full) co_return done;
-    std::function<result<void>()>  job = [place = staging_dir{journal.place}] {
+    std::function<result<void>()> job = [place = staging_dir{journal.place}] {
         return free_staged_space(place);
     };
     done = co_await disk.run(std::move(job), remove_limit);

@@ -45,7 +45,6 @@ result<void> check_map(const fs::path& data) {
     return {};
 }
 
-
 constexpr const char* links_to_tablespaces = "pg_tblspc";
 
 // "PG_15_202209061": a location may have one for each version.
@@ -82,16 +81,14 @@ result<void> create_staging_dir(const staging_dir& place) {
         if (!failed) fs::permissions(directory, fs::perms::owner_all, failed);
         if (failed) return platform::path_error("create directory", directory, failed);
         if (directory != place.root) continue;
-        if (auto marked = platform::write_file_durably(directory / staging_marker, "", 0600); !marked)
+        if (auto marked = platform::write_file_durably(directory / staging_marker, "", 0600);
+            !marked)
             return marked;
     }
     return {};
 }
 
 }  // namespace
-
-
-
 
 result<std::vector<fs::path>> tablespace_links(const fs::path& data) {
     auto entries = postgres::list_directory(data / links_to_tablespaces);
@@ -118,7 +115,7 @@ result<void> check_removable(const fs::path& root) {
 }
 
 std::vector<std::string> staged_directories(const staging_dir& place,
-                                    const std::vector<linked_dir>& linked) {
+                                            const std::vector<linked_dir>& linked) {
     std::vector<std::string> directories{place.data().string(), place.tablespaces().string()};
     for (const linked_dir& f : linked) directories.push_back(f.staged.string());
     directories.push_back(place.root.string());
@@ -171,12 +168,8 @@ result<void> check_links(const staging_dir& place, const std::vector<linked_dir>
     return {};
 }
 
-
-
-
-
-result<std::vector<linked_dir>> place_tablespaces(
-    const fs::path& own, const std::map<std::string, std::string>& names) {
+result<std::vector<linked_dir>> place_tablespaces(const fs::path& own,
+                                                  const std::map<std::string, std::string>& names) {
     const auto links = tablespace_links(own);
     if (!links) return links.error();
     std::vector<linked_dir> placed;
@@ -193,7 +186,7 @@ result<std::vector<linked_dir>> place_tablespaces(
         if (!failed) f.target = fs::canonical(link, failed);
         if (failed) return platform::path_error("follow link", link, failed);
         f.staged = f.target /
-                  (std::string(postgres::restore_prefix) + std::string(postgres::spared_ending));
+                   (std::string(postgres::restore_prefix) + std::string(postgres::spared_ending));
         placed.push_back(std::move(f));
     }
     return placed;
@@ -254,7 +247,7 @@ result<void> check_later_tablespaces(const fs::path& own, const fs::path& restor
 }
 
 result<std::vector<linked_dir>> pair_tablespaces(const fs::path& restored,
-                                                    std::vector<linked_dir> linked) {
+                                                 std::vector<linked_dir> linked) {
     const auto links = tablespace_links(restored);
     if (!links) return links.error();
     for (const fs::path& link : *links) {

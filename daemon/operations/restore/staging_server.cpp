@@ -176,7 +176,8 @@ result<void> prepare_first_start(const staging_server& s) {
     if (!*archive && s.wal_command.empty())
         return error{errc::refused, "the backup tool has written no restore_command", "",
                      "Give postgres.backup.wal in repld.yaml, with the tool \"command\"."};
-    if (auto put = postgres::write_auto_settings(data, staging_settings(s, *major)); !put) return put;
+    if (auto put = postgres::write_auto_settings(data, staging_settings(s, *major)); !put)
+        return put;
     // R26: PostgreSQL takes the first number that has no history file.
     if (auto dropped = postgres::drop_reservations(data); !dropped) return dropped;
     if (s.own != 0)
@@ -249,7 +250,8 @@ task<result<void>> keep_all_wal(async::disk_worker& disk, staging_server s) {
     co_return result<void>();
 }
 
-task<result<void>> stop_staging_server(async::disk_worker& disk, staging_server s, std::string mode) {
+task<result<void>> stop_staging_server(async::disk_worker& disk, staging_server s,
+                                       std::string mode) {
     const auto signs = co_await signs_of(disk, s.place);
     if (!signs) co_return signs.error();
     if (!signs->runs) co_return result<void>();

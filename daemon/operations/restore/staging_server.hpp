@@ -16,8 +16,8 @@
 #include "async/disk_worker.hpp"
 #include "core/result.hpp"
 #include "core/time.hpp"
-#include "operations/restore/target.hpp"
 #include "operations/restore/staging_dir.hpp"
+#include "operations/restore/target.hpp"
 #include "postgres/format/settings_file.hpp"
 
 namespace repld {
@@ -25,7 +25,7 @@ namespace repld {
 struct staging_server {
     staging_dir place{};
     std::vector<linked_dir> linked{};  // tablespaces elsewhere that are its own
-    std::filesystem::path own_data{};     // of the cluster's server here
+    std::filesystem::path own_data{};  // of the cluster's server here
     std::filesystem::path bin_directory{};
     std::filesystem::path socket_directory{};
     int port = 0;
@@ -58,14 +58,14 @@ struct staging_server {
 [[nodiscard]] result<void> prepare_restart(const staging_server& s);
 // Stops the server. Nothing runs there afterwards. `mode`: of pg_ctl.
 [[nodiscard]] task<result<void>> stop_staging_server(async::disk_worker& disk, staging_server s,
-                                          std::string mode);
+                                                     std::string mode);
 
 // Errors: refused, of kind missed_target (the backup was still running at the target time, so it
 // may hold later commits, which PostgreSQL would not notice); io. Blocks on the disk.
 [[nodiscard]] result<void> check_backup_time(const staging_server& s);
 // Appends the end of the place's log to `kept`, which stays below 1 MB. Blocks on the disk.
 [[nodiscard]] result<void> save_staging_log(const staging_dir& place,
-                                         const std::filesystem::path& kept);
+                                            const std::filesystem::path& kept);
 
 struct staging_status {
     bool ready = false;      // it has left recovery, where the target is
@@ -75,7 +75,8 @@ struct staging_status {
 };
 // Errors: refused (it does not run, and why; kind missed_target where another backup may do
 // better), io, timed_out.
-[[nodiscard]] task<result<staging_status>> observe_staging_server(async::disk_worker& disk, staging_server s);
+[[nodiscard]] task<result<staging_status>> observe_staging_server(async::disk_worker& disk,
+                                                                  staging_server s);
 
 // Why recovery ended on the way to `target`, by the end of the server's log. Pure.
 struct recovery_failure {
@@ -83,6 +84,7 @@ struct recovery_failure {
     reason is = reason::other;
     std::string text{};
 };
-[[nodiscard]] recovery_failure explain_recovery_failure(std::string_view log, const restore_target& target = {});
+[[nodiscard]] recovery_failure explain_recovery_failure(std::string_view log,
+                                                        const restore_target& target = {});
 
 }  // namespace repld

@@ -15,7 +15,8 @@ constexpr duration reclone_retry_interval = std::chrono::seconds(2);
 
 bool follows(const restore_context& context, const member& m) {
     const node_status* const seen = context.peers.status(m.id);
-    return seen != nullptr && seen->streaming && seen->timeline == context.cluster.state()->last_timeline();
+    return seen != nullptr && seen->streaming &&
+           seen->timeline == context.cluster.state()->last_timeline();
 }
 
 task<void> clone_standby(restore_context& context, node_id standby, std::string by) {
@@ -35,10 +36,12 @@ task<bool> reclone_each(restore_context& context, std::string by) {
     const std::vector<member> members = context.cluster.state()->members;
     for (const member& m : members) {
         if (context.host.stopped() || !context.cluster.leads()) break;
-        if (m.role != node_role::data || m.id == context.cluster.id() || follows(context, m)) continue;
+        if (m.role != node_role::data || m.id == context.cluster.id() || follows(context, m))
+            continue;
         if (context.cluster.state()->settings.rejoin == rejoin_policy::follow) continue;
         settled = false;
-        if (may_clone(*context.cluster.state(), context.peers.status(m.id))) co_await clone_standby(context, m.id, by);
+        if (may_clone(*context.cluster.state(), context.peers.status(m.id)))
+            co_await clone_standby(context, m.id, by);
     }
     co_return settled;
 }
@@ -74,7 +77,8 @@ task<void> reclone_standbys(restore_context& context, std::string by) {
     for (;;) {
         const bool settled = co_await reclone_each(context, by);
         if (context.host.stopped()) co_return;
-        const standby_progress now{context.cluster.id(), context.cluster.leader(), context.cluster.leads(), settled};
+        const standby_progress now{context.cluster.id(), context.cluster.leader(),
+                                   context.cluster.leads(), settled};
         if (standbys_are_done(now)) break;
         pause.expires_after(reclone_retry_interval);
         co_await pause.async_wait(as_result);
@@ -84,7 +88,8 @@ task<void> reclone_standbys(restore_context& context, std::string by) {
     const auto left = co_await context.stager.read_journal();
     if (!left || !left->has_value() || (*left)->at != operation::phase::finishing) co_return;
     const auto removed = co_await context.stager.remove();
-    if (!removed) context.events.log.warning("files of the restore are left: " + removed.error().message);
+    if (!removed)
+        context.events.log.warning("files of the restore are left: " + removed.error().message);
 }
 
 }  // namespace repld

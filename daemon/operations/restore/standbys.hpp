@@ -18,9 +18,9 @@ struct restore_context;
 
 // The effect of a restore to `target` on a standby.
 enum class standby_fate {
-    stays,      // it has nothing from after the moment
-    cloned,     // it has more
-    perhaps,    // it is cloned if it has more, which is not known
+    stays,             // it has nothing from after the moment
+    cloned,            // it has more
+    perhaps,           // it is cloned if it has more, which is not known
     left_to_operator,  // only cloned on request
 };
 // `seen`: its last status; null: none is known.
@@ -37,7 +37,8 @@ struct standby_progress {
     bool leads = false;    // this node, at this moment
     bool settled = false;  // every standby follows, or waits for an operator
 };
-// True if this node has no more to do for the standbys. A leader that waits for its lease continues.
+// True if this node has no more to do for the standbys. A leader that waits for its lease
+// continues.
 [[nodiscard]] bool standbys_are_done(const standby_progress& v);
 
 // Re-clones the standbys that need it, one at a time so that the others keep serving reads, and

@@ -46,8 +46,8 @@ result<void> copy_history_files(const datadir_swap& x, timeline_id timeline) {
         // An archive takes no name twice.
         if (postgres::archive_state_of(x.live, name.string()) != postgres::archive_state::done)
             continue;
-        if (auto marked = postgres::set_archive_state(x.staged, name.string(),
-                                                    postgres::archive_state::done);
+        if (auto marked =
+                postgres::set_archive_state(x.staged, name.string(), postgres::archive_state::done);
             !marked)
             return marked;
     }
@@ -105,7 +105,7 @@ result<void> check_complete(const fs::path& restored) {
             platform::is_inside(target, data) && fs::read_symlink(it->path(), unseen).is_relative();
         if (platform::is_inside(target, data.parent_path()) && !moves_along)
             return cannot_swap("\"" + it->path().filename().string() +
-                           "\" of the restored data is a link to \"" + target.string() + "\".");
+                               "\" of the restored data is a link to \"" + target.string() + "\".");
     }
     if (failed) return platform::path_error("read directory", restored, failed);
     return {};
@@ -118,7 +118,8 @@ struct needed_wal {
     std::uintmax_t bytes = 0;
 };
 
-result<needed_wal> list_wanted_wal(const fs::path& directory, const postgres::control_data& stopped) {
+result<needed_wal> list_wanted_wal(const fs::path& directory,
+                                   const postgres::control_data& stopped) {
     const std::uint64_t size = stopped.wal_segment_size;
     const auto first = postgres::segment_of(stopped.timeline, stopped.redo, size);
     needed_wal found;
@@ -224,7 +225,7 @@ result<datadir_swap> plan_swap(const fs::path& own, const fs::path& restored) {
 }
 
 result<datadir_swap> plan_swap(const fs::path& own, const fs::path& restored,
-                                    const std::vector<linked_dir>& spaces) {
+                               const std::vector<linked_dir>& spaces) {
     auto x = plan_swap(own, restored);
     if (!x) return x;
     // A swap that was rolled back has left its pg_wal in the list.
@@ -281,8 +282,7 @@ result<void> adopt_configuration(const datadir_swap& x, const postgres::control_
     const fs::path saved = x.staged.parent_path() / "config";
     if (auto kept = postgres::save_local_files(x.live, saved); !kept) return kept;
     if (auto put = postgres::restore_local_files(saved, x.staged); !put) return put;
-    if (auto gone = platform::remove_file_durably(x.staged / "recovery.signal"); !gone)
-        return gone;
+    if (auto gone = platform::remove_file_durably(x.staged / "recovery.signal"); !gone) return gone;
     // A host that boots may start them before it is certain that they are to serve.
     if (auto put = postgres::put_standby_signal(x.staged); !put) return put;
     if (auto brought = copy_history_files(x, stopped.timeline); !brought) return brought;

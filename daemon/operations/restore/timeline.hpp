@@ -51,7 +51,8 @@ struct recovery_end {
 };
 // Examines a server that has just left recovery. `backup`: the control data that it started from.
 // `adopted`: timelines that the cluster knows to be restored ones. Errors: io, corrupt, timed_out.
-[[nodiscard]] task<result<recovery_end>> examine_recovery(async::disk_worker& disk, staging_server s,
+[[nodiscard]] task<result<recovery_end>> examine_recovery(async::disk_worker& disk,
+                                                          staging_server s,
                                                           postgres::control_data backup,
                                                           std::vector<timeline_id> adopted);
 

@@ -27,6 +27,7 @@ repld_unit(daemon
   new_home_test.cpp
   needed_pause_test.cpp
   node_checks_test.cpp
+  operation_runner_test.cpp
   other_slots_test.cpp
   patroni_answers_test.cpp
   planned_moment_test.cpp
@@ -35,6 +36,7 @@ repld_unit(daemon
   refused_login_test.cpp
   request_rights_test.cpp
   restore_in_place_test.cpp
+  restore_steps_test.cpp
   restore_test.cpp
   restore_timeline_test.cpp
   secrets_test.cpp

@@ -96,7 +96,7 @@ TEST_CASE("R34 a restore under way needs its pause, and one that cannot be read 
     note.target.time_us = 1;
     note.at = operation::phase::replacing;
     note.work = 7;
-    REQUIRE(write_restore_note(file, note));
+    std::ofstream(file) << encode(note);
     CHECK(host.needs(7));
     CHECK_FALSE(host.needs(8));
     host.damage("restored.json");

@@ -1,11 +1,10 @@
 // Restored data and a server's own change places, on real folders and without a server.
-#include <sys/stat.h>
-
 #include <cerrno>
 #include <system_error>
 
+#include "../process/run_task.hpp"
 #include "catch.hpp"
-#include "operations/restore/journal.hpp"
+#include "operations/restore/stager.hpp"
 #include "operations/restore/staging_dir.hpp"
 #include "operations/restore/staging_server.hpp"
 #include "platform/os_error.hpp"
@@ -14,13 +13,23 @@
 #include "restored_pair.hpp"
 
 using namespace repld;
-using postgres::folder_exchange;
-using postgres::set_aside;
 
 namespace {
 
 namespace fs = std::filesystem;
 using namespace repld::testing;
+
+using disk_job = std::function<result<void>()>;
+constexpr duration limit = std::chrono::seconds(10);
+
+task<result<void>> run_at_once(disk_job job, duration) {
+    co_return job();
+}
+
+journal_file<restore_journal> journal_in(const fs::path& directory,
+                                         journal_file<restore_journal>::disk_queue disk) {
+    return {directory / "restored.json", decode_restore_journal, std::move(disk)};
+}
 
 }  // namespace
 
@@ -34,8 +43,7 @@ TEST_CASE("restore: data change places and back, wherever they and their WAL are
     REQUIRE(adopt_configuration(x, pair.stopped));
     // Should the host boot now, nobody writes into them.
     CHECK(fs::exists(x.staged / "standby.signal"));
-    CHECK(
-        fs::exists(x.staged / "pg_wal/archive_status" / (first_segment + std::string(".ready"))));
+    CHECK(fs::exists(x.staged / "pg_wal/archive_status" / (first_segment + std::string(".ready"))));
     CHECK(is_staged(x));
     CHECK_FALSE(swap_has_begun(x));
     for (int times = 0; times < 2; ++times) {
@@ -84,7 +92,7 @@ TEST_CASE("restore: the old data come back from the middle of an exchange") {
         fs::rename(hidden, x.linked.back().staged / "PG_15_202209061");
     }
     SECTION("the old data are aside, and their WAL is not") {
-        REQUIRE(set_aside({x.live, x.old, x.staged}));
+        REQUIRE(set_old_aside(x));
     }
     SECTION("a disk is not mounted after a reboot") {
         const bool with_wal = GENERATE(false, true);
@@ -103,35 +111,6 @@ TEST_CASE("restore: the old data come back from the middle of an exchange") {
     CHECK(pair.has_new(x.live));
 }
 
-TEST_CASE("restore: half of the files of a mount point were moved") {
-    const restored_pair pair(true, false);
-    const folder_exchange f{pair.x.live, pair.x.old, pair.x.staged};
-    SECTION("out of it") {
-        fs::create_directory(f.old);
-        fs::rename(f.own / "global", f.old / "global");
-    }
-    SECTION("into it") {
-        REQUIRE(set_aside(f));
-        fs::rename(f.staged / "base", f.own / "base");
-    }
-    SECTION("out of it again") {
-        REQUIRE(set_aside(f));
-        REQUIRE(bring(f));
-        fs::rename(f.own / "global", f.staged / "global");
-        CHECK(is_staged(pair.x));
-    }
-    SECTION("back into it") {
-        REQUIRE(set_aside(f));
-        fs::rename(f.staged / "base", f.own / "base");
-        REQUIRE(take_out(f));
-        fs::rename(f.old / "base", f.own / "base");
-    }
-    REQUIRE(roll_back(pair.x));
-    CHECK(pair.has_old(f.own));
-    CHECK(pair.has_new(f.staged));
-    CHECK_FALSE(fs::exists(f.old));
-}
-
 TEST_CASE("restore: each linked folder has its place, and a tablespace its counterpart") {
     const restored_pair pair(false, true);
     const datadir_swap& x = pair.x;
@@ -143,7 +122,7 @@ TEST_CASE("restore: each linked folder has its place, and a tablespace its count
     CHECK(planned->old_data == x.old);
     REQUIRE(planned->linked.size() == 2);
     CHECK(planned->linked.front().old.filename() == "wal.repld-old-1");
-    CHECK(planned->linked.back().part == "PG_15_202209061");
+    CHECK(planned->linked.back().new_parts == std::vector<fs::path>{"PG_15_202209061"});
     CHECK(planned->linked.back().old.filename() == "repld-old-1.DS_Store");
 
     CHECK(place_tablespaces(x.live, {{"16384", "a/b"}})->empty());
@@ -289,7 +268,7 @@ TEST_CASE("restore: a tool finds the disk of each tablespace under its name") {
 TEST_CASE("restore: half a removal can go on") {
     const testing::temporary_directory root;
     const staging_dir place{root.path() / "restored"};
-    REQUIRE(create_staging_dir(place));
+    REQUIRE(create_staging_dirs(place, {}));
     lay_down(place.data() / "base/1", "");
     linked_dir wal;
     wal.staged = root.path() / "wal";
@@ -303,64 +282,47 @@ TEST_CASE("restore: half a removal can go on") {
     CHECK(staged_directories(place, {}).size() == 3);
 }
 
-TEST_CASE("restore: a note that comes late does not count") {
+TEST_CASE("restore: a journal is overwritten if it differs, and only then") {
     const testing::temporary_directory root;
-    const fs::path file = root.path() / "restored.json";
-    restore_journal note;
-    note.target.time_us = 1;
-    note.at = operation::phase::serving;
-    REQUIRE(write_restore_note(file, note));
-    note.at = operation::phase::replacing;
-    REQUIRE(keep_restore_note(file, note));
-    const auto seen = read_restore_note(file);
-    REQUIRE(seen);
-    REQUIRE(seen->has_value());
-    CHECK((*seen)->at == operation::phase::replacing);
-    // A full disk keeps nobody from going back: it is not written again.
-    const auto inode = [&file] {
-        struct stat info {};
-        REQUIRE(::stat(file.c_str(), &info) == 0);
-        return info.st_ino;
-    };
+    const auto file = journal_in(root.path(), run_at_once);
+    restore_journal journal;
+    journal.target.time_us = 1;
+    journal.at = operation::phase::serving;
+    REQUIRE(run_task(file.write(journal, limit)));
+    journal.at = operation::phase::replacing;
+    REQUIRE(run_task(file.write(journal, limit)));
+    CHECK(*run_task(file.read(limit)) == journal);
+    // Or a full disk would block the undo.
     const fs::path held = root.path() / "held";
-    fs::create_hard_link(file, held);
-    const auto before = inode();
-    REQUIRE(keep_restore_note(file, note));
-    CHECK(inode() == before);
+    fs::create_hard_link(file.path(), held);
+    REQUIRE(run_task(file.write(journal, limit)));
+    CHECK(fs::equivalent(file.path(), held));
 }
 
-TEST_CASE("restore: data that are given up make room for their own note") {
+TEST_CASE("restore: data that is given up makes room for its own journal") {
     const restored_pair pair(false, false);
     const staging_dir place{pair.x.staged.parent_path()};
-    const fs::path file = pair.root.path() / "restored.json";
-    restore_journal note;
-    note.target.time_us = 1;
-    note.at = operation::phase::serving;
-    REQUIRE(write_restore_note(file, note));
-    note.at = operation::phase::preparing;
-    int trouble = ENOSPC;
-    const note_writer full = [&](const fs::path& to, const restore_journal& what) -> result<void> {
+    restore_journal journal;
+    journal.target.time_us = 1;
+    journal.place = place.root;
+    int failure = ENOSPC;
+    const auto file = journal_in(pair.root.path(), [&](disk_job job, duration) {
         if (fs::exists(place.data() / "base"))
-            return platform::os_error("could not write file", trouble);
-        return write_restore_note(to, what);
-    };
+            job = [&] { return platform::os_error("could not write file", failure); };
+        return run_at_once(std::move(job), limit);
+    });
+    async::disk_worker disk;
     SECTION("on a full disk") {
-        REQUIRE(keep_last_note(file, note, place, full));
-        CHECK((*read_restore_note(file))->at == operation::phase::preparing);
+        REQUIRE(run_task(write_making_room(file, journal, disk)));
+        CHECK(*run_task(file.read(limit)) == journal);
         CHECK_FALSE(fs::exists(place.data() / "pg_wal"));
-        // Had the host died before the note was written: the old data serve, and the rest goes.
+        // Had the host died before the write, this would still lead to an undo.
         CHECK(is_staged(pair.x));
-        CHECK(end_of(operation::phase::serving, is_staged(pair.x)) == restore_end::back);
         CHECK(pair.has_old(pair.x.live));
     }
     SECTION("for no other reason") {
-        trouble = EACCES;
-        CHECK_FALSE(keep_last_note(file, note, place, full));
-        CHECK(pair.has_new(place.data()));
-    }
-    SECTION("where the note says so already nothing has to go") {
-        REQUIRE(write_restore_note(file, note));
-        CHECK(keep_last_note(file, note, place, full));
+        failure = EACCES;
+        CHECK_FALSE(run_task(write_making_room(file, journal, disk)));
         CHECK(pair.has_new(place.data()));
     }
 }

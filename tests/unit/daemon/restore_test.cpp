@@ -1,8 +1,8 @@
 #include "catch.hpp"
 #include "operations/restore/backups.hpp"
 #include "operations/restore/journal.hpp"
-#include "operations/restore/standbys.hpp"
 #include "operations/restore/staging_server.hpp"
+#include "operations/restore/standbys.hpp"
 
 using namespace repld;
 
@@ -235,15 +235,15 @@ TEST_CASE("restore: why the recovery ended") {
         "FATAL:  recovery ended before configured recovery target was reached\n");
     CHECK(early.is == recovery_failure::reason::target_not_reached);
     CHECK(early.text.find("2026-12-20 23:00:00+00") != std::string::npos);
-    CHECK(
-        explain_recovery_failure("FATAL:  requested recovery stop point is before consistent recovery point")
-            .is == recovery_failure::reason::target_before_backup);
+    CHECK(explain_recovery_failure(
+              "FATAL:  requested recovery stop point is before consistent recovery point")
+              .is == recovery_failure::reason::target_before_backup);
     CHECK(explain_recovery_failure("FATAL:  no room\n").text == "It says: no room.");
     restore_target point;
     point.is = restore_target::kind::name;
     point.name = "release 7";
-    CHECK(explain_recovery_failure("FATAL:  recovery ended before configured recovery target was reached\n",
-                         point)
+    CHECK(explain_recovery_failure(
+              "FATAL:  recovery ended before configured recovery target was reached\n", point)
               .text == "The archive has no restore point \"release 7\" after this backup.");
 }
 
@@ -268,8 +268,8 @@ TEST_CASE("restore: a target and a note come back as they were written") {
     note.reached_timeline = 1;
     note.last_commit = "then";
     CHECK(*decode_restore_journal(encode(note)) == note);
-    note.linked = {{"", "pg_wal", "../wal", "/wal", "", "/wal.old", "/wal.new"},
-                   {"slow", "pg_tblspc/1", "/s", "/s", "PG_15", "/s/old", "/s/new"}};
+    note.linked = {{"pg_wal", "../wal", "/wal", "/wal.old", "/wal.new"},
+                   {"pg_tblspc/1", "/s", "/s", "/s/old", "/s/new", {"PG_15"}, {"PG_15"}, "slow"}};
     CHECK(*decode_restore_journal(encode(note)) == note);
     CHECK(decode_restore_journal("{}").error().code == errc::corrupt);
     CHECK(describe(note.target) == "right before 1970-01-01 00:00:05.25+00");
@@ -277,28 +277,16 @@ TEST_CASE("restore: a target and a note come back as they were written") {
     CHECK(decode_target({{"name", std::string(64, 'a')}}).error().code == errc::usage);
 }
 
-TEST_CASE("restore: where an interrupted one ends") {
-    using step = restore_journal::step;
-    for (const bool beside : {false, true}) {
-        CHECK(end_of(operation::phase::preparing, beside) == restore_end::nothing);
-        CHECK(end_of(operation::phase::replacing, beside) == restore_end::back);
-        CHECK(end_of(operation::phase::finishing, beside) == restore_end::follow);
-    }
-    CHECK(end_of(operation::phase::serving, false) == restore_end::forward);
-    // The note was written, and the old data had been put back.
-    CHECK(end_of(operation::phase::serving, true) == restore_end::back);
-}
-
 TEST_CASE("restore: only the node that still leads finishes an interrupted one") {
-    using step = restore_journal::step;
-    for (const step at : {operation::phase::replacing, operation::phase::serving}) {
+    for (const operation::phase at : {operation::phase::replacing, operation::phase::serving}) {
         CHECK(right_to_finish({at, true, true, false}) == finish_right::granted);
         // Its disk says that the cluster is paused for it, and the others were resumed by force.
         CHECK(right_to_finish({at, true, false, true}) == finish_right::another_leads);
         CHECK(right_to_finish({at, true, false, false}) == finish_right::nobody_leads);
         CHECK(right_to_finish({at, false, false, true}) == finish_right::another_leads);
     }
-    CHECK(right_to_finish({operation::phase::finishing, false, false, true}) == finish_right::granted);
+    CHECK(right_to_finish({operation::phase::finishing, false, false, true}) ==
+          finish_right::granted);
 }
 
 TEST_CASE("restore: an interrupted one changes nothing after an election") {
@@ -356,8 +344,8 @@ TEST_CASE("restore: a pause of the owner is not taken for its own") {
 }
 
 TEST_CASE("restore: nobody removes data that are needed") {
-    using step = restore_journal::step;
-    for (const step at : {operation::phase::preparing, operation::phase::replacing, operation::phase::serving, operation::phase::finishing}) {
+    for (const operation::phase at : {operation::phase::preparing, operation::phase::replacing,
+                                      operation::phase::serving, operation::phase::finishing}) {
         CHECK_FALSE(check_may_remove(at, true, false));
         CHECK(check_may_remove(at, false, true));
         const bool settled = at == operation::phase::preparing || at == operation::phase::finishing;

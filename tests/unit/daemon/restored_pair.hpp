@@ -44,8 +44,8 @@ struct restored_pair {
             const std::filesystem::path wal = root.path() / "disk/wal";
             std::filesystem::create_directories(wal);
             std::filesystem::create_symlink("../disk/wal", x.live / "pg_wal");
-            x.linked.push_back({"", "pg_wal", "../disk/wal", wal, "", aside(wal, mount_point),
-                                growing(wal, mount_point)});
+            x.linked.push_back(
+                {"pg_wal", "../disk/wal", wal, aside(wal, mount_point), growing(wal, mount_point)});
             add_tablespace();
         }
         lay_down(x.live / "pg_wal" / old_segment, "old");
@@ -69,8 +69,14 @@ struct restored_pair {
         std::filesystem::create_symlink(slow, x.live / "pg_tblspc/16384");
         std::filesystem::create_symlink(slow / "repld-restore.DS_Store",
                                         x.staged / "pg_tblspc/16384");
-        x.linked.push_back({"slow", "pg_tblspc/16384", slow, slow, "PG_15_202209061",
-                            aside(slow, true), growing(slow, true)});
+        x.linked.push_back({"pg_tblspc/16384",
+                            slow,
+                            slow,
+                            aside(slow, true),
+                            growing(slow, true),
+                            {"PG_15_202209061"},
+                            {"PG_15_202209061"},
+                            "slow"});
     }
 
     static std::filesystem::path aside(const std::filesystem::path& folder, bool stays) {
