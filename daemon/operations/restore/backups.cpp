@@ -401,7 +401,7 @@ bool names_archive(std::string_view command, const config::backup_section& tool)
         case backup_tool::barman: return has_name(command, tool.name);
         case backup_tool::command: break;
     }
-    // The folders of the words with "%f": "cp /mnt/archive/%f %p".
+    // The directories of the words with "%f": "cp /mnt/archive/%f %p".
     std::istringstream words(tool.wal);
     for (std::string word; words >> word;) {
         const auto begin = word.find('/');

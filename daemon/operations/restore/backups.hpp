@@ -17,7 +17,7 @@ namespace repld {
 
 struct backup {
     std::string label{};
-    std::int64_t ended_us = 0;  // since 1970; rounded up where the tool tells whole seconds
+    std::int64_t ended_us = 0;  // since 1970; rounded up where the tool reports whole seconds
     std::int64_t seconds = 0;   // that it took; 0: not known
     std::uint64_t bytes = 0;    // of the data directory; 0: not known
     wal_position stop{};        // where it ended; invalid: not known
@@ -40,7 +40,7 @@ struct wanted_data {
                                                         const wanted_data& wanted);
 
 // The backups from which the target may be reached, the best first. There are several if only an
-// attempt can show the right one. `label`: a person's choice; empty: none. `history`: for the
+// attempt can show the right one. `label`: an operator's choice; empty: none. `history`: for the
 // timeline to follow, see clone_restore.hpp; empty: not known. Errors: refused, usage (no such
 // label).
 [[nodiscard]] result<std::vector<backup>> choose_backups(const std::vector<backup>& known,
@@ -63,7 +63,7 @@ struct wal_moment {
 
 [[nodiscard]] std::string list_line(const config::backup_section& tool);
 
-// `folder` is there and empty; tablespaces go into `spaces`, each in a folder of its own.
+// `directory` is there and empty; tablespaces go into `spaces`, each in a directory of its own.
 // `timeline`: the one that recovery will follow; 0: not known.
 [[nodiscard]] std::string restore_line(const config::backup_section& tool, const backup& chosen,
                                        const std::filesystem::path& folder,
@@ -71,11 +71,11 @@ struct wal_moment {
 // False: a restore would put tablespaces where the backup has them, over those of the server.
 [[nodiscard]] bool places_tablespaces(const config::backup_section& tool);
 
-// restore_command of the server; empty: the tool has written it into the folder.
+// restore_command of the server; empty: the tool has written it into the directory.
 [[nodiscard]] std::string wal_line(const config::backup_section& tool);
 
 // True if a command of PostgreSQL's (archive_command, restore_command, archive_cleanup_command)
-// names the archive that the tool takes WAL from: its stanza, its server, or the same folder.
+// names the archive that the tool takes WAL from: its stanza, its server, or the same directory.
 [[nodiscard]] bool names_archive(std::string_view command, const config::backup_section& tool);
 
 }  // namespace repld

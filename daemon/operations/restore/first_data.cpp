@@ -26,7 +26,7 @@ fs::path kept_configuration(const fs::path& root) {
     return root / "backup-config";
 }
 
-// The path of a tablespace in the folder that the backup tool got for them; empty: it lies
+// The path of a tablespace in the directory that the backup tool got for them; empty: it lies
 // elsewhere. The tool may have followed symbolic links on the way there, or have ended the path
 // with a slash.
 result<fs::path> part_of_tablespaces(const staging_dir& place, const fs::path& link) {
@@ -40,7 +40,7 @@ result<fs::path> part_of_tablespaces(const staging_dir& place, const fs::path& l
     return platform::is_inside(grown, home) ? grown.lexically_relative(home) : fs::path();
 }
 
-// The files of the restore are removed when the data serve, except those that move away before.
+// The files of the restore are removed when the data serves, except those that move away before.
 result<void> check_first_tablespaces(const fs::path& restored) {
     const staging_dir place{restored.parent_path()};
     const auto links = tablespace_links(restored);

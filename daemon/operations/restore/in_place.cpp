@@ -468,19 +468,19 @@ task<result<std::optional<std::string>>> in_place_restore::finish(restore_contex
     if (!found) co_return found.error();
     if (!found->has_value() || (*found)->at == phase::preparing)
         co_return std::optional<std::string>();
+    const auto lock = context.operations.acquire(operation::kind::restore, (*found)->at);
+    if (!lock) co_return lock.error();
     in_place_restore restore(context, std::move(progress));
     restore.journal_ = **found;
-    const auto outcome = co_await restore.continue_interrupted();
-    if (!outcome) co_return outcome.error();
-    co_return std::optional(*outcome);
+    const auto outcome = co_await restore.continue_interrupted(**lock);
+    if (outcome) co_return std::optional(*outcome);
+    (*lock)->failure = outcome.error();  // for an abort that is waiting
+    co_return outcome.error();
 }
 
-task<result<std::string>> in_place_restore::continue_interrupted() {
+task<result<std::string>> in_place_restore::continue_interrupted(active_operation& status) {
     const phase recorded = journal_.at;
     const std::string target = describe(journal_.target);
-    const auto lock = context_.operations.acquire(operation::kind::restore, recorded);
-    if (!lock) co_return lock.error();
-    active_operation& status = **lock;
     status.title = fmt::format("restore to {}", target);
     status.by = journal_.by;
     progress_.at("finish", "brings an interrupted restore to its end");

@@ -50,7 +50,7 @@ private:
     task<result<void>> restart_old();
     task<result<void>> release_staged();
 
-    task<result<std::string>> continue_interrupted();
+    task<result<std::string>> continue_interrupted(active_operation& status);
     task<result<std::string>> abandon(bool overtaken);
     task<result<void>> give_up();
     task<void> take_wal_back();

@@ -4,7 +4,7 @@
 
 #include <system_error>
 
-#include "api/security.hpp"
+#include "api/secrets.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/restore/first_data.hpp"
 #include "postgres/client/connection.hpp"

@@ -31,7 +31,7 @@ constexpr duration staging_disk_limit = std::chrono::seconds(10);
 constexpr duration staging_query_limit = std::chrono::seconds(5);
 constexpr std::streamoff log_tail_bytes = 64 * 1024;
 constexpr std::streamoff kept_log_bytes = 500 * 1000;
-// Only the owner of the socket's folder gets there, and that one could read the files as well.
+// Only the owner of the socket's directory gets there, and that one could read the files as well.
 constexpr std::string_view staging_access = "local all all trust\n";
 constexpr int first_without_stats_directory = 15;
 constexpr std::uint64_t staging_wal_kept = std::uint64_t{1} << 30U;

@@ -1,6 +1,6 @@
-// A server of restored data beside the cluster's: reached by a socket alone, read-only unless a
-// session says otherwise, and without a way to the cluster or into its archive. It lives on when
-// the daemon ends.
+// The server on the staged data: reachable only by a socket, read-only unless a
+// session says otherwise, and without a way to the cluster or into its archive. It outlives the
+// daemon.
 #pragma once
 
 #include <sys/types.h>
@@ -50,11 +50,11 @@ struct staging_server {
 // Blocks on the disk. Errors: io, corrupt, refused (a tablespace lies outside of the place).
 [[nodiscard]] result<void> prepare_first_start(const staging_server& s);
 [[nodiscard]] task<result<void>> start_staging_server(async::disk_worker& disk, staging_server s);
-// Makes a server that has reached its target keep all WAL. If its data come to serve the cluster,
-// the archive needs everything that people wrote there.
+// Makes a server that has reached its target keep all WAL. If its data comes to serve the cluster,
+// the archive needs everything that operators wrote there.
 [[nodiscard]] task<result<void>> keep_all_wal(async::disk_worker& disk, staging_server s);
-// Prepares data that have reached their target before. They may have the cluster's configuration by
-// now. Blocks on the disk. Precondition: no server runs on them. Errors: io, corrupt.
+// Prepares data that has reached their target before. It may have the cluster's configuration by
+// now. Blocks on the disk. Precondition: no server runs on it. Errors: io, corrupt.
 [[nodiscard]] result<void> prepare_restart(const staging_server& s);
 // Stops the server. Nothing runs there afterwards. `mode`: of pg_ctl.
 [[nodiscard]] task<result<void>> stop_staging_server(async::disk_worker& disk, staging_server s,

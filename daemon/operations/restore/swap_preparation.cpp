@@ -92,7 +92,7 @@ bool lies_in(const fs::path& directory, const fs::path& own) {
     return platform::is_inside(directory, fs::weakly_canonical(own, failed));
 }
 
-// Files beside the restored data are removed at the end, so no link may lead to them.
+// Files beside the restored data is removed at the end, so no link may lead to them.
 result<void> check_complete(const fs::path& restored) {
     std::error_code failed;
     const fs::path data = fs::weakly_canonical(restored, failed);
