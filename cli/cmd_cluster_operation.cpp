@@ -1,5 +1,7 @@
 // `replctl cluster status` and `replctl cluster abort`: shows the operation under way, and undoes
 // it.
+#include <spdlog/fmt/fmt.h>
+
 #include <memory>
 
 #include "api/operations.hpp"
@@ -21,33 +23,36 @@ json operations_of(const json& status) {
 }
 
 void show_status(const session& s, const json& status, bool operation_only) {
-    const json& operation = member(status, "operation");
-    const json& pause = member(status, "pause");
     if (s.out.format == output_format::as_json) {
         s.out.print(pretty(operation_only ? operations_of(status) : status));
         return;
     }
+    auto summary = decode_printable<api::cluster_summary>(status);
+    const auto on_host = decode_printable<api::host_operation>(member(status, "operation"));
+    if (!on_host.title.empty()) summary.operation.reset();
     table rows(s.out.format == output_format::as_csv ? std::vector<std::string>{"what", "state"}
                                                      : std::vector<std::string>{"What", "State"});
     if (!operation_only) {
-        rows.add({"Cluster", text_of(status, "cluster")});
-        rows.add({"Leader", text_of(status, "leader")});
-        rows.add({"Paused", pause.is_object() ? "by " + text_of(pause, "by") : std::string("no")});
+        rows.add({"Cluster", summary.cluster.value_or("")});
+        rows.add({"Leader", summary.leader.value_or("")});
+        rows.add({"Paused", summary.pause ? "by " + summary.pause->by : std::string("no")});
     }
-    const std::vector<std::string> operations =
-        operation_texts(decode_printable<api::cluster_summary>(status));
+    std::vector<std::string> operations = operation_texts(summary);
+    if (!on_host.title.empty())
+        operations.push_back(fmt::format("{} on {}, {}: {}", on_host.title, on_host.node,
+                                         on_host.phase,
+                                         on_host.step.empty() ? on_host.progress : on_host.step));
     for (const std::string& one : operations) rows.add({"Operation", one});
     if (operations.empty()) rows.add({"Operation", std::string("none")});
     s.out.print(rows);
     if (operations.empty() || s.out.format != output_format::as_table) return;
-    if (const auto abortable = bool_of(operation, "abortable"))
-        s.out.remark(*abortable ? "\"replctl cluster abort\" undoes it."
-                                : "It can no longer be undone with \"replctl cluster abort\".");
-    else if (!operation.is_object() || text_of(operation, "phase") == "planned")
+    if (!on_host.title.empty())
+        s.out.remark(on_host.abortable ? "\"replctl cluster abort\" undoes it."
+                                       : "\"replctl cluster abort\" can no longer undo it.");
+    else if (!summary.operation || summary.operation->phase == "planned")
         s.out.remark(
             "The primary's daemon begins it then, if all checks allow it. \"replctl cluster "
-            "abort\" "
-            "cancels it.");
+            "abort\" cancels it.");
     else
         s.out.remark(
             "The daemons carry it out, watched or not. \"replctl cluster abort\" undoes it "
@@ -55,10 +60,9 @@ void show_status(const session& s, const json& status, bool operation_only) {
 }
 
 exit_code run_status(session& s, bool operation_only) {
-    const request question{"cluster status", effect::reads};
-    auto [code, answer] = ask(s, question, {reading_limit});
-    if (answer) show_status(s, answer->result, operation_only);
-    return code;
+    const auto shown = ask(s, api::cluster_status_request{}, effect::reads, {reading_limit});
+    if (shown.answer) show_status(s, shown.result, operation_only);
+    return shown.code;
 }
 
 exit_code run_abort(session& s, bool dry_run) {

@@ -6,7 +6,6 @@
 #include "operations/paused_server.hpp"
 #include "operations/switchover/asked_switchovers.hpp"
 #include "services/limits.hpp"
-#include "status/operations.hpp"
 
 namespace repld {
 
@@ -31,6 +30,18 @@ api::host_operation_response describe_own(const cluster_service& cluster,
                                 .by = running->by,
                                 .abortable = !running->why_no_abort(),
                                 .abort_requested = running->abort_requested}};
+}
+
+// A switchover comes first, then an operation on this host, then one on the leader's.
+task<api::cluster_status_response> handle_status(const abort_context& context) {
+    api::cluster_status_response response{context.summary()};
+    if (response.operation) co_return response;
+    response.on_host = describe_own(context.cluster, context.operations).operation;
+    if (response.on_host || !another_leads(context.cluster)) co_return response;
+    const api::host_operation_request request;
+    const auto reply = co_await context.peers.call(context.cluster.leader(), request);
+    if (reply) response.on_host = reply->operation;
+    co_return response;
 }
 
 abort_target what_to_abort(const abort_context& context) {
@@ -160,20 +171,10 @@ task<abort_reply> handle_abort(const abort_context& context, api::abort_request 
 }  // namespace
 
 void add_abort_commands(command_table& table, const abort_context& context) {
+    table.add<api::cluster_status_request>(handle_status, context);
     table.add<api::abort_request>(handle_abort, context);
     table.add<api::host_operation_request>(describe_own, std::cref(context.cluster),
                                            std::cref(context.operations));
-}
-
-task<std::optional<api::host_operation>> find_host_operation(const cluster_service& cluster,
-                                                             peer_service& peers,
-                                                             const operation_lock& operations) {
-    if (operations.current() != nullptr || !another_leads(cluster))
-        co_return describe_own(cluster, operations).operation;
-    const api::host_operation_request request;
-    const auto reply = co_await peers.call(cluster.leader(), request);
-    if (!reply) co_return std::nullopt;
-    co_return reply->operation;
 }
 
 }  // namespace repld

@@ -1,8 +1,7 @@
-// `cluster abort`, and the operations of the lock for `cluster status`.
+// `cluster status` and `cluster abort`, for a switchover and for the operations of the lock.
 #pragma once
 
 #include <functional>
-#include <optional>
 
 #include "api/operations.hpp"
 #include "commands/table.hpp"
@@ -20,13 +19,9 @@ struct abort_context {
     operation_lock& operations;
     asked_switchovers& requested;
     std::function<task<bool>()> cancel_upgrade_trial;  // false: there is none
+    std::function<api::cluster_summary()> summary;
 };
 
 void add_abort_commands(command_table& table, const abort_context& context);
-
-// The restore, upgrade or clone on this host, else the one on the leader's if that answers.
-task<std::optional<api::host_operation>> find_host_operation(const cluster_service& cluster,
-                                                             peer_service& peers,
-                                                             const operation_lock& operations);
 
 }  // namespace repld

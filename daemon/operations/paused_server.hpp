@@ -44,7 +44,6 @@ public:
     task<void> run();
     // Call this when the register has changed.
     void soon() { timer_.cancel(); }
-    void stop() { timer_.cancel(); }
 
 private:
     task<void> end_pause(nonce work);

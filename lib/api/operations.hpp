@@ -1,8 +1,8 @@
-// `cluster pause`, `cluster resume` and `cluster abort`.
+// `cluster pause`, `cluster resume`, `cluster status` and `cluster abort`.
 #pragma once
 
-#include "api/codec.hpp"
 #include "api/command.hpp"
+#include "api/status.hpp"
 
 namespace repld::api {
 
@@ -144,8 +144,25 @@ struct host_operation_request : no_fields {
     using response = host_operation_response;
 };
 
+struct cluster_status_response : cluster_summary {
+    // Written as "operation" instead of a switchover; decode that key as a host_operation if it has
+    // a title.
+    std::optional<host_operation> on_host{};
+
+    void fields(auto& field) {
+        cluster_summary::fields(field);
+        field("pause", pause);  // also if null
+        if (on_host) field("operation", on_host);
+    }
+};
+
+struct cluster_status_request : no_fields {
+    static constexpr command_spec command{.name = "cluster status", .needs = condition::none};
+    using response = cluster_status_response;
+};
+
 struct abort_response {
-    json operation{};  // the switchover, as in `cluster status`, or null
+    std::optional<switchover_report> operation{};
     bool aborted = false;
     bool dry_run = false;
     std::string text;
