@@ -220,7 +220,7 @@ result<datadir_swap> plan_swap(const fs::path& own, const fs::path& restored) {
     auto x = plan_swap(own);
     if (!x) return x;
     if (auto complete = check_complete(restored); !complete) return complete.error();
-    x->restored = restored;
+    x->staged = restored;
     return x;
 }
 
