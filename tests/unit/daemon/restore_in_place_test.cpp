@@ -20,7 +20,7 @@ namespace fs = std::filesystem;
 using namespace repld::testing;
 
 using disk_job = std::function<result<void>()>;
-constexpr duration limit = std::chrono::seconds(10);
+constexpr duration disk_job_limit = std::chrono::seconds(10);
 
 task<result<void>> run_at_once(disk_job job, duration) {
     co_return job();
@@ -288,14 +288,14 @@ TEST_CASE("restore: a journal is overwritten if it differs, and only then") {
     restore_journal journal;
     journal.target.time_us = 1;
     journal.at = operation::phase::serving;
-    REQUIRE(run_task(file.write(journal, limit)));
+    REQUIRE(run_task(file.write(journal, disk_job_limit)));
     journal.at = operation::phase::replacing;
-    REQUIRE(run_task(file.write(journal, limit)));
-    CHECK(*run_task(file.read(limit)) == journal);
+    REQUIRE(run_task(file.write(journal, disk_job_limit)));
+    CHECK(*run_task(file.read(disk_job_limit)) == journal);
     // Or a full disk would block the undo.
     const fs::path held = root.path() / "held";
     fs::create_hard_link(file.path(), held);
-    REQUIRE(run_task(file.write(journal, limit)));
+    REQUIRE(run_task(file.write(journal, disk_job_limit)));
     CHECK(fs::equivalent(file.path(), held));
 }
 
@@ -309,12 +309,12 @@ TEST_CASE("restore: data that is given up makes room for its own journal") {
     const auto file = journal_in(pair.root.path(), [&](disk_job job, duration) {
         if (fs::exists(place.data() / "base"))
             job = [&] { return platform::os_error("could not write file", failure); };
-        return run_at_once(std::move(job), limit);
+        return run_at_once(std::move(job), disk_job_limit);
     });
     async::disk_worker disk;
     SECTION("on a full disk") {
         REQUIRE(run_task(write_making_room(file, journal, disk)));
-        CHECK(*run_task(file.read(limit)) == journal);
+        CHECK(*run_task(file.read(disk_job_limit)) == journal);
         CHECK_FALSE(fs::exists(place.data() / "pg_wal"));
         // Had the host died before the write, this would still lead to an undo.
         CHECK(is_staged(pair.x));
