@@ -10,7 +10,6 @@ namespace repld {
 #define COMMAND(name, function, ...) command_handler function;
 #include "commands/rows.inc"
 #undef COMMAND
-std::optional<error> settle_pause(const node_parts& here, json& args);
 
 namespace untyped {
 

@@ -2,7 +2,6 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "operations/restore/restore_in_place.hpp"
 #include "protocol/message_codec.hpp"
 
 namespace repld {
@@ -46,7 +45,6 @@ task<result<void>> node_daemon::start() {
     if (node_.server) node_.server->start();
     if (node_.archive) node_.archive->start();
     node_.start_loops();
-    node_.services.host.spawn(finish_restore_at_start(node_));
     co_return result<void>{};
 }
 

@@ -2,7 +2,6 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "commands/legacy_calls.hpp"
 #include "control/control.hpp"
 #include "doctor/doctor.hpp"
 #include "events/event_commands.hpp"
@@ -12,10 +11,11 @@
 #include "membership/leave.hpp"
 #include "membership/members.hpp"
 #include "membership/settings.hpp"
+#include "operations/abort.hpp"
 #include "operations/join/admission.hpp"
 #include "operations/join/join.hpp"
-#include "operations/paused_server.hpp"
-#include "operations/restore/restore_host.hpp"
+#include "operations/pause.hpp"
+#include "operations/restore/commands.hpp"
 #include "operations/switchover/planned.hpp"
 #include "operations/switchover/switchover.hpp"
 #include "operations/upgrade/upgrade_command.hpp"
@@ -34,7 +34,6 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
                                               platform::boot_now());
                }),
       rooms(duration::zero(), shared_threads()),
-      restores(std::make_unique<restore_host>(*this, shared_threads())),
       http(
           loop.get_executor(),
           [this](const net::http_request& request) {
@@ -61,7 +60,7 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
       upgrade(upgrading),
       after_upgrade(upgrading),
       trial(services),
-      late_pauses(*this, [this](nonce work) { return needs_pause(work); }) {
+      late_pauses(services, [this](nonce work) { return needs_pause(work); }) {
     health.add_source([this] { return host_troubles(); });
     login.on_change = [this] { files.soon(); };  // which logs it
     add_untyped_commands(commands, *this);
@@ -78,7 +77,7 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
         maintenance_context context{services.cluster, services.peers, *services.server,
                                     services.host, services.events};
         context.publish_stopping = [this](bool stopping) { statuses.announce_shutdown(stopping); };
-        context.confirm_pause = [this] { return may_start_own(*this); };
+        context.confirm_pause = [this] { return may_start_own(services); };
         maintenance.emplace(std::move(context), poolers, commands);
     }
     add_cluster_commands();
@@ -86,8 +85,10 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
 
 void node_parts::add_cluster_commands() {
     server_host* const tasks = server ? &*server : nullptr;
-    const auto pause = [this](pause_note why) { return pause_for_work(*this, std::move(why)); };
-    const auto acknowledge = [this]() -> task<void> { co_await acknowledge_everywhere(*this); };
+    const auto pause = [this](pause_note why) { return pause_for_work(services, std::move(why)); };
+    const auto acknowledge = [this]() -> task<void> {
+        co_await acknowledge_everywhere(services.cluster, services.peers);
+    };
     add_settings_command(commands, services.cluster);
     add_create_command(commands, creation);
     add_member_commands(commands, services);
@@ -95,6 +96,11 @@ void node_parts::add_cluster_commands() {
     add_join_commands(commands,
                       {services, proofs, secret_changes, peers, joining, rejoining.copies});
     add_admission_commands(commands, {services, proofs, slots});
+    add_pause_commands(commands, services, operations);
+    add_abort_commands(commands, {services.cluster, services.peers, services.events, operations,
+                                  asked, [this] { return trial.cancel_measurement(); },
+                                  [this] { return status.summary(); }});
+    add_restore_commands(commands, restores, creation);
     add_rejoin_commands(commands, rejoining);
     add_switchover_commands(commands, {services, asked, poolers, foreign_slots, tasks});
     add_promotion_commands(commands, {services, tasks, acknowledge});
@@ -128,6 +134,7 @@ void node_parts::start_loops() {
     run(inquiry.run());
     run(upgrade.recover());
     run(after_upgrade.run());
+    run(resume_restore_at_start(restores));
     run(late_pauses.run());
     run(trial.sweep());
 }
@@ -142,8 +149,7 @@ void node_parts::stop_loops() {
 // What cannot be read may need it.
 task<bool> node_parts::needs_pause(nonce work) {
     if (operations.needs_pause(work)) co_return true;
-    const auto note = co_await restores->note();
-    co_return !note || (note->has_value() && needs_its_pause(**note, work));
+    co_return co_await restore_needs_pause(restores.stager, work);
 }
 
 std::vector<host_trouble> node_parts::host_troubles() const {

@@ -12,12 +12,13 @@
 #include "maintenance/maintenance.hpp"
 #include "membership/create.hpp"
 #include "membership/peers.hpp"
+#include "operations/paused_server.hpp"
 #include "operations/rejoin/rejoin.hpp"
+#include "operations/restore/stager.hpp"
 #include "operations/switchover/asked_switchovers.hpp"
 #include "operations/upgrade/major_upgrade.hpp"
 #include "operations/upgrade/standby_upgrade.hpp"
 #include "operations/upgrade/upgrade_trial.hpp"
-#include "operations/work_pause_watch.hpp"
 #include "poolers/pooler_coordinator.hpp"
 #include "poolers/pooler_keeper.hpp"
 #include "probes/client_network.hpp"
@@ -35,8 +36,6 @@
 #include "status/status_reporter.hpp"
 
 namespace repld {
-
-class restore_host;
 
 class node_parts : public local_node {
 public:
@@ -74,7 +73,7 @@ public:
     pooler_keeper own_poolers{services};
     pooler_coordinator poolers{services};
     std::optional<host_maintenance> maintenance;  // none on a witness
-    const std::unique_ptr<restore_host> restores;
+    restore_context restores{services, operations};
     http_host http;
     status_exchange statuses;
     status_reporter status;

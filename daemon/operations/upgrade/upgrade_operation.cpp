@@ -378,7 +378,7 @@ task<result<void>> upgrade_operation::checkpoint() {
 
 task<result<void>> upgrade_operation::pause() {
     status_.progress = "pauses the cluster";
-    return pause_for_work(node_.here, {status_.by, journal_.title(), {}, journal_.pause},
+    return pause_for_work(node_, {status_.by, journal_.title(), {}, journal_.pause},
                           [this] { return !status_.abort_requested; });
 }
 
@@ -636,12 +636,12 @@ task<result<void>> upgrade_operation::start_server(std::uint64_t system_identifi
                          seen.system_identifier == system_identifier;
     if (!running) {
         // No deadline: it would need an operator even though the majority comes back.
-        auto done = co_await may_start_own(node_.here);
+        auto done = co_await may_start_own(node_);
         while (!done && !node_.host.stopped() && node_.cluster.state()->paused &&
                !another_node_leads()) {
             node_.events.log.warning(
                 fmt::format("PostgreSQL still waits for its start: {}", to_string(done.error())));
-            done = co_await may_start_own(node_.here);
+            done = co_await may_start_own(node_);
         }
         if (done) done = co_await instance.stop(postgres::stop_mode::immediate, kill_limit);
         starting_ = system_identifier;

@@ -2,6 +2,7 @@
 
 #include "api/failover.hpp"
 #include "api/join.hpp"
+#include "api/operations.hpp"
 #include "api/secrets.hpp"
 #include "api/settings.hpp"
 #include "api/status.hpp"
@@ -31,6 +32,7 @@ net::request_origin peer(node_id id, nonce identity) {
 const api::command_spec* find_command(const std::string& name) {
     for (const api::command_spec* spec : {
              &api::settings_request::command,
+             &api::pause_request::command,
              &api::leave_request::command,
              &api::switchover_request::command,
              &api::unsent_wal_request::command,
