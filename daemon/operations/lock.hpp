@@ -10,6 +10,7 @@
 
 #include "async/asio.hpp"
 #include "core/result.hpp"
+#include "core/time.hpp"
 #include "core/types.hpp"
 #include "operation/exclusion.hpp"
 

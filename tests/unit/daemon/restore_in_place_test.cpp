@@ -119,7 +119,7 @@ TEST_CASE("restore: each linked folder has its place, and a tablespace its count
     REQUIRE(placed->size() == 1);
     const auto planned = plan_swap(x.live, x.staged, *placed);
     REQUIRE(planned);
-    CHECK(planned->old_data == x.old);
+    CHECK(planned->old == x.old);
     REQUIRE(planned->linked.size() == 2);
     CHECK(planned->linked.front().old.filename() == "wal.repld-old-1");
     CHECK(planned->linked.back().new_parts == std::vector<fs::path>{"PG_15_202209061"});
