@@ -18,10 +18,9 @@ struct finding {
     std::string hint{};
 
     void fields(auto& field) {
-        field("check", check);
+        API_FIELDS(check, hint);
         field("verdict", is);
         field("finding", text);
-        field("hint", hint);
     }
 };
 
@@ -35,11 +34,7 @@ struct refusal {
     std::string detail{};
     std::string hint{};
 
-    void fields(auto& field) {
-        field("message", message);
-        field("detail", detail);
-        field("hint", hint);
-    }
+    void fields(auto& field) { API_FIELDS(message, detail, hint); }
 };
 
 }  // namespace repld::api

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "api/fields.hpp"
 #include "core/error.hpp"
 #include "core/time.hpp"
 

@@ -10,10 +10,7 @@ struct service_command {
     std::string action;
     std::string command;
 
-    void fields(auto& field) {
-        field("action", action);
-        field("command", command);
-    }
+    void fields(auto& field) { API_FIELDS(action, command); }
 };
 
 struct service_response {
@@ -25,13 +22,11 @@ struct service_response {
     std::string text{};
 
     void fields(auto& field) {
-        field.if_set("actions", actions);
+        API_FIELDS_IF_SET(actions);
         if (!actions.empty()) return;
-        field("node", node);
-        field("action", action);
-        field("dry_run", dry_run);
+        API_FIELDS(node, action, dry_run);
         if (dry_run) field("steps", steps);
-        field("text", text);
+        API_FIELDS(text);
     }
 };
 
@@ -47,13 +42,9 @@ struct service_request {
     bool dry_run = false;
 
     void fields(auto& field) {
-        field.if_set("list", list);
+        API_FIELDS_IF_SET(list);
         if (list) return;
-        field("action", action);
-        field("checkpoint", checkpoint);
-        field("failover", failover);
-        field("force", force);
-        field("dry_run", dry_run);
+        API_FIELDS(action, checkpoint, failover, force, dry_run);
     }
 };
 
@@ -69,15 +60,10 @@ struct replay_response {
     std::vector<std::string> steps{};
 
     void fields(auto& field) {
-        field("node", node);
-        field("dry_run", dry_run);
-        field("paused", paused);
-        field("delay_ms", delay_ms);
-        field("bytes_behind", bytes_behind);
+        API_FIELDS(node, dry_run, paused, delay_ms, bytes_behind, text);
+        API_FIELDS_IF_SET(steps);
         field("receive_lsn", receive);
         field("replay_lsn", replay);
-        field("text", text);
-        field.if_set("steps", steps);
     }
 };
 
@@ -90,7 +76,7 @@ struct replay_request {
 
     [[nodiscard]] bool changes() const { return action != "status"; }
     void fields(auto& field) {
-        field("action", action);
+        API_FIELDS(action);
         if (changes()) field("dry_run", dry_run);
     }
 };
@@ -102,9 +88,9 @@ struct start_check_response {
     std::optional<std::chrono::milliseconds> lease_left{};
 
     void fields(auto& field) {
+        API_FIELDS(reason);
         field.required("member", member);
         field.required("as_it_is", as_it_is);
-        field("reason", reason);
         field.if_set("lease_left_ms", lease_left);
     }
 };

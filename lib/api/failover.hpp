@@ -22,11 +22,7 @@ struct decision {
     std::string event{};
     std::string text{};
 
-    void fields(auto& field) {
-        field("age_seconds", age_seconds);
-        field("event", event);
-        field("text", text);
-    }
+    void fields(auto& field) { API_FIELDS(age_seconds, event, text); }
 };
 
 struct node_explanation {
@@ -43,17 +39,10 @@ struct node_explanation {
     std::optional<json> report{};
 
     void fields(auto& field) {
-        field("name", name);
-        field("id", id);
-        field("sentences", sentences);
-        field("decisions", decisions);
-        field("reachable", reachable);
+        API_FIELDS(name, id, sentences, decisions, reachable);
         if (!reachable) return;
-        field("leads", leads);
-        field("writable", writable);
-        field("term", term);
-        field("why_not_candidate", why_not_candidate);
-        field.if_set("report", report);
+        API_FIELDS(leads, writable, term, why_not_candidate);
+        API_FIELDS_IF_SET(report);
     }
 };
 
@@ -72,13 +61,7 @@ struct recommendation {
     std::uint64_t known_loss_bytes = 0;
 
     void fields(auto& field) {
-        field("action", action);
-        field("node", node);
-        field("command", command);
-        field("lost", lost);
-        field("stop_first", stop_first);
-        field("may_have_more", may_have_more);
-        field("known_loss_bytes", known_loss_bytes);
+        API_FIELDS(action, node, command, lost, stop_first, may_have_more, known_loss_bytes);
     }
 };
 
@@ -90,11 +73,8 @@ struct explain_response {
     std::vector<node_explanation> nodes{};
 
     void fields(auto& field) {
-        field("cluster", cluster);
-        field("source", source);
-        field("sentences", sentences);
+        API_FIELDS(cluster, source, sentences, nodes);
         field("recommendation", recommended);
-        field("nodes", nodes);
     }
 };
 
@@ -111,11 +91,8 @@ struct promotion_response {
     std::optional<std::vector<std::string>> lost{};  // only for `cluster force-quorum`
 
     void fields(auto& field) {
-        field("node", node);
-        field("dry_run", dry_run);
-        field("consequences", consequences);
-        field("text", text);
-        field.if_set("lost", lost);
+        API_FIELDS(node, dry_run, consequences, text);
+        API_FIELDS_IF_SET(lost);
     }
 };
 
@@ -129,10 +106,9 @@ struct promote_request {
     bool dry_run = false;
 
     void fields(auto& field) {
-        field.if_set("force", force);
-        field.if_set("accept_data_loss", accept_data_loss);
+        API_FIELDS(dry_run);
+        API_FIELDS_IF_SET(force, accept_data_loss);
         field.if_set("wait_seconds", wait);
-        field("dry_run", dry_run);
     }
 };
 
@@ -145,9 +121,8 @@ struct force_quorum_request {
     bool dry_run = false;
 
     void fields(auto& field) {
-        field("lost", lost);
+        API_FIELDS(lost, dry_run);
         field.if_set("wait_seconds", wait);
-        field("dry_run", dry_run);
     }
 };
 

@@ -17,13 +17,8 @@ struct join_response {
     bool already_done = false;
 
     void fields(auto& field) {
-        field("node", node);
-        field("cluster", cluster);
-        field.if_set("text", text);
-        field.if_set("upstream", upstream);
-        field.if_set("dry_run", dry_run);
-        field.if_set("steps", steps);
-        field.if_set("already_done", already_done);
+        API_FIELDS(node, cluster);
+        API_FIELDS_IF_SET(text, upstream, dry_run, steps, already_done);
     }
 };
 
@@ -41,15 +36,11 @@ struct join_options {
     bool dry_run = false;
 
     void fields(auto& field) {
-        field("address", address);
-        field.if_set("token", token);
-        field.if_set("token_error", token_error);
+        API_FIELDS(address);
+        API_FIELDS_IF_SET(token, token_error);
         copy.fields(field);
-        field.if_set("upstream", upstream);
-        field("replace", replace);
-        field.if_set("replace_member", replace_member);
-        field.if_set("if_needed", if_needed);
-        field("dry_run", dry_run);
+        API_FIELDS(replace, dry_run);
+        API_FIELDS_IF_SET(upstream, replace_member, if_needed);
     }
 };
 
@@ -69,10 +60,10 @@ struct history_entry {
     std::string by{};       // the ballot that began it, if the cluster state knows
 
     void fields(auto& field) {
-        field("timeline", timeline);
-        field.if_set("end", end);
+        API_FIELDS(timeline);
+        API_FIELDS_IF_SET(end);
         if (!end.empty()) field("restored", restored);
-        field.if_set("by", by);
+        API_FIELDS_IF_SET(by);
     }
 };
 
@@ -80,10 +71,7 @@ struct copy_obstacle {
     std::string text;
     std::string hint;
 
-    void fields(auto& field) {
-        field("text", text);
-        field("hint", hint);
-    }
+    void fields(auto& field) { API_FIELDS(text, hint); }
 };
 
 // What a host needs in order to join.
@@ -113,25 +101,17 @@ struct admission {
     std::optional<copy_obstacle> no_copy{};
 
     void fields(auto& field) {
+        API_FIELDS(history);
+        API_FIELDS_IF_SET(data_identifier, upstream, key_name, certificate, role, password, source,
+                          source_conninfo, copied_settings, no_copy);
         field.required("cluster", cluster);
         field.required("system_identifier", system_identifier);
-        field.if_set("data_identifier", data_identifier);
         field.required("leader", leader);
         field.required("leader_id", leader_id);
         field.required("leader_address", leader_address);
         field.required("conninfo", conninfo);
         field("member", is_member);
-        field("history", history);
-        field.if_set("upstream", upstream);
         field.required("key", key);
-        field.if_set("key_name", key_name);
-        field.if_set("certificate", certificate);
-        field.if_set("role", role);
-        field.if_set("password", password);
-        field.if_set("source", source);
-        field.if_set("source_conninfo", source_conninfo);
-        field.if_set("copied_settings", copied_settings);
-        field.if_set("no_copy", no_copy);
     }
 };
 
@@ -151,13 +131,9 @@ struct join_begin_request {
     bool dry_run = false;
 
     void fields(auto& field) {
+        API_FIELDS(from, replace_member, knows_upgrades, dry_run);
+        API_FIELDS_IF_SET(upstream, certificate);
         field.required("member", joiner);
-        field("from", from);
-        field.if_set("upstream", upstream);
-        field.if_set("certificate", certificate);
-        field("replace_member", replace_member);
-        field("knows_upgrades", knows_upgrades);
-        field("dry_run", dry_run);
     }
 };
 
@@ -171,8 +147,8 @@ struct join_finish_request {
     std::optional<bool> replace_member{};
 
     void fields(auto& field) {
+        API_FIELDS_IF_SET(replace_member);
         field.required("member", joiner);
-        field.if_set("replace_member", replace_member);
     }
 };
 

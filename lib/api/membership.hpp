@@ -18,13 +18,11 @@ struct create_response {
     std::string text{};
 
     void fields(auto& field) {
-        field("cluster", cluster);
-        field("system_identifier", system_identifier);
-        field.if_set("already_done", already_done);
+        API_FIELDS(cluster, system_identifier);
+        API_FIELDS_IF_SET(already_done);
         if (already_done) return field("text", text);
-        field("steps", steps);
-        field("pg_hba", pg_hba);
-        field.if_set("dry_run", dry_run);
+        API_FIELDS(steps, pg_hba);
+        API_FIELDS_IF_SET(dry_run);
     }
 };
 
@@ -41,13 +39,8 @@ struct create_request {
     bool dry_run = false;
 
     void fields(auto& field) {
-        field.if_set("name", name);
-        field("settings", settings);
-        field.if_set("adopt_marked", adopt_marked);
-        field.if_set("lost", lost);
-        field.if_set("restored", restored);
-        field.if_set("if_needed", if_needed);
-        field("dry_run", dry_run);
+        API_FIELDS(settings, dry_run);
+        API_FIELDS_IF_SET(name, adopt_marked, lost, restored, if_needed);
     }
 };
 
@@ -60,13 +53,10 @@ struct leave_response {
     bool already_done = false;
 
     void fields(auto& field) {
-        field("node", node);
-        field("text", text);
-        field.if_set("already_done", already_done);
+        API_FIELDS(node, text);
+        API_FIELDS_IF_SET(already_done);
         if (already_done) return;
-        field("id", id);
-        field("dry_run", dry_run);
-        field("steps", steps);
+        API_FIELDS(id, dry_run, steps);
     }
 };
 
@@ -83,11 +73,8 @@ struct leave_request {
     bool dry_run = false;
 
     void fields(auto& field) {
-        field.if_set("node", node);
-        field("role", role);
-        field("force", force);
-        field.if_set("if_needed", if_needed);
-        field("dry_run", dry_run);
+        API_FIELDS(role, force, dry_run);
+        API_FIELDS_IF_SET(node, if_needed);
     }
 };
 
@@ -98,13 +85,7 @@ struct voter_response {
     bool dry_run = false;
     std::string text{};
 
-    void fields(auto& field) {
-        field("node", node);
-        field("votes", votes);
-        field("voters", voters);
-        field("dry_run", dry_run);
-        field("text", text);
-    }
+    void fields(auto& field) { API_FIELDS(node, votes, voters, dry_run, text); }
 };
 
 struct voter_request {
@@ -118,11 +99,7 @@ struct voter_request {
     std::string votes{};  // as typed: "on", "off" or "auto"
     bool dry_run = false;
 
-    void fields(auto& field) {
-        field("node", node);
-        field("votes", votes);
-        field("dry_run", dry_run);
-    }
+    void fields(auto& field) { API_FIELDS(node, votes, dry_run); }
 };
 
 struct adopt_response {
@@ -132,13 +109,7 @@ struct adopt_response {
     std::vector<std::string> consequences{};
     std::string text{};
 
-    void fields(auto& field) {
-        field("node", node);
-        field("dry_run", dry_run);
-        field("adopted", adopted);
-        field("consequences", consequences);
-        field("text", text);
-    }
+    void fields(auto& field) { API_FIELDS(node, dry_run, adopted, consequences, text); }
 };
 
 struct adopt_request {
@@ -147,7 +118,7 @@ struct adopt_request {
 
     bool dry_run = false;
 
-    void fields(auto& field) { field("dry_run", dry_run); }
+    void fields(auto& field) { API_FIELDS(dry_run); }
 };
 
 struct register_response {
@@ -157,13 +128,7 @@ struct register_response {
     std::string text{};
     bool registered = true;
 
-    void fields(auto& field) {
-        field("node", node);
-        field("id", id);
-        field("role", role);
-        field("text", text);
-        field("registered", registered);
-    }
+    void fields(auto& field) { API_FIELDS(node, id, role, text, registered); }
 };
 
 struct register_primary_request : no_fields {
@@ -180,7 +145,7 @@ struct register_standby_request : no_fields {
 struct committed {
     version_number version = 0;
 
-    void fields(auto& field) { field("version", version); }
+    void fields(auto& field) { API_FIELDS(version); }
 };
 
 }  // namespace repld::api

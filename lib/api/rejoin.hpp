@@ -22,13 +22,7 @@ struct copy_options {
     bool verify = false;
     bool by_links = false;  // after a major upgrade: reuse the node's own files
 
-    void fields(auto& field) {
-        field.if_set("from", from);
-        field.if_set("command", command);
-        field.if_set("tablespaces", tablespaces);
-        field.if_set("verify", verify);
-        field.if_set("by_links", by_links);
-    }
+    void fields(auto& field) { API_FIELDS_IF_SET(from, command, tablespaces, verify, by_links); }
 };
 
 // The diverged WAL that a rewind or a clone discards, as far as it can be counted beforehand.
@@ -36,10 +30,7 @@ struct lost_wal {
     std::optional<std::uint64_t> bytes{};
     std::optional<std::uint64_t> transactions{};
 
-    void fields(auto& field) {
-        field("bytes", bytes);
-        field("transactions", transactions);
-    }
+    void fields(auto& field) { API_FIELDS(bytes, transactions); }
 };
 
 struct rejoin_response {
@@ -59,19 +50,12 @@ struct rejoin_response {
     std::optional<std::string> done{};  // the text of the event node_rejoin
 
     void fields(auto& field) {
-        field("node", node);
-        field("dry_run", dry_run);
-        field("text", text);
-        field.if_set("upstream", upstream);
+        API_FIELDS(node, dry_run, text);
+        API_FIELDS_IF_SET(upstream);
         if (!upstream.empty()) return;
+        API_FIELDS(reason, leader, position, left_at);
+        API_FIELDS_IF_SET(lost, steps, done);
         field("rung", method);
-        field("reason", reason);
-        field("leader", leader);
-        field("position", position);
-        field("left_at", left_at);
-        field.if_set("lost", lost);
-        field.if_set("steps", steps);
-        field.if_set("done", done);
     }
 };
 
@@ -84,10 +68,9 @@ struct rejoin_options {
     std::string by{};  // only from a daemon that asks on behalf of an operator
 
     void fields(auto& field) {
-        field.if_set("allow", allow);
+        API_FIELDS(dry_run);
+        API_FIELDS_IF_SET(allow, by);
         field.if_set("wait_seconds", wait);
-        field("dry_run", dry_run);
-        field.if_set("by", by);
     }
 };
 
@@ -105,7 +88,7 @@ struct clone_request : rejoin_options {
     void fields(auto& field) {
         rejoin_options::fields(field);
         copy.fields(field);
-        field("force", force);
+        API_FIELDS(force);
     }
 };
 
@@ -116,7 +99,7 @@ struct follow_request : rejoin_options {
 
     void fields(auto& field) {
         rejoin_options::fields(field);
-        field.if_set("upstream", upstream);
+        API_FIELDS_IF_SET(upstream);
     }
 };
 
@@ -131,9 +114,9 @@ struct upstream_request {
     std::string by{};
 
     void fields(auto& field) {
+        API_FIELDS(by);
         field.required("node", node);
         field.required("upstream", upstream);
-        field("by", by);
     }
 };
 

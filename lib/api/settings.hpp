@@ -13,10 +13,9 @@ struct setting {
     std::optional<std::string> meaning{};
 
     void fields(auto& field) {
-        field("key", key);
-        field("value", value);
+        API_FIELDS(key, value);
+        API_FIELDS_IF_SET(meaning);
         field.if_set("default", default_value);
-        field.if_set("meaning", meaning);
     }
 };
 
@@ -29,11 +28,10 @@ struct settings_response {
     std::optional<bool> dry_run{};
 
     void fields(auto& field) {
-        field("settings", settings);
-        field.if_set("key", key);
+        API_FIELDS(settings);
+        API_FIELDS_IF_SET(key, dry_run);
         field.if_set("old", old_value);
         field.if_set("new", new_value);
-        field.if_set("dry_run", dry_run);
     }
 };
 
@@ -49,11 +47,7 @@ struct settings_request {
     std::optional<bool> dry_run{};
 
     [[nodiscard]] bool is_read_only() const { return !value; }
-    void fields(auto& field) {
-        field.if_set("key", key);
-        field.if_set("value", value);
-        field.if_set("dry_run", dry_run);
-    }
+    void fields(auto& field) { API_FIELDS_IF_SET(key, value, dry_run); }
 };
 
 }  // namespace repld::api

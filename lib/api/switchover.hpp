@@ -22,18 +22,13 @@ struct switchover_response {
     std::optional<std::vector<std::string>> steps{};
 
     void fields(auto& field) {
-        field("to", to);
-        field("text", text);
-        field.if_set("already_done", already_done);
+        API_FIELDS(to, text);
+        API_FIELDS_IF_SET(already_done);
         if (already_done) return;
-        field("from", from);
-        field("checks", checks);
-        field("dry_run", dry_run);
-        field.if_set("refused", refused);
-        field.if_set("operation", operation);
+        API_FIELDS(from, checks, dry_run);
+        API_FIELDS_IF_SET(refused, operation, steps);
         field.if_set("at_seconds", at);
         field.if_set("interrupted_ms", interrupted);
-        field.if_set("steps", steps);
     }
 };
 
@@ -63,17 +58,12 @@ struct switchover_request {
 
     [[nodiscard]] bool is_scheduled() const { return at || in; }
     void fields(auto& field) {
-        field.if_set("to", to);
-        field("force", force);
-        field.if_set("if_needed", if_needed);
-        field("dry_run", dry_run);
+        API_FIELDS(force, dry_run);
+        API_FIELDS_IF_SET(to, if_needed, wait_follows_progress, by, planned);
         field.if_set("at_seconds", at);
         field.if_set("in_seconds", in);
         field.if_set("stop_seconds", stop_limit);
         field.if_set("wait_seconds", wait);
-        field.if_set("wait_follows_progress", wait_follows_progress);
-        field.if_set("by", by);
-        field.if_set("planned", planned);
     }
 };
 
