@@ -2,6 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "api/control.hpp"
 #include "commands/table.hpp"
 #include "maintenance/planned_stop.hpp"
 #include "platform/boottime.hpp"
@@ -80,20 +81,21 @@ task<std::string> replaced_binary_watch::restart_standby() {
     const bool has_turn = co_await take_turn();
     if (!has_turn) co_return std::string();
     co_await stops_.wait_until_dispensable();
-    json reply = json::object();
+    std::string refusal;
     if (may_restart_standby(node_)) {
         node_.events.log.info("restarting PostgreSQL because its binary has been replaced");
         // With the checks of an operator's restart, such as for errors in the configuration.
         request_context restart;
         restart.by = "repld";
-        restart.arguments = {{"action", "restart"}, {"by", restart.by}};
-        reply = co_await commands_.find("node service")->run(std::move(restart));
-        if (!reply.contains("error")) co_return std::string();
+        restart.arguments = api::encode(api::service_request{.action = "restart"});
+        const command_entry* service = commands_.find(api::service_request::command.name);
+        json body = co_await service->run(std::move(restart));
+        const auto reply = api::decode_reply<api::service_response>(std::move(body));
+        if (reply) co_return std::string();
+        refusal = reply.error().detail.empty() ? reply.error().message : reply.error().detail;
     }
     stops_.cancel_announcement();
-    const json failure = reply.value("error", json::object());
-    const std::string detail = failure.value("detail", "");
-    co_return detail.empty() ? failure.value("message", "") : detail;
+    co_return refusal;
 }
 
 task<void> replaced_binary_watch::run() {

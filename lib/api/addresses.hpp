@@ -13,11 +13,7 @@ struct listen_address {
     int prefix_length = 0;
     bool link_up = false;
 
-    void fields(auto& field) {
-        field("address", address);
-        field("prefix_length", prefix_length);
-        field("link_up", link_up);
-    }
+    void fields(auto& field) { API_FIELDS(address, prefix_length, link_up); }
 };
 
 struct node_addresses {
@@ -25,11 +21,7 @@ struct node_addresses {
     bool named = false;                       // listen_addresses names them; false: a wildcard
     bool any_link_down = false;
 
-    void fields(auto& field) {
-        field("listening", listening);
-        field("named", named);
-        field("any_link_down", any_link_down);
-    }
+    void fields(auto& field) { API_FIELDS(listening, named, any_link_down); }
 };
 
 struct node_addresses_request : no_fields {

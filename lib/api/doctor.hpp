@@ -26,8 +26,8 @@ struct probe_result {
     bool rejected_by_hba = false;
 
     void fields(auto& field) {
+        API_FIELDS(failure);
         field.required("ok", ok);
-        field("failure", failure);
         field.if_set("not_authenticated", wrong_password);
         field.if_set("not_let_in", rejected_by_hba);
     }
@@ -76,12 +76,8 @@ struct matrix_node {
     std::string failure{};
 
     void fields(auto& field) {
-        field("id", id);
-        field("name", name);
-        field("role", role);
+        API_FIELDS(id, name, role, through, failure);
         field("told", answered);
-        field("through", through);
-        field("failure", failure);
     }
 };
 
@@ -99,11 +95,7 @@ struct matrix_cell {
     probe_results probes{};
 
     void fields(auto& field) {
-        field("from", from);
-        field("to", to);
-        field("from_name", from_name);
-        field("to_name", to_name);
-        field("state", state);
+        API_FIELDS(from, to, from_name, to_name, state);
         field("ways", probes);
     }
 };
@@ -115,9 +107,7 @@ struct matrix_response {
     std::vector<matrix_cell> cells{};  // every pair, in the order of the members
 
     void fields(auto& field) {
-        field("cluster", cluster);
-        field("source", source);
-        field("nodes", nodes);
+        API_FIELDS(cluster, source, nodes);
         field("connections", cells);
     }
 };
@@ -144,14 +134,7 @@ struct unit_facts {
     bool repld = false;        // the units of repld exist
     bool guard = false;
 
-    void fields(auto& field) {
-        field("systemd", systemd);
-        field("server", server);
-        field("start_check", start_check);
-        field("names_data", names_data);
-        field("repld", repld);
-        field("guard", guard);
-    }
+    void fields(auto& field) { API_FIELDS(systemd, server, start_check, names_data, repld, guard); }
 };
 
 struct free_space {
@@ -159,11 +142,7 @@ struct free_space {
     std::optional<std::uint64_t> data{};
     std::optional<std::uint64_t> wal{};
 
-    void fields(auto& field) {
-        field.if_set("state", state);
-        field.if_set("data", data);
-        field.if_set("wal", wal);
-    }
+    void fields(auto& field) { API_FIELDS_IF_SET(state, data, wal); }
 };
 
 struct host_facts {
@@ -175,11 +154,8 @@ struct host_facts {
     std::optional<bool> mount_point{};
 
     void fields(auto& field) {
-        field("free", free);
-        field("units", units);
-        field("managers", managers);
-        field.if_set("missing_programs", missing_programs);
-        field.if_set("mount_point", mount_point);
+        API_FIELDS(free, units, managers);
+        API_FIELDS_IF_SET(missing_programs, mount_point);
     }
 };
 
@@ -189,7 +165,7 @@ struct tablespace_facts {
     std::map<std::string, std::uint64_t> free{};  // by location
 
     void fields(auto& field) {
-        field.if_set("failure", failure);
+        API_FIELDS_IF_SET(failure);
         if (!failure) field("free", free);
     }
 };
@@ -201,12 +177,7 @@ struct service_command_facts {
     bool ok = false;
     std::string finding{};
 
-    void fields(auto& field) {
-        field("action", action);
-        field("command", command);
-        field("ok", ok);
-        field("finding", finding);
-    }
+    void fields(auto& field) { API_FIELDS(action, command, ok, finding); }
 };
 
 struct credential_facts {
@@ -221,13 +192,11 @@ struct credential_facts {
     [[nodiscard]] bool has_certificate() const { return !expires.empty(); }
     [[nodiscard]] bool has_expired() const { return has_certificate() && seconds_left <= 0; }
     void fields(auto& field) {
-        field("has_key", has_key);
-        field("linked_by_key", linked_by_key);
+        API_FIELDS(has_key, linked_by_key);
         field.if_set("ends", expires);
         if (!has_certificate()) return;
-        field("file", file);
+        API_FIELDS(file, lifetime_seconds);
         field("ends_in_seconds", seconds_left);
-        field("lifetime_seconds", lifetime_seconds);
     }
 };
 
@@ -237,9 +206,8 @@ struct host_problem {
     std::string check{};  // empty: "configuration"
 
     void fields(auto& field) {
-        field("text", text);
-        field("hint", hint);
-        field.if_set("check", check);
+        API_FIELDS(text, hint);
+        API_FIELDS_IF_SET(check);
     }
 };
 
@@ -259,17 +227,12 @@ struct node_report {
     std::optional<config_facts> configuration{};
 
     void fields(auto& field) {
-        field("program_version", program_version);
-        field("guard", guard);
-        field("clock_jumps", clock_jumps);
-        field("state_writable", state_writable);
+        API_FIELDS(program_version, guard, clock_jumps, state_writable, host);
+        API_FIELDS_IF_SET(tablespaces, server);
         field("troubles", problems);
         field("proofs", credentials);
         field("reached", connections);
-        field("host", host);
         field("service", service_commands);
-        field.if_set("tablespaces", tablespaces);
-        field.if_set("server", server);
         if (!server.empty()) field("more", configuration);
     }
 };
@@ -311,12 +274,11 @@ struct doctor_finding {
     std::string hint{};
 
     void fields(auto& field) {
+        API_FIELDS(check, hint);
         field("node_id", node);
         field("node", node_name);
-        field("check", check);
         field("verdict", is);
         field("finding", text);
-        field("hint", hint);
     }
 };
 
@@ -325,11 +287,7 @@ struct doctor_response {
     std::string source{};
     std::vector<doctor_finding> findings{};
 
-    void fields(auto& field) {
-        field("cluster", cluster);
-        field("source", source);
-        field("findings", findings);
-    }
+    void fields(auto& field) { API_FIELDS(cluster, source, findings); }
 };
 
 struct doctor_request : no_fields {
@@ -352,10 +310,8 @@ struct node_check {
     std::string perfdata{};  // "lag=0s;300;600"
 
     void fields(auto& field) {
-        field("check", check);
+        API_FIELDS(check, text, perfdata);
         field("status", is);
-        field("text", text);
-        field("perfdata", perfdata);
     }
 };
 
@@ -363,10 +319,7 @@ struct node_check_response {
     std::string node;
     std::vector<node_check> checks{};
 
-    void fields(auto& field) {
-        field("node", node);
-        field("checks", checks);
-    }
+    void fields(auto& field) { API_FIELDS(node, checks); }
 };
 
 struct node_check_request {
@@ -380,10 +333,7 @@ struct node_check_request {
     std::optional<double> archive_ready_critical{};
 
     void fields(auto& field) {
-        field.if_set("lag_warning", lag_warning);
-        field.if_set("lag_critical", lag_critical);
-        field.if_set("archive_ready_warning", archive_ready_warning);
-        field.if_set("archive_ready_critical", archive_ready_critical);
+        API_FIELDS_IF_SET(lag_warning, lag_critical, archive_ready_warning, archive_ready_critical);
     }
 };
 

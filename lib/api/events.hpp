@@ -17,14 +17,8 @@ struct event_entry {
     json evidence{};
 
     void fields(auto& field) {
-        field("id", id);
-        field("time", time);
+        API_FIELDS(id, time, node_name, event, successful, details, evidence);
         field("node_id", node);
-        field("node_name", node_name);
-        field("event", event);
-        field("successful", successful);
-        field("details", details);
-        field("evidence", evidence);
     }
 };
 
@@ -33,8 +27,8 @@ struct events_response {
     bool more = false;                  // there is another page
 
     void fields(auto& field) {
-        field("events", events);
-        field.if_set("more", more);
+        API_FIELDS(events);
+        API_FIELDS_IF_SET(more);
     }
 };
 
@@ -55,22 +49,16 @@ struct events_request {
     bool unwritten = false;  // include the events that wait in the daemons
 
     void fields(auto& field) {
-        field("limit", limit);
-        field("all", all);
+        API_FIELDS(limit, all);
+        API_FIELDS_IF_SET(node_name, event, before, after, pages, unwritten);
         field.if_set("node_id", node);
-        field.if_set("node_name", node_name);
-        field.if_set("event", event);
-        field.if_set("before", before);
-        field.if_set("after", after);
-        field.if_set("pages", pages);
-        field.if_set("unwritten", unwritten);
     }
 };
 
 struct pending_events_response {
     std::optional<std::vector<json>> events{};  // each as in the peer message "event"
 
-    void fields(auto& field) { field("events", events); }
+    void fields(auto& field) { API_FIELDS(events); }
 };
 
 struct pending_events_request : no_fields {
@@ -85,13 +73,7 @@ struct cleanup_response {
     std::uint64_t event_rows = 0;
     std::string text{};
 
-    void fields(auto& field) {
-        field("dry_run", dry_run);
-        field("keep_seconds", keep_seconds);
-        field("history_rows", history_rows);
-        field("event_rows", event_rows);
-        field("text", text);
-    }
+    void fields(auto& field) { API_FIELDS(dry_run, keep_seconds, history_rows, event_rows, text); }
 };
 
 struct cleanup_request {
@@ -108,10 +90,8 @@ struct cleanup_request {
     bool dry_run = false;
 
     void fields(auto& field) {
-        field.if_set("keep_days", keep_days);
-        field("events", events);
-        field.if_set("node", node);
-        field("dry_run", dry_run);
+        API_FIELDS(events, dry_run);
+        API_FIELDS_IF_SET(keep_days, node);
     }
 };
 

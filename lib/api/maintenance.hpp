@@ -10,11 +10,7 @@ struct prepare_stop_response {
     bool managed = false;  // false: that postmaster is not this node's, and nothing was done
     std::string text;
 
-    void fields(auto& field) {
-        field("node", node);
-        field("managed", managed);
-        field("text", text);
-    }
+    void fields(auto& field) { API_FIELDS(node, managed, text); }
 };
 
 struct prepare_stop_request {
@@ -25,8 +21,8 @@ struct prepare_stop_request {
     bool host_shutdown = false;
 
     void fields(auto& field) {
+        API_FIELDS(host_shutdown);
         field.required("pid", pid);
-        field("host_shutdown", host_shutdown);
     }
 };
 

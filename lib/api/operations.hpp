@@ -16,13 +16,8 @@ struct pause_response {
     std::vector<std::string> steps;
 
     void fields(auto& field) {
-        field("paused", paused);
-        field("by", by);
-        field("reason", reason);
+        API_FIELDS(paused, by, reason, dry_run, text, steps);
         field("for_seconds", limit);
-        field("dry_run", dry_run);
-        field("text", text);
-        field("steps", steps);
     }
 };
 
@@ -38,9 +33,8 @@ struct pause_request {
     bool dry_run = false;
 
     void fields(auto& field) {
-        field("reason", reason);
+        API_FIELDS(reason, dry_run);
         field.if_set("for_seconds", limit);
-        field("dry_run", dry_run);
     }
 };
 
@@ -49,11 +43,7 @@ struct acknowledgement {
     bool acknowledged = false;
     std::string reason{};
 
-    void fields(auto& field) {
-        field("node", node);
-        field("acknowledged", acknowledged);
-        field("reason", reason);
-    }
+    void fields(auto& field) { API_FIELDS(node, acknowledged, reason); }
 };
 
 struct resume_response {
@@ -67,13 +57,8 @@ struct resume_response {
     std::optional<std::vector<acknowledgement>> acknowledged{};
 
     void fields(auto& field) {
-        field("paused", paused);
-        field("text", text);
-        field.if_set("dry_run", dry_run);
-        field.if_set("was_paused", was_paused);
-        field.if_set("primary", primary);
-        field.if_set("consequences", consequences);
-        field.if_set("acknowledged", acknowledged);
+        API_FIELDS(paused, text);
+        API_FIELDS_IF_SET(dry_run, was_paused, primary, consequences, acknowledged);
     }
 };
 
@@ -88,10 +73,8 @@ struct resume_request {
     std::optional<std::string> primary{};  // the one that the operator has confirmed
 
     void fields(auto& field) {
-        field("force", force);
-        field.if_set("acknowledge", acknowledge);
-        field("dry_run", dry_run);
-        field.if_set("primary", primary);
+        API_FIELDS(force, dry_run);
+        API_FIELDS_IF_SET(acknowledge, primary);
     }
 };
 
@@ -116,26 +99,18 @@ struct host_operation {
     bool abort_requested = false;
 
     void fields(auto& field) {
-        field("id", id);
-        field("kind", kind);
-        field("title", title);
-        field("node", node);
+        API_FIELDS(id, kind, title, node);
         // Readers that know only switchovers expect these two.
         field("from", node);
+        API_FIELDS(phase, step, progress, by, abortable, abort_requested);
         field("to", node);
-        field("phase", phase);
-        field("step", step);
-        field("progress", progress);
-        field("by", by);
-        field("abortable", abortable);
-        field("abort_requested", abort_requested);
     }
 };
 
 struct host_operation_response {
     std::optional<host_operation> operation{};
 
-    void fields(auto& field) { field("operation", operation); }
+    void fields(auto& field) { API_FIELDS(operation); }
 };
 
 struct host_operation_request : no_fields {
@@ -167,12 +142,7 @@ struct abort_response {
     bool dry_run = false;
     std::string text;
 
-    void fields(auto& field) {
-        field("operation", operation);
-        field("aborted", aborted);
-        field("dry_run", dry_run);
-        field("text", text);
-    }
+    void fields(auto& field) { API_FIELDS(operation, aborted, dry_run, text); }
 };
 
 struct abort_request {
@@ -182,7 +152,7 @@ struct abort_request {
 
     bool dry_run = false;
 
-    void fields(auto& field) { field("dry_run", dry_run); }
+    void fields(auto& field) { API_FIELDS(dry_run); }
 };
 
 }  // namespace repld::api

@@ -10,10 +10,7 @@ struct poolers_prepared {
     std::size_t count = 0;  // of the poolers that will be paused
     std::string aborts{};   // why `when_busy` cancels the operation; empty: it does not
 
-    void fields(auto& field) {
-        field("count", count);
-        field("aborts", aborts);
-    }
+    void fields(auto& field) { API_FIELDS(count, aborts); }
 };
 
 struct prepare_poolers_request {
@@ -30,11 +27,7 @@ struct poolers_paused {
     std::string given_up{};  // why some are not paused; empty: all are
     bool aborts = false;     // and that cancels the operation
 
-    void fields(auto& field) {
-        field("paused", paused);
-        field("given_up", given_up);
-        field("aborts", aborts);
-    }
+    void fields(auto& field) { API_FIELDS(paused, given_up, aborts); }
 };
 
 struct pause_poolers_request : no_fields {

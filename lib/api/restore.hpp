@@ -15,12 +15,8 @@ struct recovery_target {
     std::int64_t timeline = 0;
 
     void fields(auto& field) {
-        field("typed", typed);
-        field.if_set("time_us", time_us);
-        field.if_set("lsn", lsn);
-        field.if_set("name", name);
-        field.if_set("exclusive", exclusive);
-        field.if_set("timeline", timeline);
+        API_FIELDS(typed);
+        API_FIELDS_IF_SET(time_us, lsn, name, exclusive, timeline);
     }
 };
 
@@ -28,10 +24,7 @@ struct standby_outcome {
     std::string node;
     std::string outcome;
 
-    void fields(auto& field) {
-        field("node", node);
-        field("outcome", outcome);
-    }
+    void fields(auto& field) { API_FIELDS(node, outcome); }
 };
 
 // The figures of a dry run; null where one is not known.
@@ -44,12 +37,8 @@ struct restore_estimate {
     std::optional<std::uint64_t> later_wal_bytes{};
 
     void fields(auto& field) {
-        field("target_timeline", target_timeline);
-        field("backup_bytes", backup_bytes);
-        field("free_bytes", free_bytes);
-        field("wal_bytes", wal_bytes);
-        field("wal_room_bytes", wal_room_bytes);
-        field("later_wal_bytes", later_wal_bytes);
+        API_FIELDS(target_timeline, backup_bytes, free_bytes, wal_bytes, wal_room_bytes,
+                   later_wal_bytes);
     }
 };
 
@@ -80,26 +69,11 @@ struct restore_response {
     std::optional<std::string> old_data{};
 
     void fields(auto& field) {
-        field("node", node);
-        field("text", text);
-        field.if_set("steps", steps);
-        field.if_set("dry_run", dry_run);
-        field.if_set("target", target);
-        field.if_set("backup", backup);
-        field.if_set("directory", directory);
-        field.if_set("cluster", cluster);
+        API_FIELDS(node, text);
+        API_FIELDS_IF_SET(steps, dry_run, target, backup, directory, cluster);
         if (estimate) estimate->fields(field);
-        field.if_set("gone_seconds", gone_seconds);
-        field.if_set("standbys", standbys);
-        field.if_set("by", by);
-        field.if_set("conninfo", conninfo);
-        field.if_set("running", running);
-        field.if_set("ready", ready);
-        field.if_set("reached_lsn", reached_lsn);
-        field.if_set("reached_timeline", reached_timeline);
-        field.if_set("last_commit", last_commit);
-        field.if_set("timeline", timeline);
-        field.if_set("old_data", old_data);
+        API_FIELDS_IF_SET(gone_seconds, standbys, by, conninfo, running, ready, reached_lsn,
+                          reached_timeline, last_commit, timeline, old_data);
     }
 };
 
@@ -110,13 +84,7 @@ struct restore_arguments {
     std::int64_t port = 0;
     std::optional<bool> dry_run{};
 
-    void fields(auto& field) {
-        field.if_set("to", to);
-        field.if_set("backup", backup);
-        field.if_set("directory", directory);
-        field.if_set("port", port);
-        field.if_set("dry_run", dry_run);
-    }
+    void fields(auto& field) { API_FIELDS_IF_SET(to, backup, directory, port, dry_run); }
 };
 
 struct restore_request : restore_arguments {
@@ -130,9 +98,7 @@ struct restore_request : restore_arguments {
 
     void fields(auto& field) {
         restore_arguments::fields(field);
-        field.if_set("inspect", inspect);
-        field.if_set("end", end);
-        field.if_set("finish", finish);
+        API_FIELDS_IF_SET(inspect, end, finish);
     }
 };
 
@@ -148,16 +114,15 @@ struct restore_new_request : restore_arguments {
 
     void fields(auto& field) {
         restore_arguments::fields(field);
-        field("name", name);
-        field.if_set("archive_command", archive_command);
-        field("replace", replace);
+        API_FIELDS(name, replace);
+        API_FIELDS_IF_SET(archive_command);
     }
 };
 
 struct archive_wal_response {
     std::string segment;
 
-    void fields(auto& field) { field("segment", segment); }
+    void fields(auto& field) { API_FIELDS(segment); }
 };
 
 // Switches the primary's WAL segment and waits until it is archived.

@@ -10,11 +10,7 @@ struct token_response {
     std::string address{};
     std::int64_t expires_seconds = 0;
 
-    void fields(auto& field) {
-        field("token", token);
-        field("address", address);
-        field("expires_seconds", expires_seconds);
-    }
+    void fields(auto& field) { API_FIELDS(token, address, expires_seconds); }
 };
 
 struct token_request {
@@ -23,7 +19,7 @@ struct token_request {
 
     std::int64_t expires_seconds = 3600;
 
-    void fields(auto& field) { field("expires_seconds", expires_seconds); }
+    void fields(auto& field) { API_FIELDS(expires_seconds); }
 };
 
 struct rotation_response {
@@ -33,10 +29,8 @@ struct rotation_response {
     std::string text{};
 
     void fields(auto& field) {
-        field.if_set("role", role);
-        field("dry_run", dry_run);
-        field("steps", steps);
-        field("text", text);
+        API_FIELDS(dry_run, steps, text);
+        API_FIELDS_IF_SET(role);
     }
 };
 
@@ -51,8 +45,8 @@ struct password_request {
     std::string password{};  // empty: generate one
 
     void fields(auto& field) {
-        field("dry_run", dry_run);
-        field.if_set("password", password);
+        API_FIELDS(dry_run);
+        API_FIELDS_IF_SET(password);
     }
 };
 
@@ -65,7 +59,7 @@ struct key_request {
 
     bool dry_run = false;
 
-    void fields(auto& field) { field("dry_run", dry_run); }
+    void fields(auto& field) { API_FIELDS(dry_run); }
 };
 
 enum class rotation_step { accept_key, use_key, accept_only, offer_password, use_password };
@@ -84,10 +78,8 @@ struct rotation_step_request {
     std::string password{};
 
     void fields(auto& field) {
+        API_FIELDS_IF_SET(key, role, password);
         field.required("do", step);
-        field.if_set("key", key);
-        field.if_set("role", role);
-        field.if_set("password", password);
     }
 };
 
@@ -95,10 +87,7 @@ struct current_password {
     std::string role{};
     std::string password{};
 
-    void fields(auto& field) {
-        field("role", role);
-        field("password", password);
-    }
+    void fields(auto& field) { API_FIELDS(role, password); }
 };
 
 // From a node that has missed a change, to the leader.

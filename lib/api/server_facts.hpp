@@ -25,13 +25,9 @@ struct slot_facts {
     [[nodiscard]] bool is_lost() const { return wal_status == "lost"; }
     [[nodiscard]] bool is_synced() const { return synced.value_or(false); }
     void fields(auto& field) {
-        field("name", name);
-        field("type", type);
-        field("active", active);
+        API_FIELDS(name, type, active, failover, synced);
         field("status", wal_status);
         field("kept", retained_bytes);
-        field("failover", failover);
-        field("synced", synced);
     }
 };
 
@@ -40,11 +36,7 @@ struct walsender_facts {
     std::string state{};
     std::optional<std::int64_t> lag_bytes{};  // only on a primary
 
-    void fields(auto& field) {
-        field("name", name);
-        field("state", state);
-        field("lag_bytes", lag_bytes);
-    }
+    void fields(auto& field) { API_FIELDS(name, state, lag_bytes); }
 };
 
 struct pooler_facts {
@@ -55,11 +47,10 @@ struct pooler_facts {
     bool may_have_siblings = false;        // other processes may share its port
 
     void fields(auto& field) {
-        field("name", name);
-        field.if_set("failure", failure);
+        API_FIELDS(name);
+        API_FIELDS_IF_SET(failure);
         if (failure) return field("aborts", aborts);
-        field("missing_limits", missing_limits);
-        field("may_have_siblings", may_have_siblings);
+        API_FIELDS(missing_limits, may_have_siblings);
     }
 };
 
@@ -128,39 +119,18 @@ struct server_facts {
     }
 
     void fields(auto& field) {
-        field.if_set("failure", failure);
+        API_FIELDS_IF_SET(failure);
         if (failure) field("hint", hint);
+        API_FIELDS_IF_SET(slots_coming, limits);
         field.if_set("poolers", pooler_count);
         field.if_set("pooler_checks", poolers);
-        field.if_set("slots_coming", slots_coming);
-        field.if_set("limits", limits);
         if (!answered()) return field.if_set("database_size", database_size);
-        field("database_size", database_size);
-        field("server_version", server_version);
-        field("in_recovery", in_recovery);
-        field("data_directory", data_directory);
-        field("wal_log_hints", wal_log_hints);
-        field("data_checksums", data_checksums);
-        field("next_start", next_start);
-        field("copied", copied);
-        field("apply_delay_ms", apply_delay_ms);
-        field("replay_paused", replay_paused);
-        field("replay_bytes_behind", replay_bytes_behind);
-        field.if_set("replay_held_by", replay_held_by);
-        field("sessions", sessions);
-        field("long_transactions", long_transactions);
-        field("longest_seconds", longest_seconds);
-        field("prepared", prepared);
-        field("backups", backups);
-        field("archive_mode", archive_mode);
-        field("archive_failing", archive_failing);
-        field("archive_failed_wal", archive_failed_wal);
-        field("archive_ready", archive_ready);
-        field("slots", slots);
-        field("rewind_slot", rewind_slot);
-        field("senders", senders);
-        field.if_set("free_bytes", free_bytes);
-        field.if_set("serves_configured_directory", serves_configured_directory);
+        API_FIELDS(database_size, server_version, in_recovery, data_directory, wal_log_hints,
+                   data_checksums, next_start, copied, apply_delay_ms, replay_paused,
+                   replay_bytes_behind, sessions, long_transactions, longest_seconds, prepared,
+                   backups, archive_mode, archive_failing, archive_failed_wal, archive_ready, slots,
+                   rewind_slot, senders);
+        API_FIELDS_IF_SET(replay_held_by, free_bytes, serves_configured_directory);
         field.if_set("closed_folders", unreadable_directories);
         field.if_set("exposed_folders", exposed_directories);
     }
@@ -193,11 +163,7 @@ struct role_facts {
     std::vector<std::string> missing_grants{};  // functions that pg_rewind needs
 
     void fields(auto& field) {
-        field("login", login);
-        field("replication", replication);
-        field("superuser", superuser);
-        field("monitors", monitors);
-        field("expired", expired);
+        API_FIELDS(login, replication, superuser, monitors, expired);
         field("more", excess_privileges);
         field("not_granted", missing_grants);
     }
@@ -221,19 +187,10 @@ struct config_facts {
     config_file_errors file_errors{};
 
     void fields(auto& field) {
-        field("version", version);
-        field("role", role);
+        API_FIELDS(version, role, hot_standby, full_page_writes, fsync, repmgr_roles,
+                   repmgr_preloaded, tablespaces, pending_restart, subscriptions, local_commits);
+        API_FIELDS_IF_SET(held_settings);
         field.required("wal_level", wal_level);
-        field("hot_standby", hot_standby);
-        field("full_page_writes", full_page_writes);
-        field("fsync", fsync);
-        field("repmgr_roles", repmgr_roles);
-        field("repmgr_preloaded", repmgr_preloaded);
-        field("tablespaces", tablespaces);
-        field("pending_restart", pending_restart);
-        field("subscriptions", subscriptions);
-        field("local_commits", local_commits);
-        field.if_set("held_settings", held_settings);
         file_errors.fields(field);
     }
 };

@@ -21,12 +21,7 @@ struct pause_report {
     std::string text{};  // continues "the cluster is paused"
 
     void fields(auto& field) {
-        field("by", by);
-        field("reason", reason);
-        field("since_seconds", since_seconds);
-        field("for_seconds", for_seconds);
-        field("left_seconds", left_seconds);
-        field("text", text);
+        API_FIELDS(by, reason, since_seconds, for_seconds, left_seconds, text);
     }
 };
 // `since`: how long it has lasted; zero: not known.
@@ -44,13 +39,8 @@ struct switchover_report {
     std::optional<std::int64_t> at_seconds{};
 
     void fields(auto& field) {
-        field("id", id);
-        field("kind", kind);
-        field("from", from);
-        field("to", to);
-        field("phase", phase);
-        field.if_set("by", by);
-        field.if_set("at_seconds", at_seconds);
+        API_FIELDS(id, kind, from, to, phase);
+        API_FIELDS_IF_SET(by, at_seconds);
     }
 };
 [[nodiscard]] std::optional<switchover_report> describe_switchover(const cluster_state& state);
@@ -65,13 +55,7 @@ struct waiting_report {
     std::string by{};
     std::string waits_until{};
 
-    void fields(auto& field) {
-        field("kind", kind);
-        field("from", from);
-        field("to", to);
-        field("by", by);
-        field("waits_until", waits_until);
-    }
+    void fields(auto& field) { API_FIELDS(kind, from, to, by, waits_until); }
 };
 
 // The part that `cluster show`, `cluster status` and `daemon status` share.
@@ -85,13 +69,8 @@ struct cluster_summary {
     std::vector<waiting_report> waiting_operations{};
 
     void fields(auto& field) {
-        field("cluster", cluster);
-        field("leader", leader);
-        field("term", term);
-        field("paused", paused);
-        field.if_set("pause", pause);
-        field("operation", operation);
-        field("waiting_operations", waiting_operations);
+        API_FIELDS(cluster, leader, term, paused, operation, waiting_operations);
+        API_FIELDS_IF_SET(pause);
     }
 };
 
@@ -129,27 +108,10 @@ struct member_report {
     std::string address{};
 
     void fields(auto& field) {
-        field("id", id);
-        field("name", name);
-        field("role", role);
-        field("state", state);
-        field("reachable", reachable);
-        field("reason", reason);
-        field("upstream", upstream);
-        field("upstream_wished", upstream_wished);
-        field("streaming", streaming);
-        field("timeline", timeline);
-        field("receive_lsn", receive_lsn);
-        field("replay_lsn", replay_lsn);
-        field("lag_bytes", lag_bytes);
-        field("lag_seconds", lag_seconds);
-        field("location", location);
-        field("priority", priority);
-        field("voter", voter);
-        field("last_seen_seconds", last_seen_seconds);
+        API_FIELDS(id, name, role, state, reachable, reason, upstream, upstream_wished, streaming,
+                   timeline, receive_lsn, replay_lsn, lag_bytes, lag_seconds, location, priority,
+                   voter, last_seen_seconds, conninfo, address);
         field("age_seconds", last_seen_seconds);
-        field("conninfo", conninfo);
-        field("address", address);
     }
 };
 
@@ -161,11 +123,10 @@ struct cluster_warning {
     bool advisory = false;  // does not count for the exit code
 
     void fields(auto& field) {
-        field.if_set("check", check);
+        API_FIELDS_IF_SET(check);
         if (!check.empty()) field("node", node);
-        field("text", text);
-        field("hint", hint);
-        field.if_set("advisory", advisory);
+        API_FIELDS(text, hint);
+        API_FIELDS_IF_SET(advisory);
     }
 };
 
@@ -178,12 +139,7 @@ struct quorum_report {
     std::string state{};
 
     void fields(auto& field) {
-        field("voters", voters);
-        field("reached", reached);
-        field("has_quorum", has_quorum);
-        field("holder", holder);
-        field("lease_left_ms", lease_left_ms);
-        field("state", state);
+        API_FIELDS(voters, reached, has_quorum, holder, lease_left_ms, state);
     }
 };
 
@@ -198,12 +154,7 @@ struct cluster_report : cluster_summary {
     [[nodiscard]] bool has_problems() const;
     void fields(auto& field) {
         cluster_summary::fields(field);
-        field("quorum", quorum);
-        field("nodes", nodes);
-        field("warnings", warnings);
-        field("notes", notes);
-        field("source", source);
-        field("version", version);
+        API_FIELDS(quorum, nodes, warnings, notes, source, version);
     }
 };
 
@@ -218,7 +169,7 @@ struct show_request : no_fields {
 struct status_message {
     json status{};
 
-    void fields(auto& field) { field("status", status); }
+    void fields(auto& field) { API_FIELDS(status); }
 };
 
 struct own_status_request : no_fields {
@@ -230,10 +181,7 @@ struct lease_report {
     std::optional<std::string> holder{};
     std::int64_t left_ms = 0;
 
-    void fields(auto& field) {
-        field("holder", holder);
-        field("left_ms", left_ms);
-    }
+    void fields(auto& field) { API_FIELDS(holder, left_ms); }
 };
 
 struct postgres_report {
@@ -249,16 +197,9 @@ struct postgres_report {
     bool upstream_answers = false;
 
     void fields(auto& field) {
-        field("state", state);
-        field("pid", pid);
-        field("version", version);
-        field("in_recovery", in_recovery);
-        field("timeline", timeline);
+        API_FIELDS(state, pid, version, in_recovery, timeline, position, reason, streaming,
+                   upstream_answers);
         field("lsn", wal_end);
-        field("position", position);
-        field("reason", reason);
-        field("streaming", streaming);
-        field("upstream_answers", upstream_answers);
     }
 };
 
@@ -266,10 +207,7 @@ struct http_report {
     std::string listen{};
     std::string trouble{};
 
-    void fields(auto& field) {
-        field("listen", listen);
-        field("trouble", trouble);
-    }
+    void fields(auto& field) { API_FIELDS(listen, trouble); }
 };
 
 struct link_report {
@@ -280,24 +218,14 @@ struct link_report {
     std::string failure{};
     std::optional<double> age_seconds{};
 
-    void fields(auto& field) {
-        field("id", id);
-        field("name", name);
-        field("connected", connected);
-        field("address", address);
-        field("failure", failure);
-        field("age_seconds", age_seconds);
-    }
+    void fields(auto& field) { API_FIELDS(id, name, connected, address, failure, age_seconds); }
 };
 
 struct decision_report {
     double age_seconds = 0;
     std::string text{};
 
-    void fields(auto& field) {
-        field("age_seconds", age_seconds);
-        field("text", text);
-    }
+    void fields(auto& field) { API_FIELDS(age_seconds, text); }
 };
 
 struct daemon_report : cluster_summary {
@@ -322,24 +250,9 @@ struct daemon_report : cluster_summary {
 
     void fields(auto& field) {
         cluster_summary::fields(field);
-        field("node", node);
-        field("id", id);
-        field("role", role);
-        field("pid", pid);
-        field("version", version);
-        field("uptime_seconds", uptime_seconds);
-        field("state", state);
-        field("reason", reason);
-        field("promised", promised);
-        field("lease", lease);
-        field("why_not_candidate", why_not_candidate);
-        field("generation", generation);
-        field.if_set("postgres", postgres);
-        field.if_set("guard", guard);
-        field("http", http);
-        field("peers", peers);
-        field("decisions", decisions);
-        field("disk", disk);
+        API_FIELDS(node, id, role, pid, version, uptime_seconds, state, reason, promised, lease,
+                   why_not_candidate, generation, http, peers, decisions, disk);
+        API_FIELDS_IF_SET(postgres, guard);
     }
 };
 

@@ -18,10 +18,8 @@ struct upgrade_target {
     bool from_witness = false;
 
     void fields(auto& field) {
+        API_FIELDS(programs, by, from_witness);
         field.required("version", version);
-        field("programs", programs);
-        field("by", by);
-        field("from_witness", from_witness);
     }
 };
 
@@ -58,29 +56,20 @@ struct upgrade_host_facts {
     std::string schema_untested{};
 
     void fields(auto& field) {
+        API_FIELDS_IF_SET(layout_hint, free_bytes, configuration, new_configuration, new_data,
+                          no_programs);
         field.if_set("layout", layout_problem);
-        field.if_set("layout_hint", layout_hint);
-        field.if_set("free_bytes", free_bytes);
-        field.if_set("configuration", configuration);
-        field.if_set("new_configuration", new_configuration);
-        field.if_set("new_data", new_data);
-        field.if_set("no_programs", no_programs);
         if (!no_programs.empty()) field("hint", no_programs_hint);
-        field.if_set("programs", programs);
+        API_FIELDS_IF_SET(programs);
         if (!programs.empty()) {
-            field("missing_extensions", missing_extensions);
-            field("older_extensions", older_extensions);
-            field("missing_libraries", missing_libraries);
-            field("unknown_settings", unknown_settings);
-            field("owner_settings", owner_settings);
-            field.if_set("wrong_settings", wrong_settings);
+            API_FIELDS(missing_extensions, older_extensions, missing_libraries, unknown_settings,
+                       owner_settings);
+            API_FIELDS_IF_SET(wrong_settings);
         }
-        field.if_set("rehearsed", rehearsed);
+        API_FIELDS_IF_SET(rehearsed);
         if (rehearsed) {
-            field("left_behind", left_behind);
-            field.if_set("start_failure", start_failure);
-            field.if_set("schema_failure", schema_failure);
-            field.if_set("schema_untested", schema_untested);
+            API_FIELDS(left_behind);
+            API_FIELDS_IF_SET(start_failure, schema_failure, schema_untested);
         }
     }
 };
@@ -97,9 +86,9 @@ struct upgrade_facts_request {
 
     void fields(auto& field) {
         target.fields(field);
+        API_FIELDS_IF_SET(rehearse);
         field.if_set("extensions", extension_names);
         field.if_set("extension_versions", extensions);
-        field.if_set("rehearse", rehearse);
     }
 };
 
@@ -116,7 +105,7 @@ struct upgrade_trial {
     void fields(auto& field) {
         field.if_set("failed", failure);
         if (!failure.empty()) field("hint", hint);
-        field.if_set("node", node);
+        API_FIELDS_IF_SET(node);
         field.if_set("interrupted_ms", interrupted);
         if (!interrupted) return;
         field("stop_ms", stop);
@@ -151,7 +140,7 @@ struct old_data_request {
 
     bool remove = false;
 
-    void fields(auto& field) { field("remove", remove); }
+    void fields(auto& field) { API_FIELDS(remove); }
 };
 
 struct upgrade_seed_response {
@@ -191,19 +180,14 @@ struct upgrade_response {
     std::vector<std::string> warnings{};
 
     void fields(auto& field) {
-        field("text", text);
-        field("dry_run", dry_run);
-        field.if_set("steps", steps);
+        API_FIELDS(text, dry_run);
+        API_FIELDS_IF_SET(steps);
         if (steps) return field("node", node);
-        field("to", to);
-        field("primary", primary);
-        field("checks", checks);
-        field.if_set("measured", measured);
-        field.if_set("refused", refused);
+        API_FIELDS(to, primary, checks);
+        API_FIELDS_IF_SET(measured, refused);
         field.if_set("interrupted_ms", interrupted);
         if (!interrupted) return;
-        field("logs", logs);
-        field("warnings", warnings);
+        API_FIELDS(logs, warnings);
     }
 };
 
@@ -224,14 +208,13 @@ struct upgrade_request {
     std::chrono::seconds wait = std::chrono::hours(24);
 
     void fields(auto& field) {
-        field("dry_run", dry_run);
+        API_FIELDS(dry_run);
+        API_FIELDS_IF_SET(drop_old);
         field("wait_seconds", wait);
-        field.if_set("drop_old", drop_old);
         if (drop_old) return;
+        API_FIELDS(force);
+        API_FIELDS_IF_SET(programs, measure);
         field.required("to", to);
-        field("force", force);
-        field.if_set("programs", programs);
-        field.if_set("measure", measure);
     }
 };
 
