@@ -2,6 +2,7 @@
 // restore or a failover is the cause.
 #include "operations/join/join_history.hpp"
 
+#include "api/codec.hpp"
 #include "catch.hpp"
 
 using namespace repld;
@@ -79,8 +80,9 @@ TEST_CASE("join: two timelines of the same number are told apart") {
 TEST_CASE("join: what the primary does not tell") {
     // An earlier version of repld sends no history, or no reasons: the host joins, as it did.
     CHECK(where_left(timeline_list(), goes_to(7, 1), {}).where.empty());
-    auto without = history_of(primary_after("reached consistency"), {});
-    for (auto& line : without) line.erase("restored");
+    json sent = api::encode(history_of(primary_after("reached consistency"), {}));
+    for (auto& line : sent) line.erase("restored");
+    const timeline_list without = *api::decode<timeline_list>(sent);
     CHECK_FALSE(where_left(without, goes_to(2, 0x5028), {}).needs_person);
     // This version could not read its history file.
     const auto unknown = history_of({4, {}}, {});
