@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "api/switchover.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "services/gather.hpp"
 #include "services/limits.hpp"
@@ -196,9 +197,9 @@ task<void> client_network_watch::switch_over(interface_address lost) {
         const std::string name = state.find(other.id)->name;
         events_.log.warning(fmt::format("switching over to \"{}\" because clients cannot reach {}",
                                         name, lost.address));
-        json args = {{"to", name},
-                     {"by", fmt::format("repld (interface {} is down)", lost.interface)}};
-        co_await peers_.ask_leader("standby switchover", std::move(args));
+        const api::switchover_request request{
+            .to = name, .by = fmt::format("repld (interface {} is down)", lost.interface)};
+        static_cast<void>(co_await peers_.call_leader(request, peer_service::forward_limit));
         if (cluster_.leads())
             events_.log.warning(
                 fmt::format("could not switch over to \"{}\"; \"replctl standby switchover "
