@@ -214,9 +214,11 @@ task<api::reply<api::pause_response>> handle_pause(cluster_service& cluster,
         .limit = request.limit,
         .dry_run = request.dry_run,
         .text = fmt::format("{} the cluster; it stays so until \"replctl cluster resume\"", verb),
-        .steps = {"nobody is elected, whatever fails",
-                  "no lease is enforced: a primary that is cut off goes on accepting writes",
-                  "standbys go on streaming"}};
+        .steps = {
+            "nobody is elected, whatever fails",
+            "no lease is enforced: a primary that is cut off goes on accepting writes",
+            "standbys go on streaming",
+            "a reboot of the primary's host is no switchover: nobody can write until it is back"}};
     if (request.limit.count() > 0)
         response.text = fmt::format("{} the cluster; it resumes by itself after {}", verb,
                                     format_duration(request.limit));
