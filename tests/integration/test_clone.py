@@ -123,6 +123,22 @@ def test_clone_whose_daemon_dies(trio):
     primary.sql("drop table bulk")
 
 
+def test_clone_is_shown_and_aborted_like_other_operations(trio):
+    primary = trio.wait_healthy()
+    standby = others(trio, primary)[0]
+    postmaster = standby.postmaster()
+    with ThreadPoolExecutor() as pool:
+        clone = pool.submit(standby.replctl, "standby", "clone", "--yes", "--command", "sleep 600 # %d", check=False)
+        shown = wait_for(lambda: operation(standby), 30, "the clone is shown")
+        assert shown["kind"] == "clone", shown
+        assert standby.replctl("cluster", "abort", form="json").json["aborted"]
+        assert clone.result().code == 2
+    assert operation(standby) is None
+    assert standby.postmaster() == postmaster
+    standby.replctl("standby", "clone", "--yes")
+    trio.wait_healthy(60)
+
+
 # A restore goes on with the files of the attempt before. pg_basebackup cannot.
 SLOW_COPY = """echo begun >>runs
 while [ ! -e go-on-$(wc -l <runs) ]; do sleep 0.1; done

@@ -1,4 +1,0 @@
-// Transitional: include this one instead.
-#pragma once
-
-#include "postgres/client/connection.hpp"

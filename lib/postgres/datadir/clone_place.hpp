@@ -1,5 +1,0 @@
-// Transitional: include these two instead.
-#pragma once
-
-#include "postgres/clone/staging.hpp"
-#include "postgres/datadir/layout.hpp"

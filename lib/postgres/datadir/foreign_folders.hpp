@@ -1,4 +1,0 @@
-// Transitional: include this one instead.
-#pragma once
-
-#include "postgres/datadir/layout.hpp"
