@@ -6,7 +6,6 @@
 #include "platform/boottime.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
-#include "postgres/client/not_up.hpp"
 #include "services/cluster.hpp"
 #include "services/host.hpp"
 #include "services/peers.hpp"

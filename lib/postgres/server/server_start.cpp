@@ -11,7 +11,7 @@
 
 #include "platform/files.hpp"
 #include "postgres/archive/archive_watch.hpp"
-#include "postgres/client/not_up.hpp"
+#include "postgres/client/connection.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/debian_cluster.hpp"

@@ -6,7 +6,7 @@
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
 #include "platform/boottime.hpp"
-#include "postgres/datadir/clone_place.hpp"
+#include "postgres/clone/staging.hpp"
 #include "postgres/upgrade/seeded_copy.hpp"
 #include "postgres/upgrade/upgrade_data.hpp"
 
