@@ -1,6 +1,7 @@
 """The major upgrade of clusters with more to lose: three data nodes, a cascade, tablespaces, synchronous commits; and a
 resume by force in the middle."""
 import os
+import signal
 import time
 
 from conftest import LEASE, SETTINGS, with_all
@@ -113,10 +114,20 @@ def test_called_off_while_the_majority_is_away(new_lab):
     cluster = Cluster(new_lab)
     lab, primary = cluster.lab, cluster.primary
     primary.replctl("cluster", "settings", "lease_duration", "60s")
-    command = cluster.begin()
-    wait_for(lambda: os.path.exists(primary.data + ".repld-upgrade/PG_VERSION"), 60, "the upgrade has begun")
-    lab.network.cut(primary.name, "drop")
-    changed = primary.replctl("cluster", "settings", "max_lag", "99MB", check=False)
+
+    def step():
+        return (primary.replctl("cluster", "status", form="json").json["operation"] or {}).get("step")
+
+    # Holds the upgrade between its last check of the majority and its pause.
+    checkpointer = primary.value("select pid from pg_stat_activity where backend_type = 'checkpointer'")
+    os.kill(checkpointer, signal.SIGSTOP)
+    try:
+        command = cluster.begin()
+        wait_for(lambda: step() == "checkpoint", 120, "the upgrade has passed its checks")
+        lab.network.cut(primary.name, "drop")
+        changed = primary.replctl("cluster", "settings", "max_lag", "99MB", check=False)
+    finally:
+        os.kill(checkpointer, signal.SIGCONT)
     assert changed.code != 0, changed
     wait_for(lambda: "waits until it is known whether the cluster is paused" in primary.log_text(), 30, "it waits")
     told = primary.replctl("cluster", "abort", limit=60)

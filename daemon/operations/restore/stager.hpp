@@ -94,8 +94,8 @@ public:
     // Runs `job` on the disk worker that also writes the journal, so the two stay in order. Not a
     // coroutine, but g++ 12 still needs a lambda to be named before a co_await.
     template <class Job>
-    auto on_disk(Job job, duration limit = std::chrono::minutes(5)) {
-        return disk_.run(std::function<decltype(job())()>(std::move(job)), limit);
+    auto on_disk(const Job& job, duration limit = std::chrono::minutes(5)) {
+        return disk_.run(std::function<decltype(job())()>(job), limit);
     }
 
 private:
