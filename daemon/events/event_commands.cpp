@@ -7,7 +7,7 @@
 #include <tuple>
 
 #include "api/events.hpp"
-#include "commands/names.hpp"
+#include "api/names.hpp"
 #include "core/units.hpp"
 #include "postgres/client/connection.hpp"
 #include "schema/cleanup.hpp"

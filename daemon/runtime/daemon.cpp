@@ -35,7 +35,7 @@ task<result<void>> node_daemon::start() {
     node_.listening.note(addresses);
     if (node_.guard)
         node_.guard->connect({[this](event e) { node_.core.feed(std::move(e)); },
-                              [this](const note& n) { node_.tell(n); },
+                              [this](const note& n) { node_.notes.record(n); },
                               [this] {
                                   if (node_.server) node_.server->observe_soon();
                               },

@@ -106,7 +106,8 @@ task<void> file_watch::take_proofs(files_found& found) {
     std::string need_it;
     for (const auto& link : here_.mesh.links())
         if (!link.certified && here_.state()->find(link.peer) != nullptr)
-            need_it += (need_it.empty() ? "" : ", ") + here_.quoted_name(link.peer);
+            need_it +=
+                (need_it.empty() ? "" : ", ") + here_.services.cluster.quoted_name(link.peer);
     if (!found.has_key && (!now || !need_it.empty())) {
         found.troubles.push_back(
             {file + " is gone, and no certificate was seen yet from " + need_it,

@@ -1,5 +1,7 @@
 #include "local_node.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "config/endpoint.hpp"
@@ -7,7 +9,6 @@
 #include "halt_point.hpp"
 #include "operations/join/admission.hpp"
 #include "platform/host.hpp"
-#include "postgres/client/conninfo.hpp"
 #include "protocol/message_codec.hpp"
 
 namespace repld {
@@ -87,7 +88,7 @@ local_node::local_node(asio::io_context& event_loop, daemon_start start, logging
            callbacks_for(hooks)),
       leaving(hooks.ending.leaving),
       stopped(hooks.ending.stopped),
-      answer_(hooks.answer) {
+      answer(hooks.answer) {
     event_hooks.emplace(loop.get_executor(), config.hooks, around_hooks());
     notes.subscribe([this](const schema::event_row& row) { event_hooks->tell(row); });
     for (const std::string& warning : config.warnings) log.warning(warning);
@@ -100,7 +101,7 @@ hook_surroundings local_node::around_hooks() {
     around.led = config.postgres && state() != nullptr && state()->leader == config.node.id;
     around.state = [this] { return state(); };
     around.tell = [this](const note& n) { notes.record_quietly(n); };
-    around.tell_others = [this](const json& body) { tell_others(body); };
+    around.tell_others = [this](const json& body) { peers_->broadcast(body); };
     return around;
 }
 
@@ -116,7 +117,7 @@ core_effects local_node::effects_for(const node_hooks& hooks) {
     effects.observe_now = [this] {
         if (server) server->observe_soon();
     };
-    effects.tell = [this](const note& n) { tell(n); };
+    effects.tell = [this](const note& n) { notes.record(n); };
     effects.changed = [this, more = hooks.core_changed] {
         const node_view now = core.core().view();
         event_hooks->look(leads(), now.writable, core.core().server().state);
@@ -129,8 +130,7 @@ core_effects local_node::effects_for(const node_hooks& hooks) {
         if (guard) guard->order(o);
     };
     effects.run_fence_command = [this](const run_fence_command& f) {
-        const cluster_state* known = core.core().state();
-        const member* holder = known != nullptr ? known->find(f.closed.node) : nullptr;
+        const member* holder = cluster_->find(f.closed.node);
         fence_by_command(loop.get_executor(), log,
                          {config.postgres->fence_command, f.closed,
                           holder != nullptr ? holder->name : std::string()},
@@ -169,54 +169,16 @@ net::mesh_callbacks local_node::callbacks_for(const node_hooks& hooks) {
     return calls;
 }
 
-void local_node::tell_others(json body) {
-    std::vector<node_id> others;
-    if (state() != nullptr)
-        for (const member& m : state()->members)
-            if (m.id != config.node.id) others.push_back(m.id);
-    if (!others.empty()) mesh.send(others, std::move(body));
-}
-
 std::optional<boot_time> local_node::last_sign_of(node_id peer) const {
     const auto silence = mesh.silence(peer);
     if (!silence) return std::nullopt;
     return platform::boot_now() - *silence;
 }
 
-bool local_node::is_member() const {
-    return state() != nullptr && state()->find(config.node.id) != nullptr;
-}
-
-duration local_node::interval() const {
-    return state() ? state()->settings.heartbeat_interval : cluster_settings{}.heartbeat_interval;
-}
-
-std::string local_node::quoted_name(node_id of) const {
-    return repld::quoted_name(state(), of);
-}
-
 void local_node::use_reloaded(const config::host_config& fresh) {
     if (fresh.paths.state == config.paths.state) config.text = fresh.text;
     config.http = fresh.http;
     for (const std::string& warning : fresh.warnings) log.warning(warning);
-}
-
-member local_node::own_member() const {
-    member m;
-    m.id = config.node.id;
-    m.identity = core.core().durable().identity;
-    m.machine_id = process.machine_id;
-    m.name = config.node.name;
-    m.role = server ? node_role::data : node_role::witness;
-    m.address = config::to_string(config.peer.advertise);
-    if (config.postgres) {
-        // Every member knows this entry, so it must not contain a password.
-        if (const auto parsed = postgres::conninfo::parse(config.postgres->conninfo))
-            m.conninfo = parsed->without("password").without("sslpassword").to_string();
-    }
-    m.location = config.node.location;
-    m.priority = config.node.priority;
-    return m;
 }
 
 net::hello local_node::own_hello() const {
@@ -253,17 +215,17 @@ result<void> local_node::admit(const net::hello& caller, const net::link_origin&
         if (auto judged = proofs.judge(*origin.shown, caller.node, known_members()); !judged)
             return judged;
     if (caller.client) return {};  // may only ask; dispatch() judges each question
-    if (origin.psk_identity.rfind("join:", 0) == 0)
+    if (origin.psk_identity.starts_with("join:"))
         return error{errc::refused, "a join token does not make a peer"};
     if (!d.in_cluster()) return error{errc::refused, "this node is not in a cluster yet"};
     if (caller.cluster != d.cluster)
         return error{
             errc::refused, "another cluster",
-            "This is cluster \"" + d.cluster + "\", you are of \"" + caller.cluster + "\"."};
+            fmt::format("This is cluster \"{}\", you are of \"{}\".", d.cluster, caller.cluster)};
     if (caller.system_identifier != std::to_string(d.system_identifier))
         return error{errc::refused, "another system identifier",
-                     "This cluster's is " + std::to_string(d.system_identifier) + ", yours is " +
-                         caller.system_identifier + "."};
+                     fmt::format("This cluster's is {}, yours is {}.", d.system_identifier,
+                                 caller.system_identifier)};
     if (auto old = why_too_old(state(), caller.knows_upgrades)) return std::move(*old);
     const cluster_state* s = state();
     if (s == nullptr) return {};  // about to be told the members
@@ -273,8 +235,8 @@ result<void> local_node::admit(const net::hello& caller, const net::link_origin&
         s->forced && std::any_of(s->forced->lost.begin(), s->forced->lost.end(), is_caller);
     if (m != nullptr && m->identity != caller.identity)
         return error{errc::refused,
-                     "node id " + std::to_string(caller.node) + " belongs to another installation",
-                     "Node \"" + m->name + "\" at " + m->address + " has it.",
+                     fmt::format("node id {} belongs to another installation", caller.node),
+                     fmt::format("Node \"{}\" at {} has it.", m->name, m->address),
                      {},
                      lost ? error_kind::declared_lost : error_kind::another_installation};
     // A stranger may be a new member that this node has not heard of yet. The link does no harm:

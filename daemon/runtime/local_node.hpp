@@ -1,5 +1,5 @@
-// This node, as its parts see it: configuration, core, server and peers, and questions to other
-// nodes. Event loop only.
+// Runs the core, the links to the peers and the local server, and provides the services on top of
+// them. Features never see this class. Event loop only.
 #pragma once
 
 #include <functional>
@@ -10,32 +10,26 @@
 #include <vector>
 
 #include "async/asio.hpp"
-#include "async/disk_worker.hpp"
-#include "commands/answers.hpp"
 #include "config/host_config.hpp"
 #include "config/upgraded_values.hpp"
 #include "core_host.hpp"
 #include "guard_host.hpp"
 #include "hooks/hook_host.hpp"
-#include "logging/log.hpp"
 #include "net/peer_mesh.hpp"
-#include "operations/join/joining.hpp"
-#include "operations/lock.hpp"
-#include "platform/boottime.hpp"
 #include "security/proofs.hpp"
 #include "server/archive_keeper.hpp"
 #include "server/server_host.hpp"
 #include "service_adapters.hpp"
-#include "services/change_signal.hpp"
-#include "services/common_beat.hpp"
-#include "services/connection_strings.hpp"
-#include "services/health.hpp"
+#include "services/join_state.hpp"
 #include "services/leader_absence.hpp"
+#include "services/operation_lock.hpp"
 #include "services/task_health.hpp"
 #include "shared_process.hpp"
 #include "status/status_board.hpp"
 
 namespace repld {
+
+class status_exchange;
 
 // Results of main() from before the event loop.
 struct daemon_start {
@@ -80,18 +74,9 @@ public:
 
     [[nodiscard]] const cluster_state* state() const { return core.core().state(); }
     [[nodiscard]] node_id id() const { return config.node.id; }
-    [[nodiscard]] bool is_member() const;
+    [[nodiscard]] bool is_member() const { return cluster_->is_member(); }
     [[nodiscard]] bool leads() const { return core.core().is_leader(); }
-    [[nodiscard]] node_id leader() const { return core.core().view().leader; }
-    [[nodiscard]] duration interval() const;
-    [[nodiscard]] std::string quoted_name(node_id of) const;
-    void tell(const note& n) { notes.record(n); }
-    // Sends it to each other member with a link.
-    void tell_others(json body);
-
     [[nodiscard]] net::hello own_hello() const;
-    // This node's entry in the list of members, as repld.yaml has it.
-    [[nodiscard]] member own_member() const;
 
     // Where the server programs of another major version may be.
     [[nodiscard]] std::vector<std::filesystem::path> program_places(int version) const;
@@ -100,15 +85,6 @@ public:
     void use_upgraded(const config::upgraded_values& values);
     // Applies the settings that need no restart.
     void use_reloaded(const config::host_config& fresh);
-
-    [[nodiscard]] error not_in_a_cluster() const;
-    // asking.cpp: the answer comes back as it is. The leader may be this node. If it cannot be
-    // asked at this moment, the request waits for it for some seconds, and `limit` counts from then
-    // on.
-    task<json> ask_leader(std::string command, json args, net::progress_sink progress = {},
-                          duration limit = std::chrono::seconds(15));
-    task<json> pass_to(node_id to, std::string command, json args, net::progress_sink progress = {},
-                       duration limit = std::chrono::seconds(15));
 
     // Null: each worker has a thread of its own.
     [[nodiscard]] std::shared_ptr<async::worker_threads> shared_threads() const {
@@ -136,7 +112,7 @@ private:
 
 public:
     const node_services services{*cluster_, *peers_, events_, *host_, server_.get()};
-    // Parts of the services, for code that does not use those yet.
+    // Short names for parts of the services.
     async::disk_worker& disk = host_->disk;
     const process_facts& process = host_->process;
     common_beat& beat = host_->beat;
@@ -159,11 +135,11 @@ public:
     std::string upgrade_programs;  // of the new version, until the register has them
     const bool& leaving;           // see daemon_ending
     const bool& stopped;
+    const net::request_handler answer;
+    status_exchange* exchange = nullptr;  // set by node_parts, before anything runs
 
 private:
     [[nodiscard]] std::optional<boot_time> last_sign_of(node_id peer) const;
-    task<result<std::string>> ask_for_wal(node_id source, wal_position from, duration limit);
-    task<result<std::string>> ask_for_seed(std::uint64_t from);
     [[nodiscard]] result<void> admit(const net::hello& caller,
                                      const net::link_origin& origin) const;
     // To judge a caller by its certificate.
@@ -175,8 +151,6 @@ private:
     [[nodiscard]] server_host_context server_context(const node_hooks& hooks);
     [[nodiscard]] hook_surroundings around_hooks();
     void make_server(const node_hooks& hooks);
-
-    net::request_handler answer_;
 };
 
 [[nodiscard]] net::log_sink log_sink_of(logging::logger& log);

@@ -1,13 +1,33 @@
 // The PostgreSQL of this node: what its parts may ask the node, and which programs and files it
 // has.
+#include "api/failover.hpp"
+#include "api/upgrade.hpp"
 #include "local_node.hpp"
 #include "operations/upgrade/new_home.hpp"
 #include "postgres/format/programs.hpp"
+#include "protocol/base64.hpp"
 #include "server/foreign_timeline.hpp"
 #include "server/own_server.hpp"
 #include "status/guarantees.hpp"
 
 namespace repld {
+
+namespace {
+
+constexpr duration seed_answer_limit = std::chrono::seconds(20);
+
+// A peer's refusal is errc::protocol here, whatever its own code.
+template <class Response>
+task<result<std::string>> decode_bytes(task<api::reply<Response>> call,
+                                       std::string Response::*base64) {
+    const auto reply = co_await std::move(call);
+    if (!reply.answered) co_return reply.error();
+    if (!reply) co_return error{errc::protocol, reply.error().message};
+    if (auto bytes = protocol::from_base64((*reply).*base64)) co_return std::move(*bytes);
+    co_return error{errc::protocol, "its answer cannot be read"};
+}
+
+}  // namespace
 
 server_host_context local_node::server_context(const node_hooks& hooks) {
     server_host_context context{services.cluster, services.events, services.host, operations};
@@ -23,9 +43,14 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
         return conninfo.owner_of(text, joining.from());
     };
     context.unsent_wal = [this](node_id source, wal_position from, duration limit) {
-        return ask_for_wal(source, from, limit);
+        const api::unsent_wal_request request{from};
+        return decode_bytes(peers_->call(source, request, limit), &api::unsent_wal_response::wal);
     };
-    context.upgrade_seed = [this](std::uint64_t from) { return ask_for_seed(from); };
+    context.upgrade_seed = [this](std::uint64_t from) {
+        const api::upgrade_seed_request request{from};
+        return decode_bytes(peers_->call(cluster_->leader(), request, seed_answer_limit),
+                            &api::upgrade_seed_response::base64);
+    };
     context.hold_clients = hooks.hold_clients;
     context.cannot_follow = hooks.cannot_follow;
     context.enter_version = [this]() -> task<result<void>> {

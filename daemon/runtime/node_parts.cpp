@@ -61,11 +61,11 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
       after_upgrade(upgrading),
       trial(services),
       late_pauses(services, [this](nonce work) { return needs_pause(work); }) {
+    exchange = &statuses;
     health.add_source([this] { return host_troubles(); });
     login.on_change = [this] { files.soon(); };  // which logs it
-    add_untyped_commands(commands, *this);
     add_upgrade_commands(commands, upgrading, upgrade, trial);
-    add_doctor_commands(commands, {services, proofs, slots, inquiry, rooms, *this});
+    add_doctor_commands(commands, {services, proofs, slots, inquiry, rooms, status});
     add_event_commands(commands, services);
     add_secret_commands(commands, {services.cluster, services.peers, services.events, services.host,
                                    proofs, secret_changes, [this] { login.soon(); }});

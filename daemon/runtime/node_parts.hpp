@@ -1,4 +1,5 @@
-// This node with all its loops, for commands and status.
+// The wiring: constructs every feature from the services of local_node, registers its commands and
+// starts its background work.
 #pragma once
 
 #include <memory>
@@ -46,7 +47,7 @@ public:
     void start_loops();
     void stop_loops();
 
-    // Every problem of this node, for all reports: those of `health`, and host_troubles().
+    // Every problem of this node, including host_troubles().
     [[nodiscard]] std::vector<host_trouble> troubles() const { return health.problems(); }
     // Problems with this host's files, addresses and logins.
     [[nodiscard]] std::vector<host_trouble> host_troubles() const;
@@ -81,7 +82,7 @@ public:
     listener listening;
     file_watch files;
     login_watch login;
-    const upgrade_context upgrading{services, operations, *this, upgrade_programs};
+    const upgrade_context upgrading{services, operations, poolers, rejoining, upgrade_programs};
     major_upgrade upgrade;
     standby_upgrade after_upgrade;
     upgrade_trials trial;

@@ -1,10 +1,17 @@
 #include "runtime/service_adapters.hpp"
 
-#include "runtime/node_parts.hpp"
+#include <spdlog/fmt/fmt.h>
+
+#include "config/endpoint.hpp"
+#include "runtime/local_node.hpp"
+#include "services/reporting.hpp"
+#include "status/status_exchange.hpp"
 
 namespace repld {
 
 namespace {
+
+constexpr std::int64_t leader_wait_seconds = 10;
 
 class cluster_adapter final : public cluster_service {
 public:
@@ -16,8 +23,37 @@ public:
     const durable_state& durable() const override { return core().durable(); }
     bool leads() const override { return core().is_leader(); }
     const node& core() const override { return node_.core.core(); }
-    member own_member() const override { return node_.own_member(); }
-    error not_in_a_cluster() const override { return node_.not_in_a_cluster(); }
+    member own_member() const override {
+        const config::host_config& config = node_.config;
+        member m;
+        m.id = config.node.id;
+        m.identity = durable().identity;
+        m.machine_id = node_.process.machine_id;
+        m.name = config.node.name;
+        m.role = node_.server ? node_role::data : node_role::witness;
+        m.address = config::to_string(config.peer.advertise);
+        if (config.postgres) {
+            // Every member knows this entry, so it must not contain a password.
+            if (const auto parsed = postgres::conninfo::parse(config.postgres->conninfo))
+                m.conninfo = parsed->without("password").without("sslpassword").to_string();
+        }
+        m.location = config.node.location;
+        m.priority = config.node.priority;
+        return m;
+    }
+    error not_in_a_cluster() const override {
+        const auto& server = node_.server;
+        if (server && !server->last().core.marked.empty())
+            return {errc::refused, "this node is not in a cluster",
+                    fmt::format("Its data directory bears the mark of {}: the state directory was "
+                                "lost, or is another one.",
+                                server->last().core.marked),
+                    "Use \"replctl node join\"; where nothing of that cluster will run again, "
+                    "\"replctl cluster create --adopt-marked\"."};
+        return {errc::refused, "this node is not in a cluster yet", "",
+                server ? "Run \"replctl cluster create\" or \"replctl node join\" first."
+                       : "Run \"replctl witness join\" first."};
+    }
     task<result<void>> request(core_request what, duration limit) override {
         return node_.core.request(std::move(what), limit);
     }
@@ -37,14 +73,46 @@ public:
     }
     task<json> ask_leader(std::string command, json args, net::progress_sink progress,
                           duration limit) override {
-        return node_.ask_leader(std::move(command), std::move(args), std::move(progress), limit);
+        const std::int64_t wait =
+            std::min(args.value("wait_seconds", leader_wait_seconds), leader_wait_seconds);
+        const duration patience = std::min<duration>(limit, std::chrono::seconds(wait));
+        co_await wait_for_leader(platform::boot_now() + patience, progress);
+        if (node_.leads()) {
+            json request = {{"command", std::move(command)}, {"args", std::move(args)}};
+            net::request_origin self;
+            self.node = node_.id();
+            self.identity = node_.core.core().durable().identity;
+            co_return co_await node_.answer(std::move(request), std::move(self),
+                                            std::move(progress));
+        }
+        const node_id to = node_.services.cluster.leader();
+        if (to == 0 || to == node_.id())
+            co_return api::encode_failure(
+                error{errc::unreachable, "no node holds the lease at present",
+                      node_.core.core().view().state, "See \"replctl cluster show\"."});
+        co_return co_await pass_to(to, std::move(command), std::move(args), std::move(progress),
+                                   limit);
     }
     task<json> pass_to(node_id to, std::string command, json args, net::progress_sink progress,
                        duration limit) override {
-        return node_.pass_to(to, std::move(command), std::move(args), std::move(progress), limit);
+        if (args.value("forwarded", false))
+            co_return api::encode_failure(
+                error{errc::unreachable, "the leader changed while the request was on its way", "",
+                      "Try again."});
+        args["forwarded"] = true;
+        json request = {{"command", std::move(command)}, {"args", std::move(args)}};
+        auto reply = co_await node_.mesh.call(to, std::move(request), limit, std::move(progress));
+        if (!reply) co_return api::encode_failure(reply.error());
+        co_return std::move(*reply);
     }
     bool send(node_id to, json message) override { return node_.mesh.send(to, std::move(message)); }
-    void broadcast(json message) override { node_.tell_others(std::move(message)); }
+    void broadcast(json message) override {
+        if (node_.state() == nullptr) return;
+        std::vector<node_id> others;
+        for (const member& m : node_.state()->members)
+            if (m.id != node_.id()) others.push_back(m.id);
+        if (!others.empty()) node_.mesh.send(others, std::move(message));
+    }
     std::vector<net::link_status> links() const override { return node_.mesh.links(); }
     std::optional<duration> silence(node_id of) const override { return node_.mesh.silence(of); }
     net::hello own_hello() const override { return node_.own_hello(); }
@@ -56,14 +124,25 @@ public:
         return node_.board.heard_at(of);
     }
     task<bool> refresh_status(node_id of, duration limit) override {
-        return parts().statuses.refresh(of, limit);
+        return node_.exchange->refresh(of, limit);
     }
-    task<void> refresh_statuses() override { return parts().statuses.refresh_outdated(); }
-    node_status own_status() const override { return parts().statuses.own(); }
-    void publish_status() override { parts().statuses.publish(); }
+    task<void> refresh_statuses() override { return node_.exchange->refresh_outdated(); }
+    node_status own_status() const override { return node_.exchange->own(); }
+    void publish_status() override { node_.exchange->publish(); }
 
 private:
-    node_parts& parts() const { return static_cast<node_parts&>(node_); }
+    // The leader's daemon may be restarting, and then has no links for a moment; or an election is
+    // under way.
+    task<void> wait_for_leader(boot_time deadline, net::progress_sink progress) {
+        cluster_service& cluster = node_.services.cluster;
+        for (bool reported = false;
+             !node_.stopped && !cluster.leads() && !is_linked(cluster.leader()); reported = true) {
+            const boot_time now = platform::boot_now();
+            if (now >= deadline || !node_.without_leader.ends_soon(now)) co_return;
+            if (!reported) report(progress, "leader", "waits until the leader answers");
+            co_await cluster.changes.next(deadline);
+        }
+    }
 
     local_node& node_;
 };

@@ -4,17 +4,6 @@
 
 namespace repld {
 
-json encode(const std::vector<host_trouble>& troubles) {
-    return api::encode(troubles);
-}
-
-std::vector<host_trouble> decode_troubles(const json& list) {
-    auto troubles =
-        api::decode<std::vector<host_trouble>>(list).value_or(std::vector<host_trouble>());
-    std::erase_if(troubles, [](const host_trouble& one) { return one.text.empty(); });
-    return troubles;
-}
-
 host_trouble trouble_of(const error& e) {
     std::string text = e.message + (e.detail.empty() ? "" : ": " + e.detail);
     while (!text.empty() && (text.back() == '.' || text.back() == '\n')) text.pop_back();

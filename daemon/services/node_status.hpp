@@ -26,9 +26,6 @@ struct host_trouble {
         field.if_set("check", check);
     }
 };
-[[nodiscard]] nlohmann::json encode(const std::vector<host_trouble>& troubles);
-// Empty if it is malformed. Older daemons send no list.
-[[nodiscard]] std::vector<host_trouble> decode_troubles(const nlohmann::json& list);
 // Makes one line of an error that may have several.
 [[nodiscard]] host_trouble trouble_of(const error& e);
 

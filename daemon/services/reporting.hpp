@@ -17,10 +17,6 @@ namespace repld {
     return static_cast<double>(static_cast<std::int64_t>(value / step + 0.5)) * step;
 }
 
-[[nodiscard]] inline std::string whole(double number) {
-    return std::to_string(static_cast<long long>(number));
-}
-
 // The state of a server, as one word for tables.
 [[nodiscard]] inline std::string server_word(server_state state) {
     switch (state) {

@@ -76,7 +76,9 @@ std::vector<host_trouble> judge_configuration(const nlohmann::json& facts,
                                               const std::vector<postgres::config_error>& disabled,
                                               const cluster_settings& settings) {
     std::vector<host_trouble> found;
-    for (const server_remark& wrong : judge_files(facts))
+    const auto file_errors =
+        api::decode<api::config_file_errors>(facts).value_or(api::config_file_errors());
+    for (const server_remark& wrong : check_config_files(file_errors))
         found.push_back({wrong.text, wrong.hint, "files"});
     const auto errors = postgres::read_config_errors(member_of(facts, "errors"));
     const auto blocks = [](const postgres::config_error& e) { return e.blocks_reload; };

@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "core/units.hpp"
+#include "services/reporting.hpp"
 #include "status/page.hpp"
-#include "status/told_values.hpp"
 
 namespace repld {
 

@@ -6,12 +6,11 @@
 #include <vector>
 
 #include "commands/table.hpp"
-#include "operations/join/joining.hpp"
 #include "security/proofs.hpp"
 #include "server/archive_keeper.hpp"
 #include "server/server_host.hpp"
+#include "services/join_state.hpp"
 #include "services/services.hpp"
-#include "status/legacy.hpp"
 #include "status/status_board.hpp"
 #include "status/status_rounds.hpp"
 

@@ -5,7 +5,7 @@
 
 #include "api/status.hpp"
 #include "commands/table.hpp"
-#include "operations/join/joining.hpp"
+#include "services/join_state.hpp"
 #include "services/services.hpp"
 #include "status/status_board.hpp"
 

@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "api/reply.hpp"
 #include "async/spawn.hpp"
-#include "commands/answers.hpp"
 #include "config/endpoint.hpp"
 #include "net/control_server.hpp"
 #include "platform/boottime.hpp"
@@ -238,7 +238,7 @@ void witness_folder::excuse(place& one, const fs::path& run, const error& why) {
     one.run = run;
     net::request_handler answer = [why](json, net::request_origin,
                                         net::progress_sink) -> task<json> {
-        co_return refuse(why);
+        co_return api::encode_failure(why);
     };
     one.excuse = std::make_unique<net::control_server>(loop_.get_executor(), std::move(answer),
                                                        net::log_sink{});

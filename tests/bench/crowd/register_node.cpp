@@ -7,7 +7,7 @@
 #include "platform/boottime.hpp"
 #include "platform/host.hpp"
 #include "protocol/message_codec.hpp"
-#include "status/status_message.hpp"
+#include "services/node_status.hpp"
 
 namespace repld::crowd {
 

@@ -11,9 +11,9 @@
 #include <string>
 
 #include "../process/temporary_directory.hpp"
+#include "api/reply.hpp"
 #include "async/spawn.hpp"
 #include "catch.hpp"
-#include "commands/answers.hpp"
 #include "net/control_client.hpp"
 #include "runtime/daemon_loop.hpp"
 

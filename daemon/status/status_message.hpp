@@ -1,4 +1,0 @@
-// Moved.
-#pragma once
-
-#include "services/node_status.hpp"
