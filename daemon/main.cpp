@@ -116,7 +116,7 @@ result<void> take_guard_over(asio::io_context& loop, const config::host_config& 
     const net::request_handler starting = [](json, net::request_origin,
                                              net::progress_sink) -> task<json> {
         error why{errc::unreachable, net::starting_message, "It waits for its guard."};
-        co_return refuse(why);
+        co_return api::encode_failure(why);
     };
     net::control_server control(loop.get_executor(), starting, {});
     if (!hangs)

@@ -45,5 +45,3 @@ struct address_check {
                                                     bool server_runs);
 
 }  // namespace repld
-
-#include "checks/legacy.hpp"

@@ -66,5 +66,3 @@ struct slot_findings {
                                         const api::server_facts& facts);
 
 }  // namespace repld
-
-#include "checks/legacy.hpp"

@@ -31,5 +31,3 @@ class server_service;
 [[nodiscard]] std::string file_errors_sql();
 
 }  // namespace repld
-
-#include "checks/legacy.hpp"

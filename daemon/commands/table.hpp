@@ -10,7 +10,6 @@
 
 #include "api/request_context.hpp"
 #include "async/asio.hpp"
-#include "commands/legacy.hpp"
 
 namespace repld {
 

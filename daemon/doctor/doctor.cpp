@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "api/node_status.hpp"
 #include "checks/host_facts.hpp"
 #include "checks/server_disks.hpp"
 #include "checks/server_facts.hpp"
@@ -12,9 +13,11 @@
 #include "doctor/doctor_checks.hpp"
 #include "doctor/node_checks.hpp"
 #include "platform/boottime.hpp"
-#include "runtime/node_parts.hpp"
+#include "security/proofs.hpp"
 #include "services/gather.hpp"
-#include "status/node_status.hpp"
+#include "slots/slots.hpp"
+#include "status/server_inquiry.hpp"
+#include "status/status_reporter.hpp"
 
 namespace repld {
 
@@ -112,11 +115,37 @@ task<std::vector<std::optional<clock_sample>>> sample_clocks(peer_service& peers
     return all_of(std::move(calls));
 }
 
-std::vector<cluster_warning> cluster_warnings(const doctor_context& c) {
-    const json shown = show_response(c.status);
-    return api::decode<std::vector<cluster_warning>>(
-               member_of(member_of(shown, "result"), "warnings"))
-        .value_or(std::vector<cluster_warning>());
+std::vector<api::cluster_warning> cluster_warnings(const doctor_context& c) {
+    auto shown = c.status.show();
+    return shown ? std::move(shown->warnings) : std::vector<api::cluster_warning>();
+}
+
+task<api::node_status_response> run_node_status(const doctor_context& c) {
+    constexpr duration size_patience = std::chrono::milliseconds(300);
+    api::node_status_response r;
+    r.server = co_await collect_server_facts(c.host, c.server);
+    const auto bytes = co_await c.inquiry.database_size(size_patience);
+    if (bytes) r.server.database_size = static_cast<std::int64_t>(*bytes);
+    const cluster_state& state = *c.cluster.state();
+    const node_status own = c.peers.own_status();
+    const node_view view = c.cluster.view();
+    r.status = encode(own);
+    r.name = c.host.config.node.name;
+    r.cluster = state.cluster;
+    if (const member* me = state.find(own.id)) {
+        r.is_member = true;
+        r.location = me->location;
+        r.priority = me->priority;
+    }
+    r.voter = state.is_voter(own.id);
+    if (view.leader != 0) r.leader = c.cluster.quoted_name(view.leader);
+    r.why_not_candidate = view.why_not_candidate;
+    if (own.upstream != 0) r.upstream = c.cluster.quoted_name(own.upstream);
+    r.receive = own.receive;
+    r.replay = own.replay;
+    r.paused = state.paused.has_value();
+    if (state.paused) r.pause = api::describe_pause(*state.paused, {});
+    co_return r;
 }
 
 task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
@@ -190,6 +219,7 @@ void add_doctor_commands(command_table& table, const doctor_context& context) {
     table.add<api::clock_request>(
         [] { return api::clock_response{platform::boot_now().time_since_epoch()}; });
     table.add<api::node_check_request>(run_node_check, context);
+    table.add<api::node_status_request>(run_node_status, context);
     add_matrix_commands(table, context, context.proofs);
 }
 

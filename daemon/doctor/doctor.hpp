@@ -1,4 +1,5 @@
-// The commands `doctor` and `node check`, and the report that each node makes for `doctor`.
+// The commands `doctor`, `node check` and `node status`, and the report that each node makes for
+// `doctor`.
 #pragma once
 
 #include "services/services.hpp"
@@ -7,16 +8,16 @@ namespace repld {
 
 class command_table;
 class host_proofs;
-class node_parts;
 class server_inquiry;
 class slot_keeper;
+class status_reporter;
 
 struct doctor_context : node_services {
     const host_proofs& proofs;
     const slot_keeper& slots;
     server_inquiry& inquiry;
     async::disk_worker& server_disks;  // see checks/server_disks.hpp
-    node_parts& status;
+    const status_reporter& status;
 };
 
 void add_doctor_commands(command_table& table, const doctor_context& context);

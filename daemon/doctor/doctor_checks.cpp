@@ -432,8 +432,8 @@ void examine_node(const doctor_view& view, const member& m, finding_sink out) {
 
 // Adds the warnings of `cluster show` that no check has reported under the same name.
 void add_remaining_warnings(const doctor_view& view, std::vector<api::doctor_finding>& found) {
-    for (const cluster_warning& w : view.warnings) {
-        const member* m = view.state->find(w.node);
+    for (const api::cluster_warning& w : view.warnings) {
+        const member* m = view.state->find(w.node.value_or(""));
         const std::string check = w.check.empty() ? "cluster" : w.check;
         const bool reported = std::any_of(found.begin(), found.end(), [&](const auto& f) {
             return f.node.value_or(0) == (m != nullptr ? m->id : 0) && f.check == check &&

@@ -8,26 +8,10 @@
 #include <vector>
 
 #include "api/doctor.hpp"
+#include "api/status.hpp"
 #include "core/cluster_state.hpp"
 
 namespace repld {
-
-// A warning of `cluster show`.
-struct cluster_warning {
-    std::string node;  // empty: the cluster as a whole
-    std::string check{};
-    std::string text{};
-    std::string hint{};
-    bool advisory = false;
-
-    void fields(auto& field) {
-        field("node", node);
-        field("check", check);
-        field("text", text);
-        field("hint", hint);
-        field("advisory", advisory);
-    }
-};
 
 // Another host's CLOCK_BOOTTIME, with the local times of the request and the response.
 struct clock_sample {
@@ -53,7 +37,7 @@ struct doctor_view {
     std::map<node_id, std::string> failures;  // why a node has no report
     std::map<node_id, clock_rate> clocks;
     duration failovers_suspended_for{};
-    std::vector<cluster_warning> warnings;
+    std::vector<api::cluster_warning> warnings;
 };
 
 [[nodiscard]] std::vector<api::doctor_finding> run_doctor_checks(const doctor_view& view);

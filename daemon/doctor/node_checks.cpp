@@ -51,8 +51,8 @@ node_check health_check(const node_check_view& v) {
     const member* self = v.state->find(v.own.id);
     std::vector<std::string> own;
     std::vector<std::string> others;
-    for (const cluster_warning& w : v.warnings)
-        if (!w.node.empty() && !w.advisory)
+    for (const api::cluster_warning& w : v.warnings)
+        if (w.node && !w.advisory)
             (self != nullptr && w.node == self->name ? own : others).push_back(w.text);
     node_check check{"health", check_level::ok, "no problems on this node"};
     if (!own.empty())

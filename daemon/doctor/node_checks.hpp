@@ -15,7 +15,7 @@ struct node_check_view {
     node_status own{};
     node_id assigned_upstream = 0;  // 0: not known
     api::server_facts facts{};
-    std::vector<cluster_warning> warnings{};
+    std::vector<api::cluster_warning> warnings{};
     api::node_check_request thresholds{};
 
     [[nodiscard]] bool leads() const { return leader == own.id; }

@@ -7,11 +7,11 @@
 #include "api/membership.hpp"
 #include "api/names.hpp"
 #include "membership/peers.hpp"
-#include "operations/join/joining.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/format/member_mark.hpp"
 #include "postgres/server/server_files.hpp"
 #include "security/proofs.hpp"
+#include "services/join_state.hpp"
 #include "services/limits.hpp"
 #include "slots/slots.hpp"
 

@@ -7,7 +7,7 @@
 
 #include "api/operations.hpp"
 #include "commands/table.hpp"
-#include "operations/lock.hpp"
+#include "services/operation_lock.hpp"
 #include "services/services.hpp"
 
 namespace repld {

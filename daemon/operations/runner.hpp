@@ -14,7 +14,7 @@
 #include "async/asio.hpp"
 #include "core/result.hpp"
 #include "operation/machine.hpp"
-#include "operations/lock.hpp"
+#include "services/operation_lock.hpp"
 
 namespace repld {
 

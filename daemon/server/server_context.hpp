@@ -5,11 +5,11 @@
 #include <functional>
 #include <string>
 
-#include "operations/lock.hpp"
 #include "postgres/clone/clone.hpp"
 #include "services/cluster.hpp"
 #include "services/events.hpp"
 #include "services/host.hpp"
+#include "services/operation_lock.hpp"
 
 namespace repld {
 

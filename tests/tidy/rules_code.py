@@ -85,6 +85,24 @@ def includes_go_one_way(tree):
                 yield Finding(path, line, "include-cycle", f'"{name}": lib/{target} leads back to lib/{start}')
 
 
+def daemon_has_layers(tree):
+    """A directory of daemon includes only those of a lower layer, by the table in daemon/README.md."""
+    readme = "daemon/README.md"
+    rows = re.findall(r"^\| (\d+) \| \[(\w+)\]", tree.text(readme) if tree.exists(readme) else "", re.M)
+    layers = {directory: int(layer) for layer, directory in rows}
+    for path in tree.having(CPP, ["daemon/"]):
+        own, _, below = path.removeprefix("daemon/").partition("/")
+        if not below or own == "guard":
+            continue
+        if own not in layers:
+            yield Finding(path, 1, "daemon-layers", f"daemon/{own} has no layer in {readme}")
+            continue
+        for line, _, name in includes(tree, path):
+            target = name.split("/")[0]
+            if target != own and layers.get(target, 0) >= layers[own]:
+                yield Finding(path, line, "daemon-layers", f'daemon/{own} may not include "{name}"; see {readme}')
+
+
 def _reachable(edges, start):
     seen, ahead = set(), [start]
     while ahead:
@@ -178,5 +196,6 @@ def long_functions(tree):
     return [f"{path}:{line}: {name} has {count} lines" for count, path, line, name in sorted(long, reverse=True)]
 
 
-RULES = [core_is_pure, node_has_one_door, includes_go_one_way, programs_are_apart, asio_has_one_door, forbidden_calls,
-         awaits_stand_apart, headers_have_pragma_once, lines_fit, files_are_short, functions_are_short]
+RULES = [core_is_pure, node_has_one_door, includes_go_one_way, daemon_has_layers, programs_are_apart,
+         asio_has_one_door, forbidden_calls, awaits_stand_apart, headers_have_pragma_once, lines_fit, files_are_short,
+         functions_are_short]

@@ -39,6 +39,16 @@ class Code(RuleTest):
         self.write("lib/process/b.hpp", '\n#include "storage/a.hpp"\n')
         self.assertEqual(self.found(rules_code.includes_go_one_way), ["lib/process/b.hpp:2", "lib/storage/a.hpp:1"])
 
+    def test_directories_of_the_daemon_include_lower_layers_only(self):
+        self.write("daemon/README.md", "| 1 | [services](x) |\n| 2 | [slots](x) |\n| 2 | [hooks](x) |\n")
+        self.write("daemon/slots/a.cpp", '#include "slots/a.hpp"\n#include "services/b.hpp"\n')
+        self.assertEqual(self.found(rules_code.daemon_has_layers), [])
+        self.write("daemon/hooks/c.hpp", '#include "slots/a.hpp"\n')
+        self.write("daemon/services/b.hpp", '\n#include "slots/a.hpp"\n')
+        self.write("daemon/unlisted/d.hpp", "\n")
+        self.assertEqual(sorted(self.found(rules_code.daemon_has_layers)),
+                         ["daemon/hooks/c.hpp:1", "daemon/services/b.hpp:2", "daemon/unlisted/d.hpp:1"])
+
     def test_net_and_postgres_are_apart(self):
         self.write("lib/async/asio.hpp", "\n")
         self.write("lib/net/tls.hpp", "\n")

@@ -7,8 +7,8 @@
 
 #include "api/join.hpp"
 #include "operations/join/join.hpp"
-#include "operations/join/joining.hpp"
 #include "postgres/rewind/rewind_fork.hpp"
+#include "services/join_state.hpp"
 
 namespace repld {
 

@@ -6,13 +6,13 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "operations/join/joining.hpp"
 #include "operations/rejoin/clone.hpp"
 #include "operations/rejoin/upstream.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/clone/staging.hpp"
 #include "postgres/rewind/rewind.hpp"
 #include "postgres/rewind/rewind_run.hpp"
+#include "services/join_state.hpp"
 #include "services/limits.hpp"
 
 namespace repld {

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "commands/table.hpp"
+#include "operations/rejoin/rejoin.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/member_mark.hpp"
@@ -90,15 +90,15 @@ task<void> standby_upgrade::clone() {
     node_.events.log.info(fmt::format(
         R"(its data are older than the upgrade of PostgreSQL: gets the new ones from "{}")",
         leader->name));
-    command_call call;
     // Not the clone command of repld.yaml: a backup would have the old version.
-    call.args = {{"from", leader->name},
-                 {"force", true},
-                 {"by_links", true},
-                 {"wait_seconds", 24 * 3600},
-                 {"by", "the upgrade"}};
-    const json body = co_await api_clone(node_.here, std::move(call));
-    const auto reply = api::decode_reply<api::no_fields>(body);
+    api::clone_request request;
+    request.copy.from = leader->name;
+    request.copy.by_links = true;
+    request.force = true;
+    request.wait = std::chrono::hours(24);
+    request.by = "the upgrade";
+    const request_context call{.by = request.by};
+    const auto reply = co_await clone_standby(node_.rejoining, request, call);
     if (reply.succeeded()) {
         failures_ = 0;
         node_.events.health.clear(getting_upgraded_data());

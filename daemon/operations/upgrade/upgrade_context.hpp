@@ -4,16 +4,18 @@
 #include <filesystem>
 #include <string>
 
-#include "operations/lock.hpp"
+#include "services/operation_lock.hpp"
 #include "services/services.hpp"
 
 namespace repld {
 
-class node_parts;
+class pooler_coordinator;
+struct rejoin_context;
 
 struct upgrade_context : node_services {
     operation_lock& operations;
-    node_parts& here;  // for the pause, the poolers and the clone, until they take services
+    pooler_coordinator& poolers;
+    const rejoin_context& rejoining;
     // Where the node finds the programs of the new version until the cluster state names them.
     std::string& new_programs;
 };

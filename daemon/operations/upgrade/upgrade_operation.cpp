@@ -9,7 +9,7 @@
 #include "core/assert.hpp"
 #include "operations/paused_server.hpp"
 #include "platform/boottime.hpp"
-#include "poolers/hold_clients.hpp"
+#include "poolers/pooler_coordinator.hpp"
 #include "postgres/client/program_conninfo.hpp"
 #include "postgres/datadir/layout.hpp"
 #include "postgres/format/controldata.hpp"
@@ -20,7 +20,6 @@
 #include "postgres/upgrade/upgrade_data.hpp"
 #include "postgres/upgrade/upgrade_logs.hpp"
 #include "process/runner.hpp"
-#include "runtime/node_parts.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
@@ -383,7 +382,7 @@ task<result<void>> upgrade_operation::pause() {
 }
 
 task<result<void>> upgrade_operation::hold_clients() {
-    return hold_for_restart(node_.here);
+    return node_.poolers.hold_for_restart();
 }
 
 // Right before the stop. Without subscriptions the upgrade saves two server starts.
@@ -679,7 +678,7 @@ task<result<void>> upgrade_operation::resume_cluster() {
         co_await wait_for(agree_interval);
     }
     if (!paused_for_us()) done = result<void>();  // somebody else may have resumed it
-    co_await release_clients_of_all(node_.here);
+    co_await node_.poolers.release_all();
     co_return done;
 }
 

@@ -1,7 +1,7 @@
 #include "operations/switchover/planned.hpp"
 
+#include "api/status.hpp"
 #include "catch.hpp"
-#include "status/operations.hpp"
 
 using namespace repld;
 using namespace std::chrono_literals;
@@ -36,12 +36,12 @@ TEST_CASE("a switchover that was planned for another primary is not carried out"
 
 TEST_CASE("what is under way is told before what is planned") {
     cluster_state s;
-    CHECK(describe_operation(s).is_null());
+    CHECK_FALSE(api::describe_switchover(s));
     s.planned = planned_for(1000h);
-    const auto told = describe_operation(s);
+    const auto told = api::encode(api::describe_switchover(s));
     CHECK(told["phase"] == "planned");
     CHECK(told["id"] == "17");
     CHECK(told["at_seconds"] == 3600000);
     s.switchover = switchover_plan{18, 1, 3, switchover_plan::phase::stopping};
-    CHECK(describe_operation(s)["id"] == "18");
+    CHECK(api::encode(api::describe_switchover(s))["id"] == "18");
 }

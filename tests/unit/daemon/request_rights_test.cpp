@@ -8,7 +8,6 @@
 #include "api/status.hpp"
 #include "api/switchover.hpp"
 #include "catch.hpp"
-#include "commands/legacy.hpp"
 
 using namespace repld;
 
@@ -47,7 +46,7 @@ const api::command_spec* find_command(const std::string& name) {
              &api::own_status_request::command,
          })
         if (spec->name == name) return spec;
-    return find_untyped_command(name);
+    return nullptr;
 }
 
 bool may_ask(const net::request_origin& origin, const std::string& name,

@@ -1,4 +1,0 @@
-// Moved.
-#pragma once
-
-#include "commands/legacy_calls.hpp"
