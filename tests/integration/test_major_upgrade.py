@@ -120,6 +120,12 @@ def test_a_person_calls_it_off(new_lab):
     cluster = Cluster(new_lab)
     primary, standby = cluster.primary, cluster.standby
     command = cluster.begin()
+    pid = wait_for(cluster.pg_upgrade, 90, "pg_upgrade works")
+    os.kill(pid, signal.SIGSTOP)
+    for host in (primary, standby):
+        shown = host.replctl("cluster", "status", "--operation", form="json").json["operation"]
+        assert [shown[key] for key in ("kind", "node", "phase", "step", "abortable")] == ["upgrade", "n1", "replacing", "pg_upgrade", True]
+    os.kill(pid, signal.SIGCONT)
     cluster.wait_linking()
     told = standby.replctl("cluster", "abort", limit=90)
     assert "the old server serves" in told.out, told
