@@ -1,20 +1,12 @@
 // Lenient access to JSON that has no type in lib/api. A member that is missing or has another type
-// reads as nothing, false, null or empty.
+// reads as false, null or empty.
 #pragma once
 
-#include <optional>
 #include <string>
 
 #include "api/codec.hpp"
 
 namespace repld {
-
-[[nodiscard]] inline std::optional<double> number_in(const json& facts, const char* key) {
-    if (!facts.is_object()) return std::nullopt;
-    const auto found = facts.find(key);
-    if (found == facts.end() || !found->is_number()) return std::nullopt;
-    return found->get<double>();
-}
 
 [[nodiscard]] inline bool flag_in(const json& facts, const char* key) {
     if (!facts.is_object()) return false;

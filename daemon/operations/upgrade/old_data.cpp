@@ -127,11 +127,10 @@ task<result<api::upgrade_seed_response>> serve_seed(const upgrade_context& node,
     const auto upgraded = node.cluster.state()->upgraded;
     if (node.server == nullptr || !node.cluster.leads() || !upgraded)
         co_return error{errc::refused, "this node is not the primary that was upgraded"};
-    std::function<result<seed_part>()> job = [c = node.host.config, owner = own_mark(node.cluster),
-                                              wanted = *upgraded, request] {
-        return read_seed_part(c, owner, wanted, request.offset);
-    };
-    const auto part = co_await node.host.disk.run(std::move(job), seed_read_limit);
+    const postgres::mark_owner owner = own_mark(node.cluster);
+    const auto part = co_await node.host.disk.run(
+        async::job(read_seed_part, node.host.config, owner, *upgraded, request.offset),
+        seed_read_limit);
     if (!part) co_return part.error();
     if (request.offset == 0) co_await node.server->observe();
     if (part->head.timeline != node.cluster.state()->last_timeline())

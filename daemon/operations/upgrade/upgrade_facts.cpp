@@ -252,10 +252,9 @@ task<result<void>> admit_named_programs(const node_services& node, api::upgrade_
         {}, node.server->instance().settings().bin_directory, target.version);
     result<void> trusted;
     if (std::find(usual.begin(), usual.end(), named) == usual.end()) {
-        std::function<result<void>()> check = [named, root_only = target.from_witness] {
-            return postgres::check_trusted_programs(named, root_only);
-        };
-        trusted = co_await node.host.disk.run(std::move(check), upgrade_facts_limit);
+        trusted = co_await node.host.disk.run(
+            async::job(postgres::check_trusted_programs, named, target.from_witness),
+            upgrade_facts_limit);
     }
     if (trusted)
         node.events.log.info(fmt::format(R"(running programs in "{}" at the request of {})",

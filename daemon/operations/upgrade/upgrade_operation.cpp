@@ -187,10 +187,8 @@ void upgrade_operation::report_failure(const operation_result& ended) {
 // Kills pg_upgrade at once. The step then fails, and the runner undoes the upgrade.
 task<void> upgrade_operation::interrupt() {
     if (journal_.staged.empty()) co_return;
-    std::function<result<std::size_t>()> job = [staged = journal_.staged] {
-        return postgres::kill_processes_in(staged);
-    };
-    co_await node_.host.disk.run(std::move(job), kill_limit);
+    co_await node_.host.disk.run(async::job(postgres::kill_processes_in, journal_.staged),
+                                 kill_limit);
 }
 
 task<result<void>> upgrade_operation::record(phase at) {
@@ -259,10 +257,6 @@ void upgrade_operation::warn_of_clones(const error& why) const {
         fmt::format("the standbys will be cloned, and not link their files: {}", to_string(why)));
 }
 
-bool upgrade_operation::another_node_leads() const {
-    return node_.cluster.leader() != 0 && node_.cluster.leader() != node_.cluster.id();
-}
-
 // --- preparing: the old server runs -------------------------------------------------------------
 
 task<result<void>> upgrade_operation::plan() {
@@ -295,10 +289,8 @@ task<result<void>> upgrade_operation::create_new_data() {
     auto old = co_await postgres::ask_properties(node_.host.conninfo.own_session(), look_limit);
     if (!old) co_return old.error();
     properties_ = std::move(*old);
-    std::function<result<void>()> clear = [journal = journal_] {
-        return postgres::drop_new_data(journal.home.before.data, journal.staged, spare_tablespaces);
-    };
-    auto done = co_await on_disk(std::move(clear));
+    auto done = co_await on_disk(async::job(postgres::drop_new_data, journal_.home.before.data,
+                                            journal_.staged, spare_tablespaces));
     if (!done) co_return done;
     const std::filesystem::path wal = journal_.wal ? journal_.wal->staged : std::filesystem::path();
     auto arguments = postgres::initdb_arguments(properties_, journal_.staged, wal, journal_.to);
@@ -306,10 +298,7 @@ task<result<void>> upgrade_operation::create_new_data() {
     if (!done) co_return done;
     const auto omitted = co_await settings_to_omit();
     if (!omitted) co_return omitted.error();
-    std::function<result<void>()> configure = [journal = journal_, omitted = *omitted] {
-        return copy_old_configuration(journal, omitted);
-    };
-    done = co_await on_disk(std::move(configure));
+    done = co_await on_disk(async::job(copy_old_configuration, journal_, *omitted));
     if (!done) co_return done;
     const postgres::server_home home = staged_home();
     const postgres::disk_runner worker = disk();
@@ -531,11 +520,10 @@ task<result<void>> upgrade_operation::write_standby_seed() {
     }
     const postgres::seed_head head{journal_.system_identifier, journal_.timeline, *redo,
                                    old_end_->server};
-    std::function<result<void>()> job = [head, journal = journal_, stopped = old_end_->stopped_at,
-                                         until = platform::boot_now() + seed_limit] {
-        return postgres::write_seed(journal.staged, journal.old, stopped, head, until);
-    };
-    const auto written = co_await server_.instance().on_disk(std::move(job), seed_hang_limit);
+    const auto written = co_await server_.instance().on_disk(
+        async::job(postgres::write_seed, journal_.staged, journal_.old, old_end_->stopped_at, head,
+                   platform::boot_now() + seed_limit),
+        seed_hang_limit);
     // The job gives up much earlier, so the disk hangs, and the next steps would hang too.
     if (!written && written.error().code == errc::timed_out) co_return written;
     if (!written) warn_of_clones(written.error());
@@ -615,7 +603,7 @@ task<result<void>> upgrade_operation::install_new_data() {
 }
 
 task<result<void>> upgrade_operation::start_server(std::uint64_t system_identifier) {
-    if (another_node_leads())
+    if (another_leads(node_.cluster))
         co_return error{errc::needs_person,
                         fmt::format("{} is the primary now",
                                     node_.cluster.quoted_name(node_.cluster.leader()))};
@@ -637,7 +625,7 @@ task<result<void>> upgrade_operation::start_server(std::uint64_t system_identifi
         // No deadline: it would need an operator even though the majority comes back.
         auto done = co_await may_start_own(node_);
         while (!done && !node_.host.stopped() && node_.cluster.state()->paused &&
-               !another_node_leads()) {
+               !another_leads(node_.cluster)) {
             node_.events.log.warning(
                 fmt::format("PostgreSQL still waits for its start: {}", to_string(done.error())));
             done = co_await may_start_own(node_);
@@ -756,10 +744,8 @@ task<result<void>> upgrade_operation::discard_new_data() {
     if (journal_.staged.empty() || discard_failure_) co_return result<void>();
     // The removal is recorded, because a later configuration in that place is the operator's.
     if (journal_.owns_configuration) {
-        std::function<result<void>()> job = [home = journal_.home.now] {
-            return postgres::drop_configuration(home);
-        };
-        const auto removed = co_await on_disk(std::move(job));
+        const auto removed =
+            co_await on_disk(async::job(postgres::drop_configuration, journal_.home.now));
         journal_.owns_configuration = !removed;
         if (!removed) {
             discard_failure_ = removed.error();
@@ -769,11 +755,9 @@ task<result<void>> upgrade_operation::discard_new_data() {
             if (!saved) node_.events.log.warning(to_string(saved.error()));
         }
     }
-    std::function<result<void>()> job = [journal = journal_] {
-        const int version = journal.phase == phase::preparing ? spare_tablespaces : journal.to;
-        return postgres::drop_new_data(journal.home.before.data, journal.staged, version);
-    };
-    const auto dropped = co_await on_disk(std::move(job));
+    const int version = journal_.phase == phase::preparing ? spare_tablespaces : journal_.to;
+    const auto dropped = co_await on_disk(
+        async::job(postgres::drop_new_data, journal_.home.before.data, journal_.staged, version));
     if (!dropped && !discard_failure_) discard_failure_ = dropped.error();
     co_return result<void>();
 }
@@ -782,7 +766,7 @@ task<result<void>> upgrade_operation::discard_new_data() {
 // cut off learns that only while it waits for permission to start.
 task<result<void>> upgrade_operation::start_old_server() {
     const auto started = co_await start_server(node_.cluster.state()->data_identifier());
-    co_return another_node_leads() ? result<void>() : started;
+    co_return another_leads(node_.cluster) ? result<void>() : started;
 }
 
 task<result<void>> upgrade_operation::resume_after_undo() {

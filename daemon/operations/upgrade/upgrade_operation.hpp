@@ -111,7 +111,6 @@ private:
     step kill_until_none_left();
     step propose_new_data(duration limit);
     step start_server(std::uint64_t system_identifier);
-    [[nodiscard]] bool another_node_leads() const;
 
     const upgrade_context& node_;
     server_service& server_;

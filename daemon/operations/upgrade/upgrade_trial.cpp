@@ -193,10 +193,8 @@ task<void> upgrade_trials::cancel() {
     if (!found) co_return;
     const boot_time deadline = platform::boot_now() + cancel_limit;
     while (busy_ && platform::boot_now() < deadline) {
-        std::function<result<std::size_t>()> kill = [where = *found] {
-            return postgres::end_trial_programs(where);
-        };
-        co_await node_.host.disk.run(std::move(kill), trial_setup_limit);
+        co_await node_.host.disk.run(async::job(postgres::end_trial_programs, *found),
+                                     trial_setup_limit);
         co_await node_.cluster.changes.next(platform::boot_now() + cancel_interval);
     }
 }
