@@ -11,8 +11,6 @@
 
 namespace repld {
 
-command_handler api_clone;
-
 namespace {
 
 constexpr duration standby_interval = std::chrono::seconds(1);
