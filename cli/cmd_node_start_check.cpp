@@ -71,8 +71,8 @@ exit_code check_and_show(session& s, const start_check_options& options, duratio
         }
         question.data_directory = *where;
     }
-    if (s.config_file == default_config_file)
-        s.config_file = config_file_for(question.data_directory, s.config_file);
+    question.for_unit = s.config_file == default_config_file;
+    if (question.for_unit) s.config_file = config_file_for(question.data_directory, s.config_file);
     const auto found = check_start(s, question);
     if (!found) {
         s.out.fail(found.error());

@@ -167,6 +167,11 @@ private:
             not_ours("there is no such directory");
             return false;
         }
+        // The path may pass through links of the unit's user, so it is never followed as root.
+        if (question_.for_unit && (*given)->st_uid == 0) {
+            not_ours("it is owned by root, so PostgreSQL cannot run in it");
+            return false;
+        }
         if (auto became = become_user((*given)->st_uid, (*given)->st_gid); !became)
             return std::move(became).error();
         const auto version = look_at(found_.data_directory / "PG_VERSION");

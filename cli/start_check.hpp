@@ -17,6 +17,7 @@ struct start_question {
     std::filesystem::path data_directory;  // empty: the one of repld.yaml
     duration timeout{};                    // for the daemon's answer
     dry_run only_tell = dry_run::no;
+    bool for_unit = false;  // called without --config, as by ExecStartPre=
 };
 
 struct start_finding {

@@ -250,8 +250,14 @@ result<server_facts> inspect_server(const server& which, const options& given,
 
 result<std::string> superuser_conninfo(const server& which,
                                        const std::optional<config::host_config>& config) {
-    if (config && !config->postgres->local_conninfo.empty())
-        return config->postgres->local_conninfo;
+    if (config && !config->postgres->local_conninfo.empty()) {
+        // User postgres can replace repld.yaml, and this process can regain root. With
+        // sslkey=ENGINE:KEY, directly or in a service file, libpq would load that user's code.
+        const auto parsed = postgres::conninfo::parse(config->postgres->local_conninfo);
+        if (!parsed) return parsed.error();
+        const bool names_engine = parsed->get("sslkey").value_or("").find(':') != std::string::npos;
+        if (!names_engine && !parsed->get("service")) return config->postgres->local_conninfo;
+    }
     const acting_as postgres_user("postgres");
     auto found = config::find_local_conninfo(which.data_directory);
     if (found) *found += " user=postgres";

@@ -34,6 +34,8 @@ until the host has a repld.yaml and its unit is enabled.
 %install
 DESTDIR=%{buildroot} cmake --install %{repld_build} --prefix /usr --strip
 install -D -m 0755 %{repld_source}/config/packages/before-removal %{buildroot}/usr/share/repld/before-removal
+# This drop-in replaces ExecStop= with Debian's command, and Red Hat has a postgresql@.service too.
+rm -r "%{buildroot}%{units}/postgresql@.service.d"
 # PGDG's units, and the one of Red Hat's own packages.
 for unit in postgresql postgresql-13 postgresql-14 postgresql-15 postgresql-16 postgresql-17 postgresql-18 postgresql-19; do
     install -D -m 0644 %{repld_source}/systemd/postgresql-NN.service.d/*.conf \
@@ -58,8 +60,11 @@ if [ $1 = 0 ]; then
     systemctl disable --now repld repld-guard >/dev/null 2>&1 || :
     systemctl stop 'repld@*' 'repld-guard@*' >/dev/null 2>&1 || :
     # A copy of ours would keep PostgreSQL from starting without replctl.
+    # That of an earlier release differs in its comments and its ordering.
+    settings() { grep -sv -e '^#' -e '^After=repld' "$1"; }
     for copy in /etc/systemd/system/postgresql*.service.d/repld.conf; do
-        if cmp -s "$copy" "%{units}/${copy#/etc/systemd/system/}"; then rm "$copy"; fi
+        ours="%{units}/${copy#/etc/systemd/system/}"
+        if [ -f "$ours" ] && [ "$(settings "$copy")" = "$(settings "$ours")" ]; then rm "$copy"; fi
     done
 fi
 

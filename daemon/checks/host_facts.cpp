@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdlib>
+#include <map>
 #include <optional>
 #include <sstream>
 
@@ -67,15 +68,32 @@ std::optional<std::string> unit_text(const fs::path& root, const std::string& fi
         break;
     }
     if (!text) return text;
+    // As in systemd: sorted by name, and the first file of a name hides the others.
+    std::map<std::string, fs::path> drop_ins;
     for (const char* directory : unit_directories)
         for (const std::string& name : with) {
             std::error_code ec;
             for (const auto& entry : fs::directory_iterator(root / directory / name, ec))
                 if (entry.path().extension() == ".conf")
-                    if (const auto read = platform::read_file(entry.path(), unit_bytes_max))
-                        *text += "\n" + *read;
+                    drop_ins.emplace(entry.path().filename().string(), entry.path());
         }
+    for (const auto& drop_in : drop_ins)
+        if (const auto read = platform::read_file(drop_in.second, unit_bytes_max))
+            *text += "\n" + *read;
     return text;
+}
+
+// Whether the unit runs `command`. `reset`: the empty assignment that clears its list of commands.
+bool runs_command(const std::string& unit, const char* command, const char* reset) {
+    bool runs = false;
+    std::istringstream lines(unit);
+    for (std::string line; std::getline(lines, line);) {
+        std::erase_if(line, [](char c) { return c == ' ' || c == '\t' || c == '\r'; });
+        if (line.starts_with('#') || line.starts_with(';')) continue;
+        if (line == reset) runs = false;
+        if (line.find(command) != std::string::npos) runs = true;
+    }
+    return runs;
 }
 
 struct server_unit {
@@ -174,7 +192,9 @@ api::unit_facts inspect_units(const host_question& q) {
     if (!server) server = pgdg_unit(q);
     if (server) {
         units.server = server->name;
-        units.start_check = server->text.find("start-check") != std::string::npos;
+        units.start_check = runs_command(server->text, "start-check", "ExecStartPre=");
+        units.stop_hook_removed = server->text.find("prepare-stop") != std::string::npos &&
+                                  !runs_command(server->text, "prepare-stop", "ExecStop=");
         units.names_data = server->text.find(q.data_directory.string()) != std::string::npos;
     }
     const bool witness = q.data_directory.empty();

@@ -235,6 +235,10 @@ void check_units(const examined_node& n, finding_sink& out) {
         out.problem("units", fmt::format("{} starts PostgreSQL without asking repld", units.server),
                     "After a power cut it would come up as a primary: install the drop-in "
                     "(systemd/README.md).");
+    if (units.stop_hook_removed)
+        out.warning("units", fmt::format("{} stops PostgreSQL without a switchover", units.server),
+                    "A drop-in resets ExecStop=. Copy the prepare-stop line of 10-repld-stop.conf "
+                    "into it, before the other stop commands.");
 }
 
 void check_other_managers(const examined_node& n, finding_sink& out) {

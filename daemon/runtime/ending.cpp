@@ -5,6 +5,7 @@
 #include "daemon.hpp"
 #include "notify.hpp"
 #include "platform/boottime.hpp"
+#include "postgres/server/start_gate.hpp"
 #include "services/gather.hpp"
 
 namespace repld {
@@ -63,6 +64,11 @@ task<void> node_daemon::leave(std::string why) {
     // After the request nobody renews the lease, and the next daemon needs the rest of it.
     const bool primary = node_.leads() && node_.core.core().view().writable;
     if (primary) co_await node_.own_poolers.end();
+    // systemd would queue the start of a fenced server behind this unit's stop job, so that start
+    // is left to the next daemon.
+    if (node_.server && node_.leads() && !node_.state()->paused && started_by_systemd() &&
+        !node_.config.postgres->service.start.empty())
+        node_.server->server().gate().close_for_shutdown();
     // Once this process has ended, only the guard watches the lease. The server stays writable only
     // if the guard has confirmed that.
     step_down order{std::move(why)};  // named: g++ 12 destroys an unnamed aggregate twice here

@@ -133,8 +133,12 @@ struct unit_facts {
     bool names_data = false;   // its files name the data directory
     bool repld = false;        // the units of repld exist
     bool guard = false;
+    bool stop_hook_removed = false;  // a later drop-in resets ExecStop=
 
-    void fields(auto& field) { API_FIELDS(systemd, server, start_check, names_data, repld, guard); }
+    void fields(auto& field) {
+        API_FIELDS(systemd, server, start_check, names_data, repld, guard);
+        API_FIELDS_IF_SET(stop_hook_removed);
+    }
 };
 
 struct free_space {

@@ -72,7 +72,7 @@ task<void> start_gate::update(pid_t postmaster) {
 }
 
 std::string start_gate::refusal() const {
-    if (host_shuts_down_) return "the host is shutting down";
+    if (host_shuts_down_) return "repld or its host is shutting down";
     if (package_ == package_state::being_replaced) return "its package is being upgraded";
     if (in_unit_stop()) return "systemd is stopping its unit";
     return {};
