@@ -221,6 +221,13 @@ task<void> resume_restore_at_start(restore_context& context) {
     const cluster_service& cluster = context.cluster;
     const auto known = [&] { return cluster.state() != nullptr || context.host.stopped(); };
     co_await context.cluster.changes.until(known, platform::boot_now() + lead_again_limit);
+    // The leftovers of an undone upgrade hold the lock for a moment after the start.
+    const auto unlocked = [&context] {
+        const active_operation* const upgrade = context.operations.find(operation::kind::upgrade);
+        return upgrade == nullptr || upgrade->at != operation::phase::preparing ||
+               context.host.stopped();
+    };
+    co_await context.cluster.changes.until(unlocked, platform::boot_now() + lead_again_limit);
     // An operator may have been faster.
     if (context.host.stopped() || context.operations.find(operation::kind::restore) != nullptr)
         co_return;

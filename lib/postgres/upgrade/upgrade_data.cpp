@@ -223,8 +223,17 @@ result<void> make_new_data_ready(const fs::path& place, timeline_id timeline,
 }
 
 result<void> install_new_data(const datadir_swap& swap) {
-    if (is_staged(swap))
-        if (auto installed = install(swap); !installed) return installed;
+    if (!is_staged(swap)) return finish_swap(swap);
+    // A clone may have repaired this node since the upgrade got stuck, and its server may run.
+    const fs::path& destination = swap.destination.empty() ? swap.live : swap.destination;
+    std::error_code failed;
+    if (lies_there(destination) && !fs::is_empty(destination, failed))
+        return platform::path_error("rename", swap.staged,
+                                    std::make_error_code(std::errc::directory_not_empty));
+    // An operator may have removed the old data. Nothing else may be set aside in its place.
+    if (!swap_has_begun(swap)) fs::create_directory(swap.old, swap.staged, failed);
+    if (failed) return platform::path_error("create directory", swap.old, failed);
+    if (auto installed = install(swap); !installed) return installed;
     return finish_swap(swap);
 }
 
