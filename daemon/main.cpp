@@ -39,7 +39,7 @@ constexpr duration take_over_limit = std::chrono::seconds(12);
 
 int fail(const error& e) {
     std::cerr << to_string(e) << "\n";
-    return exit_code_of(e.code);
+    return api::exit_code_of(e.code);
 }
 
 task<void> reload(node_daemon& d, std::filesystem::path file) {

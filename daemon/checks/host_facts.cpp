@@ -136,12 +136,12 @@ std::optional<server_unit> pgdg_unit(const host_question& q) {
 
 // "sudo systemctl start postgresql@15-main": the unit that the daemon itself would start.
 std::optional<server_unit> named_unit(const host_question& q) {
-    for (const auto& [action, command] : q.service) {
+    for (const auto& [verb, command] : q.service) {
         const auto words = words_of(command);
         const bool systemd = std::any_of(words.begin(), words.end(), [](const std::string& word) {
             return fs::path(word).filename() == "systemctl";
         });
-        if (action != "start" || !systemd) continue;
+        if (verb != "start" || !systemd) continue;
         std::string name = words.back();
         if (!name.ends_with(".service")) name += ".service";
         const auto at = name.find('@');
@@ -220,8 +220,8 @@ api::host_facts inspect_host(const host_question& q) {
 task<std::vector<api::service_command_facts>> test_service_commands(host_question q,
                                                                     duration limit) {
     std::vector<api::service_command_facts> all;
-    for (const auto& [action, command] : q.service) {
-        api::service_command_facts one{action, command, true};
+    for (const auto& [verb, command] : q.service) {
+        api::service_command_facts one{verb, command, true};
         const auto words = words_of(command);
         if (command.find_first_of("|&;<>()$`\\\"'*?{}") != std::string::npos || words.empty()) {
             one.finding = "is a shell command and was not tried";

@@ -105,14 +105,14 @@ private:
     // The request and the context outlive the handler, which may take them by const reference.
     template <class Request, class Function>
     static task<json> invoke(Function& function, request_context context) {
-        using reply = api::reply_to<Request>;
+        using typed_reply = api::reply_to<Request>;
         auto request = parse<Request>(context.arguments);
         auto started = start(function, request, context);
         if constexpr (requires { typename decltype(started)::executor_type; }) {
             auto outcome = co_await std::move(started);
-            co_return api::encode_reply(reply(std::move(outcome)));
+            co_return api::encode_reply(typed_reply(std::move(outcome)));
         } else {
-            co_return api::encode_reply(reply(std::move(started)));
+            co_return api::encode_reply(typed_reply(std::move(started)));
         }
     }
 

@@ -89,30 +89,30 @@ service_plan plan_stop(service_action action, const service_view& v) {
 }  // namespace
 
 std::optional<service_action> parse_service_action(const std::string& word) {
-    for (const auto& [name, action] : actions)
-        if (word == name) return action;
+    for (const auto& [name, requested] : actions)
+        if (word == name) return requested;
     return std::nullopt;
 }
 
-const char* to_string(service_action action) noexcept {
+const char* to_string(service_action requested) noexcept {
     for (const auto& [name, known] : actions)
-        if (known == action) return name;
+        if (known == requested) return name;
     return "?";
 }
 
-service_plan plan_service(service_action action, const service_view& v) {
+service_plan plan_service(service_action requested, const service_view& v) {
     if (!v.doing.empty())
-        return refused(action, fmt::format("repld is {} it at this moment.", v.doing),
+        return refused(requested, fmt::format("repld is {} it at this moment.", v.doing),
                        "Try again when that is done; see \"replctl daemon status\".");
-    if (action == service_action::start) {
+    if (requested == service_action::start) {
         if (v.running && v.shutting_down) return plan_stop(service_action::restart, v);
-        if (v.running) return refused(action, "It runs already.");
+        if (v.running) return refused(requested, "It runs already.");
         service_plan plan;
         add_start(plan, v);
         return plan;
     }
-    if (!v.running) return refused(action, "It does not run.", "Use --action start.");
-    if (action != service_action::reload) return plan_stop(action, v);
+    if (!v.running) return refused(requested, "It does not run.", "Use --action start.");
+    if (requested != service_action::reload) return plan_stop(requested, v);
     service_plan plan;
     plan.steps.push_back("it reads its configuration files again");
     return plan;

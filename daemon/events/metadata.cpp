@@ -43,9 +43,9 @@ metadata_keeper::metadata_keeper(const node_services& services, const status_boa
       writer_(options_for(host_.config)),
       timer_(host_.loop) {}
 
-void metadata_keeper::receive(node_id from, const json& message) {
+void metadata_keeper::receive(node_id from, const json& body) {
     if (!cluster_.leads()) return;
-    schema::event_row row = decode_event(from, message);
+    schema::event_row row = decode_event(from, body);
     events_.history.add_remote(row);
     writer_.add_event(std::move(row));
 }

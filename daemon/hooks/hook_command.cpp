@@ -42,17 +42,17 @@ process::command hook_command(const std::string& line, bool by_shell, const hook
     return command;
 }
 
-bool is_change_of_role(const std::string& event) {
-    return event == promotion_name || event == demotion_name;
+bool is_change_of_role(const std::string& name) {
+    return name == promotion_name || name == demotion_name;
 }
 
-hook_choice choose_hook(const config::hooks_section& hooks, const std::string& event) {
+hook_choice choose_hook(const config::hooks_section& hooks, const std::string& name) {
     hook_choice choice{"hooks.event", &hooks.event};
-    if (event == promotion_name) choice = {"hooks.promotion", &hooks.promotion};
-    if (event == demotion_name) choice = {"hooks.demotion", &hooks.demotion};
+    if (name == promotion_name) choice = {"hooks.promotion", &hooks.promotion};
+    if (name == demotion_name) choice = {"hooks.demotion", &hooks.demotion};
     const auto& wanted = hooks.events;
-    const bool filtered = !is_change_of_role(event) && !wanted.empty() &&
-                          std::find(wanted.begin(), wanted.end(), event) == wanted.end();
+    const bool filtered = !is_change_of_role(name) && !wanted.empty() &&
+                          std::find(wanted.begin(), wanted.end(), name) == wanted.end();
     return filtered || choice.line->empty() ? hook_choice{} : choice;
 }
 

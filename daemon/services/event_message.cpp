@@ -19,14 +19,14 @@ struct event_message : schema::event_row {
 
 }  // namespace
 
-json encode_event(const schema::event_row& event) {
-    return api::encode(event_message{event});
+json encode_event(const schema::event_row& row) {
+    return api::encode(event_message{row});
 }
 
-schema::event_row decode_event(node_id from, const json& message) {
-    event_message event = api::decode<event_message>(message).value_or(event_message());
-    if (event.node == 0) event.node = from;
-    return event;
+schema::event_row decode_event(node_id from, const json& body) {
+    event_message row = api::decode<event_message>(body).value_or(event_message());
+    if (row.node == 0) row.node = from;
+    return row;
 }
 
 }  // namespace repld

@@ -61,7 +61,7 @@ std::vector<host_trouble> health_monitor::problems() const {
     const boot_time now = clock_();
     std::vector<host_trouble> all = from_sources();
     for (const auto& [source, found] : findings_) all.insert(all.end(), found.begin(), found.end());
-    for (const auto& [action, one] : failures_)
+    for (const auto& [name, one] : failures_)
         if (one.last - one.first >= grace && !one.has_expired(now)) all.push_back(one.problem);
     return all;
 }

@@ -73,7 +73,7 @@ void task_health::observe(const server_observation& seen, boot_time now) {
     const bool in_service = seen.state == server_state::primary ||
                             (seen.state == server_state::standby && seen.streaming);
     if (!in_service || now - idle_since_ < retries_over_after) return;
-    for (const auto& [action, what] : failed_) health_.clear(what);
+    for (const auto& [name, what] : failed_) health_.clear(what);
     failed_.clear();
 }
 

@@ -251,7 +251,6 @@ task<void> inside_view::add_ancestors(server_observation& core, duration limit) 
     if (!core.position || core.position->timeline <= 1) co_return;
     const timeline_id timeline = core.position->timeline;
     if (ancestors_of_ != timeline) {
-        using switches = std::vector<timeline_switch>;
         const auto history = co_await server_.looking.run(
             async::job(timeline_history, server_.settings.data_directory, timeline), limit);
         if (!history) {
