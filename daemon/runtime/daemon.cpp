@@ -77,8 +77,9 @@ void node_daemon::on_peer_message(node_id from, const json& body) {
         return;  // only members may report what operators see
     } else if (const auto status = body.find("status"); status != body.end()) {
         node_.statuses.receive(from, *status);
-    } else if (const auto event = body.find("event"); event != body.end() && event->is_object()) {
-        node_.metadata.receive(from, *event);
+    } else if (const auto record = body.find("event");
+               record != body.end() && record->is_object()) {
+        node_.metadata.receive(from, *record);
     } else if (const auto fact = body.find("told"); fact != body.end()) {
         node_.event_hooks->hear(from, *fact);
     } else if (const auto addresses = body.find("addresses"); addresses != body.end()) {

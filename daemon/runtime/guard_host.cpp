@@ -245,7 +245,6 @@ std::string guard_host::trouble() const {
 }
 
 nlohmann::json guard_host::describe(boot_time now) const {
-    using json = nlohmann::json;
     const bool armed = confirmed_.armed_until.has_value();
     return {
         {"enabled", true},

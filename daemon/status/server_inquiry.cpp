@@ -44,11 +44,11 @@ SELECT pg_catalog.json_build_object(
 
 }  // namespace
 
-timeline_id promoted_timeline(const schema::event_row& event) {
-    const std::string number = text_in(json::parse(event.evidence, nullptr, false), "timeline");
+timeline_id promoted_timeline(const schema::event_row& row) {
+    const std::string number = text_in(json::parse(row.evidence, nullptr, false), "timeline");
     timeline_id timeline = 0;
     std::from_chars(number.data(), number.data() + number.size(), timeline);
-    return event.event == "promoted" ? timeline : 0;
+    return row.event == "promoted" ? timeline : 0;
 }
 
 server_inquiry::server_inquiry(const node_services& services)

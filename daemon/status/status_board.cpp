@@ -164,16 +164,16 @@ std::vector<schema::history_row> status_board::history(const cluster_state& stat
         if (m.role != node_role::data || m.id == leader || it == rows_.end()) continue;
         const node_status& s = it->second.status;
         if (now - *heard_at(m.id) > silence_limit(state) || !s.receive.valid()) continue;
-        schema::history_row row;
-        row.primary = leader;
-        row.standby = m.id;
-        row.primary_end = primary->replay;
-        row.standby_end = s.receive;
-        row.replication_lag = behind(primary->replay, s.receive);
-        row.apply_lag = behind(s.receive, s.replay);
+        schema::history_row sample;
+        sample.primary = leader;
+        sample.standby = m.id;
+        sample.primary_end = primary->replay;
+        sample.standby_end = s.receive;
+        sample.replication_lag = behind(primary->replay, s.receive);
+        sample.apply_lag = behind(s.receive, s.replay);
         if (s.replay_age_seconds)
-            row.last_apply_age_seconds = *s.replay_age_seconds + seconds(age(m.id, now));
-        rows.push_back(row);
+            sample.last_apply_age_seconds = *s.replay_age_seconds + seconds(age(m.id, now));
+        rows.push_back(sample);
     }
     return rows;
 }

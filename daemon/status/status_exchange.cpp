@@ -174,10 +174,10 @@ void status_exchange::on_link(node_id to, const net::hello& remote) {
     if (!remote.asks_for_status) round_timer_.cancel();  // the pause may be too long for it
 }
 
-void status_exchange::receive(node_id from, const json& message) {
+void status_exchange::receive(node_id from, const json& body) {
     // Only members may report what operators see, whoever else has the key.
     if (cluster_.state() != nullptr && cluster_.find(from) == nullptr) return;
-    const auto status = decode_status(message);
+    const auto status = decode_status(body);
     if (!status || status->id != from) return;
     sources_.board.put(*status, platform::boot_now());
     if (status->shutting_down && cluster_.leads()) server_->observe_soon();

@@ -25,7 +25,7 @@ namespace {
 namespace fs = std::filesystem;
 using namespace std::chrono_literals;
 
-constexpr const char* setting = "restore_command";
+constexpr const char* restore_command = "restore_command";
 // The earlier value in postgresql.auto.conf: '=' and the command; empty: it was not set.
 constexpr const char* kept_name = "repld.restore_command";
 // Not "": a standby that lacks WAL and has no restore_command is cloned, and the archive may have
@@ -37,45 +37,46 @@ constexpr duration archive_file_limit = 5s;
 constexpr duration rest_time = 1min;
 
 result<void> take_away(const fs::path& data) {
-    const auto set = read_auto_setting(data, setting);
+    const auto set = read_auto_setting(data, restore_command);
     if (!set) return set.error();
     std::error_code failed;
     if (*set == no_archive && fs::exists(data / kept_name, failed)) return {};  // it is away
     const std::string text = *set ? "=" + **set : "";
     auto kept = platform::write_file_durably(data / kept_name, text, file_mode_in(data));
     if (!kept) return kept;
-    return write_auto_settings(data, {{setting, no_archive}});
+    return write_auto_settings(data, {{restore_command, no_archive}});
 }
 
 // The outer optional: whether the command was taken away. The inner one: its earlier value, which
 // may have been unset.
-using taken = std::optional<std::optional<std::string>>;
+using saved_command = std::optional<std::optional<std::string>>;
 
-result<taken> read_taken(const fs::path& data) {
+result<saved_command> read_taken(const fs::path& data) {
     std::error_code failed;
-    if (!fs::exists(data / kept_name, failed)) return taken();
-    const auto now = read_auto_setting(data, setting);
+    if (!fs::exists(data / kept_name, failed)) return saved_command();
+    const auto now = read_auto_setting(data, restore_command);
     if (!now) return now.error();
     // A person has set another value since. That one counts.
     if (*now != no_archive) {
         if (auto gone = platform::remove_file_durably(data / kept_name); !gone) return gone.error();
-        return taken();
+        return saved_command();
     }
     auto text = platform::read_file(data / kept_name, kept_bytes_max);
     if (!text) return std::move(text).error();
-    if (text->empty()) return taken(std::optional<std::string>());
-    return taken(text->substr(1));
+    if (text->empty()) return saved_command(std::optional<std::string>());
+    return saved_command(text->substr(1));
 }
 
 // postgresql.auto.conf counts after the other files. Empty: there is none.
 result<std::string> archive_command(const fs::path& data) {
-    const auto set = read_auto_setting(data, setting);
+    const auto set = read_auto_setting(data, restore_command);
     if (!set) return set.error();
     if (*set) return **set;
     for (const fs::path& file : conf_candidates(data)) {
-        const auto found = read_conf(file, {setting});
+        const auto found = read_conf(file, {restore_command});
         if (!found) return found.error();
-        if (found->contains(setting) && !found->at(setting).empty()) return found->at(setting);
+        if (found->contains(restore_command) && !found->at(restore_command).empty())
+            return found->at(restore_command);
     }
     return std::string();
 }
@@ -117,7 +118,8 @@ result<void> give_archive_back(const fs::path& data_directory) {
     const auto earlier = read_taken(data_directory);
     if (!earlier) return earlier.error();
     if (!*earlier) return {};
-    if (auto put = write_auto_settings(data_directory, {{setting, **earlier}}); !put) return put;
+    if (auto put = write_auto_settings(data_directory, {{restore_command, **earlier}}); !put)
+        return put;
     return platform::remove_file_durably(data_directory / kept_name);
 }
 
@@ -217,7 +219,7 @@ task<result<void>> archive_rest::give_back(boot_time deadline) {
     if (!seen) co_return seen.error();
     if (seen->in_recovery && seen->walreceiver_status != "streaming" && !passed(since_ + rest_time))
         co_return result<void>{};
-    setting_changes command{{setting, **earlier}};
+    setting_changes command{{restore_command, **earlier}};
     auto changed = co_await running_.change(std::move(command), deadline);
     if (!changed) co_return changed;
     since_ = {};
