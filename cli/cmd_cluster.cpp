@@ -43,8 +43,7 @@ void show_created(const session& s, const api::create_response& created, bool dr
                                    printable(created.system_identifier));
     for (const auto& step : created.steps) text += fmt::format("  - {}\n", printable(step));
     if (!created.pg_hba.empty())
-        text +=
-            "\nOther hosts need these lines in the pg_hba.conf of this server (reload it then):\n";
+        text += "\nOther hosts need these lines in pg_hba.conf; \"replctl setup\" adds them:\n";
     for (const auto& line : created.pg_hba) text += fmt::format("  {}\n", printable(line));
     if (!dry_run) text += "\nTo add a host, type here: replctl cluster token\n";
     s.out.print(text);

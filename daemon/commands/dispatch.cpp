@@ -91,7 +91,7 @@ result<void> dispatcher::check_token(const command_entry& command, const json& a
     if (!takes_token(command.spec, arguments) || use_token_(origin.psk_identity, *joiner))
         return {};
     return error{errc::refused, "this join token has been used, or has expired",
-                 "It admits one node, once.", "Make one for each host."};
+                 "It admits one node, once.", "Run \"replctl cluster token\" again for each host."};
 }
 
 // Enforces the condition of a command that needs a cluster, and names the operator.

@@ -52,6 +52,13 @@ status_board status_reporter::current_board() const {
 }
 
 task<api::reply<api::cluster_report>> status_reporter::refresh_and_show() {
+    // Right after a start the links are still coming up, which must not look like lost nodes.
+    const auto settled = [this] {
+        const auto report = show();
+        return !report || (report.exit_code == 0 && cluster_.leader() != 0);
+    };
+    const boot_time linked_by = host_.process.started + std::chrono::seconds(1);
+    if (platform::boot_now() < linked_by) co_await cluster_.changes.until(settled, linked_by);
     co_await peers_.refresh_statuses();
     co_return show();
 }

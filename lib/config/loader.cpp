@@ -29,10 +29,14 @@ struct open_file {
 };
 
 error unreadable(const std::string& file, int code) {
-    return {errc::io,
-            "could not read configuration file \"" + file +
-                "\": " + std::generic_category().message(code),
-            "", code == ENOENT ? "Name the file with --config or in REPLD_CONFIG." : ""};
+    return {
+        errc::io,
+        "could not read configuration file \"" + file +
+            "\": " + std::generic_category().message(code),
+        "",
+        code == ENOENT
+            ? "Name the file with --config or in REPLD_CONFIG, or create it with \"replctl setup\"."
+            : ""};
 }
 
 error unfit(const std::string& file, std::string detail) {

@@ -262,6 +262,11 @@ task<result<void>> prepare_server(const join_context& ctx, const api::admission&
     co_await warn_of_directories(ctx.server->instance(), run);
     done = co_await check_primary_accepts(ctx.host, admitted.leader, conninfo, run.request.dry_run);
     if (!done) co_return done;
+    if (run.request.replace && !run.keeps_data)
+        run.steps.push_back(
+            fmt::format("{} PostgreSQL if it runs; existing data is kept as \"*repld-old-N\" "
+                        "beside the data directory, or inside it if that is a mount point",
+                        run.request.dry_run ? "would stop" : "stops"));
     if (run.request.dry_run) {
         run.steps.push_back(dry_run_step(admitted, run));
         co_return done;
