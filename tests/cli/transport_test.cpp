@@ -177,7 +177,7 @@ TEST_CASE("the first member that answers wins, whatever the others do", "[cli]")
     runner.join();
     if (!answer) FAIL(to_string(answer.error()));
     CHECK(answer->answered_by == "n3");
-    CHECK(member(member(answer->result, "asked"), "command") == "cluster show");
+    CHECK(cli::member(cli::member(answer->result, "asked"), "command") == "cluster show");
     CHECK(took < 9s);  // far less than the dawdling one needs
     REQUIRE_FALSE(none);
     CHECK(none.error().code == errc::unreachable);
