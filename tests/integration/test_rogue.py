@@ -101,8 +101,10 @@ def test_promoted_by_hand(trio, how):
                 rogue.pg("pg_ctl", "promote", "-D", rogue.data, "-W", "-s")
             wait_for(lambda: fenced_lately(rogue, told), 30, "the daemon has seen and fenced it")
         seconds.append(notes["seconds"])
-        events = primary.replctl("cluster", "event", "--all", form="json").json["events"]
-        assert any(event["event"] == "fence" and event["node_name"] == rogue.name for event in events)
+        # The primary writes events in the background.
+        wait_for(lambda: any(event["event"] == "fence" and event["node_name"] == rogue.name
+                             for event in primary.replctl("cluster", "event", "--all", form="json").json["events"]),
+                 10, "the fence is in the event log")
     assert min(seconds) < fence_limit()
 
 

@@ -42,7 +42,7 @@ add_library(fuzz_options INTERFACE)
 target_include_directories(fuzz_options INTERFACE ${lib} ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_options(fuzz_options INTERFACE -g1 -Wall -Wextra -Wpedantic -Wshadow -Wconversion)
 target_link_libraries(fuzz_options INTERFACE Boost::headers nlohmann_json::nlohmann_json
-                                             PostgreSQL::PostgreSQL)
+                                             PostgreSQL::PostgreSQL spdlog::spdlog)
 
 # Most of the time goes to headers that the files of a folder share, so they are compiled together.
 function(fuzz_by_folder library)
@@ -65,9 +65,9 @@ set(parsers
   config/upgraded_values.cpp config/version_forms.cpp config/warnings.cpp config/yaml_tree.cpp
   guard/note.cpp guard/record.cpp guard/wire.cpp
   logging/redact.cpp
-  postgres/conninfo.cpp postgres/controldata.cpp postgres/data_mode.cpp postgres/postmaster.cpp
-  postgres/rewind_fork.cpp postgres/server_title.cpp postgres/settings_file.cpp
-  postgres/wal_file.cpp
+  postgres/client/conninfo.cpp postgres/format/controldata.cpp postgres/format/data_mode.cpp
+  postgres/format/settings_file.cpp postgres/format/wal_file.cpp postgres/rewind/rewind_fork.cpp
+  postgres/server/postmaster.cpp postgres/server/server_title.cpp
   process/proc_table.cpp
   storage/posix_file.cpp storage/register_file.cpp storage/register_reserve.cpp
   storage/register_store.cpp)
