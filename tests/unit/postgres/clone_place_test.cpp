@@ -135,7 +135,7 @@ TEST_CASE("pg_wal on a disk of its own stays there, and the old one keeps its WA
     const fs::path data = root.path() / "data";
     const fs::path wal = root.path() / "disk/wal";
     write_down(wal / "0001", "old");
-    fs::create_directories(data);
+    write_down(data / "PG_VERSION", "15");
     fs::create_symlink(wal, data / "pg_wal");
     const fs::path copy = clone_place(data);
     REQUIRE(make_clone_place(data, ""));
