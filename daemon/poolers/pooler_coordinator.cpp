@@ -125,7 +125,9 @@ task<void> pooler_coordinator::hold_for_switchover() {
     const auto& plan = cluster_.state()->switchover;
     if (!in_switchover_ || !plan) co_return;
     const auto held = co_await hold(plan->id, forced_);
-    if (held) co_return;
+    // A planned stop happens anyway, and may already have reached this host's pooler. The other
+    // poolers must stay paused for it.
+    if (held || peers_.own_status().shutting_down) co_return;
     abort_switchover order;
     order.by = fmt::format("when_busy ({})", held.error().message);
     const auto aborted = co_await cluster_.request(order, commit_limit);
