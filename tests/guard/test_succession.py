@@ -96,7 +96,11 @@ def test_the_deadline_holds_while_guards_replace_each_other(rig):
     rig.guard()
     _, deadline = arm(rig, 1500)
     while boot_ns() < deadline:
-        replace(rig)
+        # A takeover that is under way at the deadline is refused.
+        started = rig.guard_log().count("runs in")
+        rig.guard("--replace", wait=False)
+        wait_for(lambda before=started: rig.guard_log().count("runs in") > before or boot_ns() >= deadline, 10, "the successor runs")
+    assert rig.guard_log().count("took over from") > 1
     assert rig.fenced(deadline) > 0
     assert int(rig.note()["begun_ns"]) - deadline < 400e6, "sooner than any timeout of the handover"
 

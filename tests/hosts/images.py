@@ -24,7 +24,7 @@ apt-get install postgresql-common
 echo 'create_main_cluster = false' >> /etc/postgresql-common/createcluster.conf
 major=$(apt-cache depends postgresql | sed -n 's/.*Depends: postgresql-//p')
 oldest=$(apt-cache madison "postgresql-$major" | tail -n 1 | cut -d '|' -f 2 | tr -d ' ')
-apt-get install "postgresql-$major=$oldest" "postgresql-client-$major=$oldest"
+apt-get install "postgresql-$major=$oldest" "postgresql-client-$major=$oldest" "libpq5=$oldest"
 """
 
 

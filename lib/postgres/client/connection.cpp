@@ -162,11 +162,7 @@ public:
                 failure_ = pq::result_error(r);
                 return {};
             }
-            case PGRES_COPY_IN:
-            case PGRES_COPY_OUT:
-            case PGRES_COPY_BOTH:
-            case PGRES_PIPELINE_SYNC:
-            case PGRES_PIPELINE_ABORTED: break;
+            default: break;
         }
         return error{errc::protocol,
                      "PostgreSQL answered with a kind of result that is not expected",
