@@ -50,7 +50,7 @@ void show_created(const session& s, const api::create_response& created, bool dr
 }
 
 exit_code run_create(session& s, const create_options& options) {
-    api::create_request question = options;
+    auto question = static_cast<const api::create_request&>(options);
     if (!options.cluster_name.empty()) question.name = options.cluster_name;
     for (const auto& pair : options.assignments) {
         const std::size_t equals = pair.find('=');

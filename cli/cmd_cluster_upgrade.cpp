@@ -21,7 +21,7 @@ struct upgrade_options : api::upgrade_request {
 exit_code run_drop_old(session& s, const upgrade_options& options) {
     progress_display display(isatty(STDERR_FILENO) == 1);
     if (!options.dry_run && !options.yes) {
-        api::upgrade_request preview = options;
+        auto preview = static_cast<const api::upgrade_request&>(options);
         preview.dry_run = true;
         auto [code, answer, result] =
             ask(s, preview, effect::changes, {changing_limit, silence_limit}, &display);

@@ -84,7 +84,7 @@ exit_code run_join(session& s, const join_options& options) {
         return exit_code::usage;
     }
     const bool v6 = address->host.find(':') != std::string::npos;
-    Request question{options};
+    Request question{static_cast<const api::join_options&>(options)};
     question.address =
         fmt::format("{}:{}", v6 ? "[" + address->host + "]" : address->host, address->port);
     if (token && !token->empty()) question.token = *token;

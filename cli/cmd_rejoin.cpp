@@ -31,7 +31,7 @@ exit_code run_rejoin(session& s, rejoin_options<Request> options) {
 // The operator sees the steps before the question.
 exit_code run_clone(session& s, const rejoin_options<api::clone_request>& options) {
     if (!options.yes && !options.dry_run) {
-        api::clone_request rehearsal = options;
+        auto rehearsal = static_cast<const api::clone_request&>(options);
         rehearsal.dry_run = true;
         if (!read_seconds(s, "--wait", options.wait_text, rehearsal.wait)) return exit_code::usage;
         const auto shown = ask(s, rehearsal, effect::reads, {reading_limit});

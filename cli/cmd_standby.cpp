@@ -42,7 +42,7 @@ void show_switchover(const session& s, const api::switchover_response& answer, j
 }
 
 exit_code run_switchover(session& s, const switchover_options& options) {
-    api::switchover_request question = options;
+    auto question = static_cast<const api::switchover_request&>(options);
     if (!options.at_text.empty()) {
         const auto moment = parse_moment(options.at_text, platform::realtime_since_epoch());
         if (!moment) {

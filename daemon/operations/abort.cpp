@@ -93,7 +93,7 @@ std::string report_not_begun(const abort_context& context, const node_set& targe
     for (const node_id to : targets) names.push_back(context.cluster.quoted_name(to));
     const std::string what = fmt::format("the switchover to {}", fmt::join(names, " and "));
     if (dry_run) return fmt::format("would abort {}, which has not begun", what);
-    const std::string text = fmt::format("aborted {} before it began", what);
+    std::string text = fmt::format("aborted {} before it began", what);
     context.events.record({severity::notice, "", fmt::format("{} {}", by, text), {}});
     return text;
 }

@@ -79,8 +79,8 @@ bool archive_round::is_undecided() const {
     return over_ || refused_.size() - passed_over_ >= down_after;
 }
 
-archive_attempts::archive_attempts(fs::path state_directory)
-    : notes_(state_directory / "archiving"), kept_(std::move(state_directory) / "unarchived") {}
+archive_attempts::archive_attempts(const fs::path& state_directory)
+    : notes_(state_directory / "archiving"), kept_(state_directory / "unarchived") {}
 
 bool archive_attempts::was_cut_off(const std::string& name) const {
     std::error_code failed;

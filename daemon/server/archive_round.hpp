@@ -74,7 +74,7 @@ private:
 
 class archive_attempts {
 public:
-    explicit archive_attempts(std::filesystem::path state_directory);
+    explicit archive_attempts(const std::filesystem::path& state_directory);
 
     // Call this before the command runs. True: an earlier one was cut off at this file.
     [[nodiscard]] result<bool> begin(const std::filesystem::path& file) const;

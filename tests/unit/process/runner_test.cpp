@@ -49,16 +49,16 @@ int open_descriptors() {
 TEST_CASE("a limit that follows progress ends only a program that has stalled") {
     command working = shell("for i in $(seq 25); do echo . >/dev/null; sleep 0.1; done");
     working.progress_of = command::watch::process_tree;
-    CHECK(must_run(std::move(working), 2s).succeeded());
+    CHECK(must_run(working, 2s).succeeded());
 
     command elsewhere({"sleep", "1"});
     elsewhere.progress_of = command::watch::process_tree;
     elsewhere.other_progress = [calls = std::uint64_t{0}]() mutable { return ++calls; };
-    CHECK(must_run(std::move(elsewhere), 300ms).succeeded());
+    CHECK(must_run(elsewhere, 300ms).succeeded());
 
     command stalled = shell("(while :; do echo .; sleep 0.02; done) & wait");
     stalled.progress_of = command::watch::process;
-    CHECK(describe(must_run(std::move(stalled), 1s)) == "made no progress for 1 s");
+    CHECK(describe(must_run(stalled, 1s)) == "made no progress for 1 s");
 }
 
 TEST_CASE("exit status, signal and merged output are told") {
