@@ -14,6 +14,7 @@ namespace {
 struct pooled_switchover : test::fake_node {
     pooled_switchover() {
         cluster.agreed->switchover.emplace();
+        peers.statuses[cluster.id()] = {};
         peers.answer<api::prepare_poolers_request>(1, api::poolers_prepared{0});
         peers.answer<api::prepare_poolers_request>(2, api::poolers_prepared{1});
         peers.answer<api::pause_poolers_request>(2, api::poolers_paused{1});
@@ -52,6 +53,13 @@ TEST_CASE("a busy pooler is reported, and aborts the switchover only if when_bus
     CHECK(f.hold() == (aborts ? "when_busy (busy)" : ""));
     REQUIRE(f.events.history.pending().size() == 1);
     CHECK(f.events.history.pending().front().event == "pooler_not_paused");
+}
+
+TEST_CASE("no pooler aborts the switchover of a planned stop") {
+    pooled_switchover f;
+    f.peers.statuses[f.cluster.id()].shutting_down = true;
+    f.peers.answer<api::pause_poolers_request>(2, api::poolers_paused{0, "stopping", true});
+    CHECK(f.hold().empty());
 }
 
 TEST_CASE("the poolers of a silent daemon abort a switchover if its host is up, unless forced") {

@@ -234,6 +234,7 @@ TEST_CASE("of more programs than can be started at once the rest is refused") {
         REQUIRE(outcome);
         if (*outcome) {
             ++succeeded;
+            INFO(describe(**outcome));
             CHECK((*outcome)->succeeded());
         } else {
             CHECK(outcome->error().code == errc::io);
