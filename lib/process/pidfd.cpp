@@ -1,7 +1,5 @@
 #include "process/pidfd.hpp"
 
-#include <poll.h>
-
 #include <cerrno>
 #include <string>
 
@@ -15,13 +13,6 @@ namespace {
 
 error gone(pid_t pid) {
     return error{errc::unreachable, "process " + std::to_string(pid) + " does not exist any more"};
-}
-
-bool has_ended(int pidfd) {
-    pollfd p{};
-    p.fd = pidfd;
-    p.events = POLLIN;
-    return ::poll(&p, 1, 0) == 1;
 }
 
 }  // namespace
@@ -59,11 +50,15 @@ bool process_watch::dead() const {
 }
 
 task<result<void>> process_watch::wait_dead() {
-    auto [failed] =
-        co_await descriptor_.async_wait(asio::posix::stream_descriptor::wait_read, as_result);
-    if (!failed || dead()) co_return result<void>{};
-    co_return error{errc::internal, "wait for the end of process " + std::to_string(pid_) +
-                                        " was given up: " + failed.message()};
+    // Asio may deliver a stale event of a closed descriptor, so a wake-up alone proves nothing.
+    do {
+        auto [failed] =
+            co_await descriptor_.async_wait(asio::posix::stream_descriptor::wait_read, as_result);
+        if (failed && !dead())
+            co_return error{errc::internal, "wait for the end of process " + std::to_string(pid_) +
+                                                " was given up: " + failed.message()};
+    } while (!dead());
+    co_return result<void>{};
 }
 
 result<void> process_watch::send(int signal) const {

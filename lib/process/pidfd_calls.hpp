@@ -2,6 +2,7 @@
 // so they do not link from C++.
 #pragma once
 
+#include <poll.h>
 #include <sys/syscall.h>
 #include <sys/types.h>
 #include <unistd.h>
@@ -16,6 +17,13 @@ inline int open_pidfd(pid_t pid) noexcept {
 // 0, or -1 and errno.
 inline int signal_pidfd(int pidfd, int signal) noexcept {
     return static_cast<int>(::syscall(SYS_pidfd_send_signal, pidfd, signal, nullptr, 0U));
+}
+
+[[nodiscard]] inline bool has_ended(int pidfd) noexcept {
+    pollfd polled{};
+    polled.fd = pidfd;
+    polled.events = POLLIN;
+    return ::poll(&polled, 1, 0) == 1;
 }
 
 }  // namespace repld::process

@@ -14,6 +14,7 @@
 #include "platform/os_error.hpp"
 #include "process/child.hpp"
 #include "process/line_splitter.hpp"
+#include "process/pidfd_calls.hpp"
 #include "process/proc_table.hpp"
 #include "process/spawner.hpp"
 
@@ -255,11 +256,14 @@ task<result<command_outcome>> run_command(command what, duration limit) {
     const duration left = limit - (std::chrono::steady_clock::now() - begin);
     if (auto watching = state->start(limit, left); !watching) co_return std::move(watching).error();
 
-    auto [failed] = co_await state->exit().async_wait(descriptor::wait_read, as_result);
-    if (failed && !state->gave_up()) {
-        // Cancelled from outside. There may be no further co_await; the guard kills the group.
-        co_return error{errc::internal,
-                        "run of \"" + what.argv.front() + "\" was given up: " + failed.message()};
+    // Asio may deliver a stale event of a closed descriptor, so a wake-up alone proves nothing.
+    while (!state->gave_up() && !has_ended(state->exit().native_handle())) {
+        auto [failed] = co_await state->exit().async_wait(descriptor::wait_read, as_result);
+        if (failed && !state->gave_up()) {
+            // Cancelled from outside. There may be no further co_await; the guard kills the group.
+            co_return error{errc::internal, "run of \"" + what.argv.front() +
+                                                "\" was given up: " + failed.message()};
+        }
     }
     co_return state->finish();
 }
