@@ -1,4 +1,4 @@
-// `replctl cluster explain`: the leader and the reason for it, or the obstacles, in sentences.
+// `replctl cluster explain`: which node is the primary and why, or what prevents an election.
 #include <spdlog/fmt/fmt.h>
 
 #include "api/failover.hpp"
@@ -8,24 +8,43 @@
 namespace repld::cli {
 namespace {
 
-// Each node is asked with a limit of its own.
+// The daemon applies a shorter limit to each node.
 constexpr duration explain_limit = std::chrono::seconds(15);
 constexpr std::size_t decisions_shown = 3;
+
+std::string indented(const std::vector<std::string>& sentences) {
+    std::string text;
+    for (const std::string& line : sentences) text += fmt::format("  {}\n", printable(line));
+    return text;
+}
+
+std::string decision_text(const api::decision& decision, bool verbose) {
+    if (!verbose || decision.evidence.empty()) return printable(decision.text);
+    return fmt::format("{} ({})", printable(decision.text), printable(decision.evidence));
+}
+
+// Entries without an event name are protocol steps, which only --verbose shows.
+std::string recent_events(const api::node_explanation& node, bool verbose) {
+    std::string text;
+    std::size_t shown = 0;
+    for (const api::decision& decision : node.decisions) {
+        if (!verbose && (decision.event.empty() || shown == decisions_shown)) continue;
+        if (shown++ == 0) text += "  Recent events:\n";
+        text += fmt::format("    {} ago: {}\n", seconds_text(decision.age_seconds),
+                            decision_text(decision, verbose));
+    }
+    return text;
+}
 
 void show_text(const session& s, const api::explain_response& explained) {
     std::string text = fmt::format("Cluster {}, as seen by {}\n", printable(explained.cluster),
                                    printable(explained.source));
-    for (const auto& line : explained.sentences) text += fmt::format("  {}\n", printable(line));
+    text += indented(explained.sentences);
     for (const api::node_explanation& node : explained.nodes) {
         text += fmt::format("\n{} (id {})\n", printable(node.name), node.id);
-        for (const auto& line : node.sentences) text += fmt::format("  {}\n", printable(line));
-        std::size_t shown = 0;
-        for (const api::decision& decision : node.decisions) {
-            if (!s.out.verbose && shown == decisions_shown) break;
-            if (shown++ == 0) text += "  Last decisions:\n";
-            text += fmt::format("    {} ago: {}\n", seconds_text(decision.age_seconds),
-                                printable(decision.text));
-        }
+        text += indented(node.sentences);
+        if (s.out.verbose) text += indented(node.details);
+        text += recent_events(node, s.out.verbose);
     }
     s.out.print(text);
 }
@@ -37,7 +56,7 @@ void show_explained_csv(const session& s, const api::explain_response& explained
         const std::string name = printable(node.name);
         for (const auto& line : node.sentences) rows.add({name, "", printable(line)});
         for (const api::decision& decision : node.decisions)
-            rows.add({name, text_of(json(decision.age_seconds)), printable(decision.text)});
+            rows.add({name, text_of(json(decision.age_seconds)), decision_text(decision, true)});
     }
     s.out.print(rows);
 }
@@ -57,7 +76,8 @@ exit_code run_explain(session& s) {
 }  // namespace
 
 void add_cluster_explain(CLI::App* group, command& chosen) {
-    auto* app = add_command(group, "explain", "Explain which node leads and why, or why none does.",
+    auto* app = add_command(group, "explain",
+                            "Explain which node is the primary and why, or why there is none.",
                             "replctl cluster explain --verbose");
     app->callback([&chosen] { chosen = run_explain; });
 }

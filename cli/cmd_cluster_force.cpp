@@ -1,4 +1,4 @@
-// `replctl cluster force-quorum`: a primary although a majority is lost for good.
+// `replctl cluster force-quorum`: promotion after a majority is permanently lost.
 #include <memory>
 
 #include "api/failover.hpp"
@@ -32,13 +32,13 @@ exit_code run_force(session& s, const force_options& options) {
 
 void add_cluster_force(CLI::App* group, command& chosen) {
     auto* app = add_command(group, "force-quorum",
-                            "Make this node the primary although a majority is lost for good.",
+                            "Promote this node after a majority is permanently lost.",
                             "replctl cluster force-quorum --lost n1 --lost w --dry-run");
     auto options = std::make_shared<force_options>();
-    app->add_option("--lost", options->lost, "a node that will never come back; once for each")
+    app->add_option("--lost", options->lost, "a node that is permanently lost; may be repeated")
         ->type_name("NAME");
-    app->add_flag("--yes", options->yes, "do not ask; for scripts");
-    app->add_flag("--dry-run", options->dry_run, "check and show the cost, change nothing");
+    app->add_flag("--yes", options->yes, "do not ask for confirmation");
+    app->add_flag("--dry-run", options->dry_run, "show the consequences without changing anything");
     app->callback(
         [options, &chosen] { chosen = [options](session& s) { return run_force(s, *options); }; });
 }

@@ -5,6 +5,7 @@
 #include "api/names.hpp"
 #include "api/status.hpp"
 #include "checks/server_disks.hpp"
+#include "core/quorum.hpp"
 #include "core/units.hpp"
 #include "failover/remedies.hpp"
 #include "membership/peers.hpp"
@@ -20,58 +21,105 @@ using sentence_list = std::vector<std::string>;
 // Below the limit of the node that asks.
 constexpr duration disks_limit = std::chrono::milliseconds(300);
 constexpr std::size_t decisions_max = 8;
+constexpr duration blocked_commit = std::chrono::seconds(5);
 
 std::string span(duration d) {
     if (d < std::chrono::seconds(1)) return "less than a second";
     return format_duration(std::chrono::floor<std::chrono::seconds>(d));
 }
 
-std::string with_evidence(const note& n) {
-    if (n.evidence.empty()) return n.text;
+std::string evidence_text(const note& n) {
     std::vector<std::string> pairs;
+    pairs.reserve(n.evidence.size());
     for (const auto& [key, value] : n.evidence) pairs.push_back(fmt::format("{}: {}", key, value));
-    return fmt::format("{} ({})", n.text, fmt::join(pairs, "; "));
+    return fmt::format("{}", fmt::join(pairs, "; "));
 }
 
-std::string explain_server(const cluster_service& cluster, const server_service& server) {
+std::string explain_server_state(const cluster_service& cluster, const server_service& server) {
     const postgres::observation& seen = server.last();
-    std::string text = "Its PostgreSQL ";
-    if (server.busy())
-        text += "is " + server.doing();
-    else if (seen.core.state == server_state::primary)
-        text += fmt::format("is a primary on timeline {}", seen.timeline);
-    else if (seen.core.state == server_state::standby && seen.core.streaming)
-        text += "streams from " + cluster.quoted_name(seen.core.upstream);
-    else if (seen.core.state == server_state::standby)
-        text += "is a standby that does not stream";
-    else
-        text += "does not run, or does not answer";
-    if (seen.core.position)
-        text += "; its WAL ends at " + to_string(*seen.core.position);
-    else if (!seen.core.position_unknown.empty())
-        text += "; where its WAL ends is not known: " + seen.core.position_unknown;
-    if (!seen.core.reason.empty()) text += "; " + seen.core.reason;
-    return text + ".";
+    if (server.busy()) return fmt::format("PostgreSQL is {}.", server.doing());
+    if (seen.core.state == server_state::primary)
+        return fmt::format("PostgreSQL is running as a primary on timeline {}.", seen.timeline);
+    if (seen.core.state != server_state::standby)
+        return "PostgreSQL is not running or not responding.";
+    if (!seen.core.streaming) return "PostgreSQL is running as a standby but is not streaming.";
+    return fmt::format("PostgreSQL is streaming from {}.", cluster.quoted_name(seen.core.upstream));
+}
+
+void explain_server(const cluster_service& cluster, const server_service& server,
+                    sentence_list& lines) {
+    const server_observation& seen = server.last().core;
+    lines.push_back(explain_server_state(cluster, server));
+    if (!seen.reason.empty()) lines.push_back(fmt::format("Problem: {}.", seen.reason));
+    if (seen.position)
+        lines.push_back(fmt::format("WAL ends at {}.", to_string(*seen.position)));
+    else if (!seen.position_unknown.empty())
+        lines.push_back(fmt::format("The WAL position is unknown: {}.", seen.position_unknown));
+}
+
+// Empty: commits are not blocked.
+std::string why_commits_wait(const cluster_state& state, const server_observation& seen) {
+    if (!seen.commits_wait) return {};
+    if (!state.sync) {
+        if (state.settings.synchronous > 0) return {};
+        return "commits are held until a majority of the voters responds";
+    }
+    const unsigned needed =
+        state.settings.strict ? state.settings.synchronous : state.sync->slack();
+    const auto streaming = static_cast<unsigned>(
+        std::count_if(seen.standbys.begin(), seen.standbys.end(),
+                      [](const standby_seen& s) { return s.connections == 1; }));
+    if (streaming < needed)
+        return fmt::format(
+            "commits are blocked: {} of {} required synchronous standbys are "
+            "streaming, and strict is {}",
+            streaming, needed, state.settings.strict ? "on" : "off");
+    if (seen.longest_commit_wait >= blocked_commit)
+        return "commits are blocked: the synchronous standbys are not confirming them";
+    return {};
+}
+
+// Empty: clients can commit. The core's view is not enough, because in a pause the core leaves the
+// server alone. Precondition: this node is the leader.
+std::string why_not_writable(const explain_context& ctx) {
+    const node_view view = ctx.cluster.view();
+    if (ctx.host.upgrading()) return "a major upgrade is in progress";
+    if (!view.writable || ctx.server == nullptr) return view.state;
+    const server_observation& seen = ctx.server->last().core;
+    switch (seen.state) {
+        case server_state::primary: return why_commits_wait(*ctx.cluster.state(), seen);
+        case server_state::standby: return "PostgreSQL is in recovery";
+        case server_state::starting: return "PostgreSQL is starting";
+        case server_state::unknown: return "PostgreSQL is not responding";
+        default: return "PostgreSQL is not running";
+    }
 }
 
 sentence_list explain_role(const cluster_service& cluster, const event_history& history) {
     const node_view view = cluster.view();
     if (!cluster.leads() && view.leader != 0)
-        return {fmt::format("It follows {}; it has promised ballot {}.",
-                            cluster.quoted_name(view.leader), to_string(view.promised))};
-    if (!cluster.leads())
-        return {fmt::format("It knows of no leader ({}); it has promised ballot {}.", view.state,
-                            view.promised.none() ? "nobody" : to_string(view.promised))};
+        return {fmt::format("Follows {}.", cluster.quoted_name(view.leader))};
+    if (!cluster.leads()) return {fmt::format("Knows of no primary: {}.", view.state)};
     sentence_list lines{fmt::format(
-        "It holds the lease of ballot {} since {}; {} of {} voters answer its heartbeats, and {} "
-        "of the lease are left.",
-        to_string(view.promised), span(view.leading_for), view.reached, view.voters,
+        "Has held the lease for {}; {} of {} voters respond, and the lease is valid for another "
+        "{}.",
+        span(view.leading_for), view.reached, view.voters,
         format_duration(std::chrono::floor<std::chrono::milliseconds>(view.lease_left)))};
-    if (!view.writable) lines.push_back(fmt::format("It is not writable yet: {}.", view.state));
     for (const char* name : {"cluster_created", "took_over", "elected", "promoted"})
         if (const auto it = history.reign().find(name); it != history.reign().end())
             lines.push_back(fmt::format("{} ago: {}.", span(platform::boot_now() - it->second.at),
-                                        with_evidence(it->second.what)));
+                                        it->second.what.text));
+    return lines;
+}
+
+// The election protocol, for --verbose.
+sentence_list explain_protocol(const cluster_service& cluster, const event_history& history) {
+    const ballot promised = cluster.view().promised;
+    if (promised.none()) return {"Has not promised any ballot."};
+    sentence_list lines{fmt::format("Has promised ballot {}.", to_string(promised))};
+    const auto elected = history.reign().find("elected");
+    if (cluster.leads() && elected != history.reign().end())
+        lines.push_back(fmt::format("Election result: {}.", evidence_text(elected->second.what)));
     return lines;
 }
 
@@ -88,42 +136,57 @@ api::node_explanation explain_own_node(const explain_context& ctx, const sentenc
     const cluster_state& state = *cluster.state();
     sentence_list lines = explain_role(cluster, ctx.events.history);
     if (ctx.server != nullptr) {
-        lines.push_back(explain_server(cluster, *ctx.server));
+        explain_server(cluster, *ctx.server, lines);
         lines.insert(lines.end(), disks.begin(), disks.end());
         if (const node_id chosen = wished_upstream(state, cluster.id());
             chosen != 0 && !cluster.leads())
-            lines.push_back(fmt::format(
-                "It is to stream from {} while that serves{}.", cluster.quoted_name(chosen),
-                view.upstream_reason.empty() ? "" : "; " + view.upstream_reason));
+            lines.push_back(
+                view.upstream_reason.empty()
+                    ? fmt::format("The configured upstream is {}.", cluster.quoted_name(chosen))
+                    : fmt::format("The configured upstream is {}; {}.", cluster.quoted_name(chosen),
+                                  view.upstream_reason));
         if (!cluster.leads() && !view.why_not_candidate.empty())
             lines.push_back(
-                fmt::format("It would not stand for election now: {}.", view.why_not_candidate));
+                fmt::format("Not eligible for automatic promotion: {}.", view.why_not_candidate));
     }
     if (view.failovers_lately > 0)
-        lines.push_back(fmt::format("It has seen {} failover(s) within {}.", view.failovers_lately,
-                                    format_duration(state.settings.failover_limit.window)));
+        lines.push_back(fmt::format("Failovers in the last {}: {}.",
+                                    format_duration(state.settings.failover_limit.window),
+                                    view.failovers_lately));
     std::vector<api::decision> decisions;
     const auto& history = ctx.events.history.decisions();
     for (auto it = history.rbegin(); it != history.rend() && decisions.size() < decisions_max; ++it)
-        decisions.push_back(
-            {seconds(platform::boot_now() - it->at), it->what.name, with_evidence(it->what)});
+        decisions.push_back({seconds(platform::boot_now() - it->at), it->what.name, it->what.text,
+                             evidence_text(it->what)});
+    std::string obstacle = cluster.leads() ? why_not_writable(ctx) : "";
     return {.name = ctx.host.config.node.name,
             .id = cluster.id(),
             .sentences = std::move(lines),
             .decisions = std::move(decisions),
             .reachable = true,
             .leads = cluster.leads(),
-            .writable = view.writable,
+            .writable = view.writable && obstacle.empty(),
             .term = view.promised.term,
-            .why_not_candidate = view.why_not_candidate};
+            .why_not_candidate = view.why_not_candidate,
+            .why_not_writable = std::move(obstacle),
+            .details = explain_protocol(cluster, ctx.events.history)};
 }
 
 api::node_explanation explain_silent_node(const peer_service& peers, const member& m) {
-    std::string why = "It does not answer this node.";
+    std::string why = "Not responding.";
     for (const auto& link : peers.links())
         if (link.peer == m.id && !link.last_failure.empty())
-            why = fmt::format("It cannot be reached: {}.", link.last_failure);
+            why = fmt::format("Unreachable: {}.", link.last_failure);
     return {m.name, m.id, {why}};
+}
+
+std::string explain_leader(const api::node_explanation& leader) {
+    if (leader.writable)
+        return fmt::format("\"{}\" is the primary and accepts writes.", leader.name);
+    if (leader.why_not_writable.empty())  // an older release gives no reason
+        return fmt::format("\"{}\" holds the lease but does not accept writes.", leader.name);
+    return fmt::format("\"{}\" holds the lease but does not accept writes: {}.", leader.name,
+                       leader.why_not_writable);
 }
 
 // `state`: the newest value, which this node may have missed. `nodes`: all that answered, this one
@@ -135,61 +198,66 @@ sentence_list explain_quorum(const explain_context& ctx, const cluster_state& st
     for (const auto& [id, one] : nodes)
         if (one.leads) leader = id;
     if (leader != 0) {
-        lines.push_back(fmt::format(
-            "{} leads{}", ctx.cluster.quoted_name(leader),
-            nodes.at(leader).writable ? " and is writable." : ", and is not writable yet."));
+        lines.push_back(explain_leader(nodes.at(leader)));
     } else {
-        lines.emplace_back("No node that answers leads: there is no primary.");
+        lines.emplace_back("There is no primary among the reachable nodes.");
         for (const auto& [id, one] : nodes)
             if (!one.why_not_candidate.empty())
-                lines.push_back(fmt::format("{} does not stand: {}.", ctx.cluster.quoted_name(id),
-                                            one.why_not_candidate));
+                lines.push_back(fmt::format("{} is not a candidate: {}.",
+                                            ctx.cluster.quoted_name(id), one.why_not_candidate));
     }
     std::size_t reached = 0;
     for (const node_id id : state.voters) reached += nodes.count(id);
-    const std::size_t needed = state.voters.size() / 2 + 1;
-    std::vector<std::string> silent;
+    const std::size_t needed = majority_of(state.voters.size());
+    lines.push_back(fmt::format("{} of {} voters are reachable; a majority is {}.", reached,
+                                state.voters.size(), needed));
+    node_set silent;
     for (const member& m : state.members)
-        if (!nodes.contains(m.id)) silent.push_back(ctx.cluster.quoted_name(m.id));
-    lines.push_back(fmt::format(
-        "{} of {} voters answer this node; {} are needed{}{}.", reached, state.voters.size(),
-        needed, silent.empty() ? "" : "; no answer from ", fmt::join(silent, ", ")));
+        if (!nodes.contains(m.id)) silent.insert(m.id);
+    if (!silent.empty())
+        lines.push_back(fmt::format("Unreachable: {}.", quoted_names(state, silent)));
     for (const member& m : state.members)
         if (leader == 0 && !state.is_voter(m.id))
             lines.push_back(fmt::format("{} has no vote.", quoted_name(&state, m.id)));
     if (const auto moved = ctx.addresses.unrecorded_address())
         lines.push_back(fmt::format("{}. {}", moved->text, moved->hint));
     if (leader == 0 && reached < needed)
-        lines.push_back(
-            fmt::format("What is missing for an election: {} more voter(s).", needed - reached));
+        lines.push_back(fmt::format("An election needs {} more {}.", needed - reached,
+                                    needed - reached == 1 ? "voter" : "voters"));
     return lines;
 }
 
 void explain_modes(const cluster_state& state, sentence_list& lines) {
-    if (state.next_voters) lines.emplace_back("A change of the voters is under way.");
-    if (state.paused)
-        lines.push_back(
-            fmt::format("It is paused{}: nobody is elected before \"replctl cluster resume\".",
-                        api::describe_pause(*state.paused, {}).text));
-    if (state.settings.failover == failover_mode::manual)
-        lines.emplace_back("failover is manual: a person promotes.");
-    if (const auto operation = api::describe_switchover(state); state.switchover)
-        lines.push_back(fmt::format("A switchover from \"{}\" to \"{}\" is under way ({}).",
-                                    operation->from, operation->to, operation->phase));
-    else if (state.planned)
+    if (state.next_voters) lines.emplace_back("The set of voters is being changed.");
+    if (state.paused && state.paused->work != 0)
         lines.push_back(fmt::format(
-            "A switchover to \"{}\" is planned by {}; \"replctl cluster status\" says for when.",
+            "Automatic failover is paused until this operation ends: {}. See \"replctl cluster "
+            "status --operation\".",
+            state.paused->reason));
+    else if (state.paused)
+        lines.push_back(fmt::format(
+            "The cluster is paused{}. There is no failover until you run \"replctl cluster "
+            "resume\".",
+            api::describe_pause(*state.paused, {}).text));
+    if (state.settings.failover == failover_mode::manual)
+        lines.emplace_back("Failover is manual: a standby is promoted only by an operator.");
+    if (const auto operation = api::describe_switchover(state); operation && state.switchover)
+        lines.push_back(fmt::format("A switchover from \"{}\" to \"{}\" is in progress ({}).",
+                                    operation->from, operation->to, operation->phase));
+    else if (operation && state.planned)
+        lines.push_back(fmt::format(
+            "A switchover to \"{}\" was scheduled by {}; \"replctl cluster status\" shows when.",
             operation->to, state.planned->by));
     if (!state.sync) return;
     if (state.sync->slack() == 0)
-        lines.push_back(
-            fmt::format("Synchronous, but only {} is certain to have every acknowledged commit.",
-                        quoted_name(&state, state.leader)));
+        lines.push_back(fmt::format(
+            "Synchronous mode is degraded: only {} is certain to have every acknowledged commit.",
+            quoted_name(&state, state.leader)));
     else
         lines.push_back(fmt::format(
-            "Synchronous: every acknowledged commit is on {} standby(s) beside the primary, of {}; "
-            "{} of these must agree to a new primary.",
-            state.sync->slack(), quoted_names(state, state.sync->members), state.sync->quorum));
+            "Synchronous mode: every acknowledged commit is on at least {} of {}, and a failover "
+            "needs {} of them to respond.",
+            state.sync->slack() + 1, quoted_names(state, state.sync->members), state.sync->quorum));
 }
 
 task<api::explain_response> explain_cluster(const explain_context& ctx) {

@@ -1,5 +1,5 @@
-// `cluster explain` (P6): every node describes its role, the reason for it, and what it waits for.
-// The obstacles for the whole cluster follow from that.
+// `cluster explain` (P6): every node describes its role, the reason for it, and what it is waiting
+// for. What blocks an election follows from that.
 #pragma once
 
 #include "async/disk_worker.hpp"

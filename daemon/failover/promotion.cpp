@@ -16,8 +16,8 @@ using promotion_reply = api::reply<api::promotion_response>;
 constexpr duration promotion_report_interval = std::chrono::seconds(5);
 
 error witness_cannot_be_promoted() {
-    return {errc::refused, "this node is a witness", "",
-            "Run it on the data node that is to become the primary."};
+    return {errc::refused, "cannot promote this node, because it is a witness", "",
+            "Run the command on the data node that should become the primary."};
 }
 
 // Waits until this node, which stands for election, or another one is the primary. Without `limit`
@@ -35,11 +35,13 @@ task<promotion_reply> wait_until_primary(const promotion_context& ctx,
         if (view.leader != 0 && view.writable)
             co_return error{errc::failed_undone,
                             fmt::format("{} is the primary now", cluster.quoted_name(view.leader)),
-                            "It was elected instead: it has more WAL, or somebody asked it too."};
+                            "It was elected instead, because it has more WAL or its promotion was "
+                            "also requested."};
         const boot_time now = platform::boot_now();
         if (now >= deadline && (limit || !cluster.leads()))
-            co_return error{errc::timed_out, "this node is not the primary yet", view.state,
-                            "See \"replctl cluster explain\"."};
+            co_return error{errc::timed_out,
+                            "timed out waiting for this node to become the primary", view.state,
+                            "Run \"replctl cluster explain\" to see why."};
         if (now >= report_at) {
             call.report("promotion", view.state);
             report_at = now + promotion_report_interval;
@@ -60,11 +62,11 @@ task<promotion_reply> promote(const promotion_context& ctx, const api::promote_r
                               const request_context& call) {
     cluster_service& cluster = ctx.cluster;
     if (ctx.server == nullptr) co_return witness_cannot_be_promoted();
-    if (cluster.leads()) co_return error{errc::refused, "this node is the primary already"};
+    if (cluster.leads()) co_return error{errc::refused, "this node is already the primary"};
     if (cluster.state()->paused && !cluster.core().report().pause_overridden)
         co_return error{errc::refused, "cannot promote this node", "The cluster is paused.",
-                        "Resume it first; where the paused primary's host is dead: \"replctl "
-                        "cluster resume --force\"."};
+                        "Run \"replctl cluster resume\" first, or \"replctl cluster resume "
+                        "--force\" if the primary's host is down."};
     const survey found = co_await survey_members(cluster, ctx.peers);
     const remedy needed = remedy_for(cluster.id(), found.reports);
     stand_for_election order;
@@ -80,29 +82,36 @@ task<promotion_reply> promote(const promotion_context& ctx, const api::promote_r
                 errc::refused, "cannot promote this node",
                 fmt::format("The primary {} is alive.", cluster.quoted_name(cluster.leader())),
                 "Use \"replctl standby switchover\"."};
-        response.text = "would stand for election";
+        response.text = "would start an election to promote this node";
         co_return response;
     }
-    ctx.events.record(
-        {severity::notice, "", fmt::format("{} asks for the promotion of this node", call.by), {}});
+    ctx.events.record({severity::notice,
+                       "",
+                       fmt::format("{} requested the promotion of this node", call.by),
+                       {}});
     const auto standing = co_await cluster.request(order, commit_limit);
     if (!standing) co_return standing.error();
     co_return co_await wait_until_primary(ctx, std::move(response), request.wait, call);
 }
 
 std::vector<std::string> force_consequences(const cluster_state& state, const std::string& lost) {
-    return {
-        fmt::format("You state that {} will never come back as they are. repld cannot check that.",
-                    lost),
-        "If enough of them live somewhere out of this node's sight there may be two primaries, and "
-        "the writes that one of them acknowledges are lost.",
-        fmt::format("Writes that {} acknowledged and no remaining standby has received are lost{}.",
-                    quoted_name(&state, state.leader),
-                    state.sync ? ", although the cluster is synchronous" : ""),
-        fmt::format("{} are removed from the cluster. If such a host returns, it stops accepting "
-                    "writes as soon as it reaches this cluster, unless it runs an older release of "
-                    "repld. It keeps its data until you run \"replctl node join\" there.",
-                    lost)};
+    return {fmt::format("You confirm that {} will never come back with their current data. repld "
+                        "cannot verify this.",
+                        lost),
+            "If enough of them are still running where this node cannot reach them, there may be "
+            "two primaries, and "
+            "the commits on one of them will be lost.",
+            state.sync
+                ? fmt::format("Commits on {} that no remaining standby has received will be lost, "
+                              "even though the cluster is synchronous.",
+                              quoted_name(&state, state.leader))
+                : fmt::format("Commits on {} that no remaining standby has received will be lost.",
+                              quoted_name(&state, state.leader)),
+            fmt::format(
+                "{} will be removed from the cluster. A removed host that returns stops accepting "
+                "writes as soon as it reaches this cluster, unless it runs an older release of "
+                "repld. It keeps its data until you run \"replctl node join\" there.",
+                lost)};
 }
 
 // Fills `order.lost`, and returns the lost nodes as a phrase.
@@ -116,7 +125,7 @@ result<std::string> resolve_lost(const cluster_service& cluster,
         if (m == nullptr && other_era && other_era->leader == name) continue;
         if (m == nullptr)
             return error{errc::usage, fmt::format("there is no node \"{}\"", name), "",
-                         "See \"replctl cluster show\"."};
+                         "Run \"replctl cluster show\" to list the members."};
         order.lost.insert(m->id);
         names.push_back(quoted_name(&order.newest->value, m->id));
     }
@@ -124,8 +133,8 @@ result<std::string> resolve_lost(const cluster_service& cluster,
         return fmt::format("{}{}the nodes on the side of \"{}\"", fmt::join(names, ", "),
                            names.empty() ? "" : " and ", other_era->leader);
     if (names.empty())
-        return error{errc::usage, "which nodes are lost?", "",
-                     "Name each of them: --lost n1 --lost w."};
+        return error{errc::usage, "no lost nodes were specified", "",
+                     "Name each lost node, for example \"--lost n1 --lost w\"."};
     return fmt::format("{}", fmt::join(names, ", "));
 }
 
@@ -162,13 +171,13 @@ task<promotion_reply> run_force_quorum(const promotion_context& ctx,
     for (const auto& [id, report] : found.reports) {
         if (!report.outdated) continue;
         warnings.push_back(
-            fmt::format("{} runs an older release of repld, which may follow a lost host if that "
-                        "returns. Wipe the lost hosts before they start again.",
+            fmt::format("{} runs an older release of repld and may follow a lost host that "
+                        "returns. Wipe the lost hosts before starting them again.",
                         cluster.quoted_name(id)));
         response.consequences.push_back(warnings.back());
     }
     if (request.dry_run) {
-        response.text = fmt::format("would stand for election without {}", *lost);
+        response.text = fmt::format("would start an election without {}", *lost);
         co_return response;
     }
     const auto standing = co_await cluster.request(std::move(order), commit_limit);

@@ -24,10 +24,36 @@ std::string member_names(const remedy& found, const node_set& ids) {
     return quoted_names(found.newest->value, ids);
 }
 
+std::string force_quorum_advice(const remedy& found, const node_reports& reports) {
+    const std::string at = member_names(found, {found.at});
+    const std::string command = command_of(found, reports);
+    const auto& other_era = reports.at(found.at).other_era;
+    if (other_era && includes(other_era->era, found.newest->value.era()))
+        return fmt::format(
+            "A quorum was forced without {0}. The side of \"{1}\" has newer data but is "
+            "unreachable; bring it back if you can. Only if it is permanently lost, run \"{2}\" on "
+            "{0}.",
+            at, other_era->leader, command);
+    if (other_era)
+        return fmt::format(
+            "A quorum was forced both here and on the side of \"{}\". To keep this side's data, "
+            "run \"{}\" on {}; to keep the other side's, run \"replctl cluster force-quorum\" "
+            "there. Then join the remaining hosts to the side that you kept.",
+            other_era->leader, command, at);
+    if (found.stop.empty())
+        return fmt::format(
+            "Too few voters are available; bring one back if you can. Only if they are permanently "
+            "lost, run \"{}\" on {}.",
+            command, at);
+    return fmt::format(
+        "Too few voters are available; bring one back if you can. Only if they are permanently "
+        "lost, stop repld on {}, then run \"{}\" on {}.",
+        member_names(found, found.stop), command, at);
+}
+
 std::string advice_for(const remedy& found, const node_reports& reports) {
     const std::string at = member_names(found, {found.at});
-    const std::string run = fmt::format("run \"{}\" on {}", command_of(found, reports), at);
-    const auto& other_era = reports.at(found.at).other_era;
+    const std::string command = command_of(found, reports);
     switch (found.what) {
         case remedy_step::none: return {};
         case remedy_step::wait: return fmt::format("{} can be elected; no action is needed.", at);
@@ -37,49 +63,31 @@ std::string advice_for(const remedy& found, const node_reports& reports) {
                    "cluster restore --new-cluster\".";
         case remedy_step::join:
             return fmt::format(
-                "A quorum was forced without {0}, and the cluster continues with \"{1}\". To "
-                "return to it, {2}. Writes that exist only here do not reach the cluster; copy "
-                "them "
-                "first.",
-                at, other_era->leader, run);
+                "A quorum was forced without {0}, and \"{1}\" is now the primary. To rejoin the "
+                "cluster, run \"{2}\" on {0}. Writes that exist only here will be discarded; copy "
+                "them first.",
+                at, reports.at(found.at).other_era->leader, command);
         case remedy_step::resume:
             if (reports.at(found.at).leads_without_primary)
                 return fmt::format(
-                    "The primary is down. Start it with \"replctl node service --action start\"; "
-                    "or, to have one elected, {}.",
-                    run);
-            return fmt::format("To have a primary elected, {}.", run);
+                    "The primary is down. Start it with \"replctl node service --action start\", "
+                    "or run \"{}\" on {} to allow a failover.",
+                    command, at);
+            return fmt::format("To allow an election, run \"{}\" on {}.", command, at);
         case remedy_step::resume_by_force:
-            return fmt::format("Make sure that PostgreSQL on {} is stopped, then {}.",
-                               member_names(found, {found.newest->value.leader}), run);
+            return fmt::format("Make sure that PostgreSQL on {} is stopped, then run \"{}\" on {}.",
+                               member_names(found, {found.newest->value.leader}), command, at);
         case remedy_step::promote:
         case remedy_step::promote_by_force:
-            return fmt::format("To promote the best standby now, {}.", run);
+            return fmt::format("To promote the best standby, run \"{}\" on {}.", command, at);
         case remedy_step::accept_data_loss:
             return fmt::format(
-                "No reachable node is certain to have every acknowledged commit. If the others "
-                "cannot be brought back, {}.",
-                run);
+                "No reachable node is certain to have every acknowledged commit. If the other "
+                "nodes cannot be brought back, run \"{}\" on {}.",
+                command, at);
         case remedy_step::force_quorum: break;
     }
-    if (other_era && includes(other_era->era, found.newest->value.era()))
-        return fmt::format(
-            "A quorum was forced without {0}, and the side of \"{1}\" has the newer data but does "
-            "not answer. Bring it back if you can. Only if it is lost for good, {2}.",
-            at, other_era->leader, run);
-    if (other_era)
-        return fmt::format(
-            "A quorum was forced both here and on the side of \"{}\". To keep this side's data, "
-            "{}; to keep the other side's, run \"replctl cluster force-quorum\" there. Then join "
-            "the remaining hosts to the side that you kept.",
-            other_era->leader, run);
-    const std::string stop = found.stop.empty() ? ""
-                                                : fmt::format("stop repld on {}, then ",
-                                                              member_names(found, found.stop));
-    return fmt::format(
-        "Too few voters are available; bring one back if you can. Only if they are lost for good, "
-        "{}{}.",
-        stop, run);
+    return force_quorum_advice(found, reports);
 }
 
 }  // namespace
@@ -138,17 +146,18 @@ std::vector<std::string> describe_loss(const remedy& found) {
     const std::string at = member_names(found, {found.at});
     std::vector<std::string> lines;
     if (found.known_loss > 0)
-        lines.push_back(fmt::format("{} lacks at least {} of the WAL that the last primary wrote.",
+        lines.push_back(fmt::format("{} is missing at least {} of WAL that the last primary wrote.",
                                     at, format_size(found.known_loss)));
     if (!found.may_have_more.empty())
         lines.push_back(fmt::format(
-            "Commits that exist only on {} are lost by a promotion of {}, even if they were "
+            "Commits that exist only on {} will be lost if {} is promoted, even if they were "
             "acknowledged.",
             member_names(found, found.may_have_more), at));
     if (const cluster_settings& settings = found.newest->value.settings;
         settings.strict && settings.synchronous > 0)
         lines.emplace_back(
-            "With strict on, commits wait until enough standbys follow the new primary.");
+            "Because strict is on, commits will block until enough standbys stream from the new "
+            "primary.");
     return lines;
 }
 
@@ -158,8 +167,8 @@ std::vector<std::string> describe(const remedy& found, const node_reports& repor
     if (found.what >= remedy_step::accept_data_loss || found.what == remedy_step::no_usable_data)
         for (const auto& [id, why] : found.hindered)
             lines.push_back(
-                fmt::format("{} cannot take part in an election now: {}. Wait for it, "
-                            "or repair it, before you give up any data.",
+                fmt::format("{} cannot take part in an election: {}. Wait for it or repair it "
+                            "before you accept any data loss.",
                             member_names(found, {id}), why));
     lines.push_back(advice_for(found, reports));
     if (found.what >= remedy_step::promote)
@@ -181,7 +190,7 @@ std::optional<error> why_promotion_fails(const remedy& needed, const node_report
     const auto loss = describe_loss(needed);
     return error{errc::refused, "cannot promote this node",
                  waiver_missing ? fmt::format("{}", fmt::join(loss, " "))
-                                : "A majority of the voters does not answer.",
+                                : "A majority of the voters is unreachable.",
                  advice_for(needed, reports)};
 }
 

@@ -1,4 +1,4 @@
-// The core's remedy for a cluster without a primary: collects its input and puts it into words.
+// The core's remedy for a cluster without a primary: collects its input and formats it.
 #pragma once
 
 #include <map>
@@ -24,7 +24,7 @@ task<survey> survey_members(const cluster_service& cluster, peer_service& peers)
 // What to do, and what it costs.
 [[nodiscard]] std::vector<std::string> describe(const remedy& found, const node_reports& reports);
 [[nodiscard]] std::vector<std::string> describe_loss(const remedy& found);
-// Why `order` cannot get `needed.at` elected. Nothing while a node's trouble may still pass.
+// Why `order` cannot get `needed.at` elected. Nothing while a node's problem may be temporary.
 [[nodiscard]] std::optional<error> why_promotion_fails(const remedy& needed,
                                                        const node_reports& reports,
                                                        const stand_for_election& order);

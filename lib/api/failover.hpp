@@ -21,8 +21,12 @@ struct decision {
     double age_seconds = 0;
     std::string event{};
     std::string text{};
+    std::string evidence{};  // for --verbose
 
-    void fields(auto& field) { API_FIELDS(age_seconds, event, text); }
+    void fields(auto& field) {
+        API_FIELDS(age_seconds, event, text);
+        API_FIELDS_IF_SET(evidence);
+    }
 };
 
 struct node_explanation {
@@ -35,6 +39,8 @@ struct node_explanation {
     bool writable = false;
     term_number term = 0;
     std::string why_not_candidate{};
+    std::string why_not_writable{};      // only from the leader
+    std::vector<std::string> details{};  // ballots and promises, for --verbose
     // Only between daemons: a node_report, as lib/protocol encodes it. An older daemon has none.
     std::optional<json> report{};
 
@@ -42,7 +48,7 @@ struct node_explanation {
         API_FIELDS(name, id, sentences, decisions, reachable);
         if (!reachable) return;
         API_FIELDS(leads, writable, term, why_not_candidate);
-        API_FIELDS_IF_SET(report);
+        API_FIELDS_IF_SET(why_not_writable, details, report);
     }
 };
 
