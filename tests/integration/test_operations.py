@@ -373,12 +373,13 @@ def test_explain(trio):
     primary = trio.primary()
     standby = others(trio, primary)[0]
     told = standby.replctl("cluster", "explain", form="json").json
-    assert f'"{primary.node_name}" leads' in told["sentences"][0], told
+    assert f'"{primary.node_name}" is the primary and accepts writes' in told["sentences"][0], told
     nodes = {node["name"]: node for node in told["nodes"]}
     assert set(nodes) == {"n1", "n2", "n3", "w"} and all(node["reachable"] for node in nodes.values()), told
-    assert "since" in nodes[primary.node_name]["sentences"][0], told
+    assert "held the lease for" in nodes[primary.node_name]["sentences"][0], told
     text = trio["w"].replctl("cluster", "explain").out
-    assert "Last decisions" in text and "holds the lease" in text, text
+    assert "Recent events" in text and "held the lease" in text and "promised" not in text, text
+    assert "promised ballot" in trio["w"].replctl("cluster", "explain", "--verbose").out
 
 
 def told_events(host, event, written):
