@@ -5,6 +5,7 @@
 #include <memory>
 #include <vector>
 
+#include "api/promotion_concern.hpp"
 #include "async/disk_worker.hpp"
 #include "commands/dispatch.hpp"
 #include "events/metadata.hpp"
@@ -57,6 +58,7 @@ public:
 
     command_table commands;
     dispatcher requests;
+    std::vector<concern_source> concern_sources;  // for `cluster whatif`
     // Looks at the free space on the disks of the server. A disk that hangs delays nothing else.
     async::disk_worker rooms;
     peer_list peers{services, mesh, proofs.tokens(), config.node.name};
