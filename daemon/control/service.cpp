@@ -1,6 +1,7 @@
 // `node service`: starts, stops, restarts or reloads the PostgreSQL of this node.
 #include <spdlog/fmt/fmt.h>
 
+#include "async/sleep.hpp"
 #include "checks/server_facts.hpp"
 #include "control/control.hpp"
 #include "control/service_plan.hpp"
@@ -107,10 +108,8 @@ task<result<void>> shut_down(postgres::local_server& server, bool may_abort) {
 
 // Never returns. A stop and a start have no fixed limit, so the caller needs signs of life.
 task<void> report_while_waiting(const control_context& ctx, net::progress_sink progress) {
-    asio::steady_timer pause(ctx.host.loop);
     for (;;) {
-        pause.expires_after(service_report_interval);
-        co_await pause.async_wait(as_result);
+        co_await async::sleep(service_report_interval);
         const postgres::observation& seen = ctx.server->last();
         if (seen.shutting_down)
             report(progress, "stop", "PostgreSQL is still shutting down");

@@ -5,6 +5,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/server_facts.hpp"
+#include "async/sleep.hpp"
 #include "core/quorum.hpp"
 #include "maintenance/paused_primary.hpp"
 #include "platform/boottime.hpp"
@@ -80,10 +81,8 @@ bool is_dispensable(const maintenance_context& node) {
 
 // Never returns.
 task<void> report_stop_progress(asio::io_context& loop, const request_context& context) {
-    asio::steady_timer timer(loop);
     for (;;) {
-        timer.expires_after(stop_report_interval);
-        co_await timer.async_wait(as_result);
+        co_await async::sleep(stop_report_interval);
         context.report("handover", "waiting until PostgreSQL can be stopped");
     }
 }
@@ -174,7 +173,6 @@ task<void> planned_stop::hand_over(stop_cause cause) {
     boot_time deadline = begun + successor_patience;
     // The second switchover ignores the poolers, in case one of them has aborted the first.
     unsigned undone = 0;
-    asio::steady_timer timer(node_.host.loop);
     while (node_.cluster.leads() && !node_.cluster.state()->paused && undone < 2) {
         const bool ran = co_await try_switchover(undone == 0);
         if (ran) {
@@ -187,8 +185,7 @@ task<void> planned_stop::hand_over(stop_cause cause) {
         if (one_returns)
             deadline = std::min(begun + successor_return_limit, now + successor_patience);
         if (now >= deadline || (others.staying == 0 && !one_returns)) co_return;
-        timer.expires_after(switchover_retry_interval);
-        co_await timer.async_wait(as_result);
+        co_await async::sleep(switchover_retry_interval);
     }
 }
 

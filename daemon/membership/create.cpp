@@ -140,8 +140,8 @@ task<result<postgres::observation>> adopt_marked(const node_services& ctx,
         co_return seen;
     }
     const timeline_id next = seen.timeline + 1;
-    std::function<result<void>()> forget = [directory] { return postgres::remove_mark(directory); };
-    const auto forgotten = co_await ctx.server->instance().on_disk(std::move(forget), look_limit);
+    const auto forgotten = co_await ctx.server->instance().on_disk(
+        async::job(postgres::remove_mark, directory), look_limit);
     if (!forgotten) co_return forgotten.error();
     if (standby) {
         const auto promoted = co_await ctx.server->instance().promote(

@@ -6,6 +6,7 @@
 
 #include "api/membership.hpp"
 #include "api/names.hpp"
+#include "async/sleep.hpp"
 #include "membership/peers.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/format/member_mark.hpp"
@@ -40,7 +41,6 @@ task<result<void>> drop_slot_of(const leave_context& ctx, node_id id) {
         slot);
     const std::string count = fmt::format("SELECT count(*)::text {}", slot);
     const boot_time deadline = platform::boot_now() + slot_limit;
-    asio::steady_timer pause(ctx.host.loop);
     for (;;) {
         const auto terminated = co_await server.query_value(terminate, look_limit);
         if (!terminated) co_return terminated.error();
@@ -52,8 +52,7 @@ task<result<void>> drop_slot_of(const leave_context& ctx, node_id id) {
             if (!dropped) co_return dropped.error();
             co_return error{errc::timed_out, "it is in use"};
         }
-        pause.expires_after(slot_poll_interval);
-        co_await pause.async_wait(as_result);
+        co_await async::sleep(slot_poll_interval);
     }
 }
 

@@ -2,6 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "async/sleep.hpp"
 #include "config/endpoint.hpp"
 #include "platform/files.hpp"
 #include "security/join_tokens.hpp"
@@ -35,8 +36,7 @@ void peer_list::keep_for(node_id id, std::string address, duration time) {
 }
 
 task<void> peer_list::forget(node_id id, duration time) {
-    asio::steady_timer later(host_.loop, time);
-    co_await later.async_wait(as_result);
+    co_await async::sleep(time);
     departing_.erase(id);
     if (!host_.stopped() && cluster_.state() != nullptr) update(*cluster_.state());
 }

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "async/sleep.hpp"
 #include "platform/files.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "services/gather.hpp"
@@ -94,12 +95,10 @@ task<void> pooler_keeper::run() {
 task<void> pooler_keeper::watch(config::pooler_section how) {
     const activity probing{"pooler", "connect to the console of " + pooler_name(how),
                            "Start PgBouncer, or correct poolers.console in repld.yaml."};
-    asio::steady_timer pause(host_.loop);
     while (!host_.stopped()) {
         const auto probed = co_await probe_pooler(how);
         events_.health.report(probing, probed);
-        pause.expires_after(probed ? probe_interval : failed_probe_interval);
-        co_await pause.async_wait(as_result);
+        co_await async::sleep(probed ? probe_interval : failed_probe_interval);
     }
 }
 

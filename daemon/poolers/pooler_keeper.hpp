@@ -10,7 +10,6 @@
 #include "api/poolers.hpp"
 #include "commands/table.hpp"
 #include "poolers/pooler.hpp"
-#include "poolers/pooler_failures.hpp"
 #include "poolers/pooler_record.hpp"
 #include "services/services.hpp"
 

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <functional>
 
+#include "async/sleep.hpp"
 #include "checks/reach.hpp"
 #include "checks/server_checks.hpp"
 #include "operations/join/join_history.hpp"
@@ -29,13 +30,6 @@ constexpr duration disk_limit = std::chrono::seconds(10);
 constexpr duration stream_limit = std::chrono::seconds(60);
 // All that was written since the last restart point is read.
 constexpr duration wal_search_limit = std::chrono::seconds(60);
-
-task<result<bool>> empty_directory(postgres::local_server& server) {
-    std::function<result<bool>()> look = [path = server.settings().data_directory] {
-        return postgres::is_vacant(path);
-    };
-    co_return co_await server.read_disk(std::move(look), disk_limit);
-}
 
 // How far the data of this host go. A server that runs knows more than its control file, and after
 // a loss of power so does its WAL.
@@ -89,10 +83,11 @@ task<result<void>> check_history(const node_services& ctx, const api::admission&
 // Sets run.keeps_data if the data directory holds data of this cluster that can be used.
 task<result<void>> check_data_directory(const node_services& ctx, const api::admission& admitted,
                                         join_run& run) {
-    const auto empty = co_await empty_directory(ctx.server->instance());
+    const config::postgres_section& postgres = *ctx.host.config.postgres;
+    const auto empty = co_await ctx.server->instance().read_disk(
+        async::job(postgres::is_vacant, postgres.data_directory), disk_limit);
     if (!empty) co_return empty.error();
     if (*empty || run.request.replace) co_return result<void>{};
-    const config::postgres_section& postgres = *ctx.host.config.postgres;
     const auto control = co_await postgres::read_control_data(postgres.bin_directory,
                                                               postgres.data_directory, disk_limit);
     const char* const hint = "Use --replace to set it aside and clone; nothing in it is deleted.";
@@ -203,7 +198,6 @@ task<result<void>> start_and_follow(const join_context& ctx, std::string leader,
     const auto followed =
         co_await server.follow(std::move(bounded), postgres::slot_name(ctx.cluster.id()));
     if (!followed) co_return followed.error();
-    asio::steady_timer poll(ctx.host.loop);
     const boot_time deadline = platform::boot_now() + stream_limit;
     while (platform::boot_now() < deadline) {
         seen = co_await ctx.server->observe();
@@ -213,8 +207,7 @@ task<result<void>> start_and_follow(const join_context& ctx, std::string leader,
             if (own.wrong) co_return *own.wrong;
             co_return result<void>{};
         }
-        poll.expires_after(std::chrono::milliseconds(50));
-        co_await poll.async_wait(as_result);
+        co_await async::sleep(std::chrono::milliseconds(50));
     }
     co_return error{errc::failed_undone,
                     fmt::format("this node does not stream from \"{}\"", leader), seen.core.reason,
@@ -237,10 +230,8 @@ task<std::vector<postgres::timeline_switch>> earlier_timelines(postgres::local_s
                                                                duration limit) {
     using switches = std::vector<postgres::timeline_switch>;
     if (timeline <= 1) co_return switches();
-    std::function<result<switches>()> read = [data = server.settings().data_directory, timeline] {
-        return postgres::timeline_history(data, timeline);
-    };
-    const auto lines = co_await server.read_disk(std::move(read), limit);
+    const auto lines = co_await server.read_disk(
+        async::job(postgres::timeline_history, server.settings().data_directory, timeline), limit);
     co_return lines.value_or(switches());
 }
 

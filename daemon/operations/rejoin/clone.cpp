@@ -5,6 +5,7 @@
 #include "api/names.hpp"
 #include "checks/server_checks.hpp"
 #include "core/server_copy.hpp"
+#include "operations/refusal.hpp"
 #include "postgres/clone/clone_restore.hpp"
 #include "postgres/clone/staging.hpp"
 
@@ -138,8 +139,7 @@ task<result<void>> copy_member(const node_services& ctx, server_copies& copies,
     co_await copies.drop_outdated();
     const error& why = copied.error();
     if (why.code == errc::refused || why.code == errc::usage) co_return copied;
-    co_return error{errc::failed_undone, "could not copy this node afresh",
-                    why.message + (why.detail.empty() ? "" : ": " + why.detail),
+    co_return error{errc::failed_undone, "could not copy this node afresh", one_line(why),
                     why.hint.empty() ? "Its PostgreSQL runs as before." : why.hint};
 }
 

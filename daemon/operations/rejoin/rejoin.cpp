@@ -6,8 +6,10 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "api/names.hpp"
+#include "async/sleep.hpp"
+#include "core/upstream.hpp"
 #include "operations/rejoin/clone.hpp"
-#include "operations/rejoin/upstream.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/clone/staging.hpp"
 #include "postgres/rewind/rewind.hpp"
@@ -66,7 +68,6 @@ task<rejoin_outlook> await_outlook(const node_services& ctx, rejoin_now order, d
                                    const request_context& call) {
     const boot_time deadline = platform::boot_now() + limit;
     boot_time idle_since = platform::boot_now();
-    asio::steady_timer pause(ctx.host.loop);
     for (;;) {
         co_await ctx.server->observe();
         const rejoin_outlook found = ctx.cluster.core().outlook(order);
@@ -77,8 +78,7 @@ task<rejoin_outlook> await_outlook(const node_services& ctx, rejoin_now order, d
         if (!may_pass || now >= deadline || now - idle_since >= transient_state_limit)
             co_return found;
         call.report("waiting", found.reason);
-        pause.expires_after(outlook_interval);
-        co_await pause.async_wait(as_result);
+        co_await async::sleep(outlook_interval);
     }
 }
 
@@ -112,14 +112,12 @@ task<result<bool>> prepare_data_directory(const node_services& ctx, bool clone, 
 
 // Such data can only be rewound again, or cloned.
 task<bool> is_half_rewound(const node_services& ctx) {
-    const auto marked = std::make_shared<bool>(false);
-    std::function<result<void>()> check = [marked, state = ctx.host.config.paths.state] {
-        *marked = postgres::rewind_interrupted(state);
-        return result<void>();
+    std::function<result<bool>()> check = [state = ctx.host.config.paths.state] {
+        return postgres::rewind_interrupted(state);
     };
-    const auto checked =
-        co_await ctx.server->instance().on_disk(std::move(check), rejoin_disk_limit);
-    co_return checked.has_value() && *marked;
+    const auto marked =
+        co_await ctx.server->instance().read_disk(std::move(check), rejoin_disk_limit);
+    co_return marked.value_or(false);
 }
 
 task<api::lost_wal> count_lost_wal(server_service& server, rejoin_outlook found) {
@@ -395,6 +393,71 @@ task<rejoin_reply> run_rejoin(const rejoin_context& ctx, rejoin_command command,
 task<rejoin_reply> rejoin_node(const rejoin_context& ctx, const api::rejoin_request& request,
                                const request_context& call) {
     return run_rejoin(ctx, {api::rejoin_request::command.name, "rejoin", {}}, request, call);
+}
+
+// `standby follow --upstream`. The members agree on the choice; the core decides when the standby
+// follows it (R27). Precondition: request.upstream.
+task<api::reply<api::rejoin_response>> follow_chosen_upstream(const node_services& ctx,
+                                                              const api::follow_request& request,
+                                                              const request_context& call) {
+    cluster_service& cluster = ctx.cluster;
+    if (ctx.server == nullptr || !cluster.is_member())
+        co_return error{errc::refused, "this node has no standby that could follow anybody"};
+    const auto chosen = upstream_called(*cluster.state(), *request.upstream);
+    if (!chosen) co_return chosen.error();
+    if (const auto conflict = wish_conflict(*cluster.state(), cluster.id(), *chosen))
+        co_return *conflict;
+    const std::string name = *chosen == 0 ? "the primary" : cluster.quoted_name(*chosen);
+    const std::string own = cluster.quoted_name(cluster.id());
+    api::rejoin_response response{ctx.host.config.node.name, request.dry_run};
+    response.upstream = *chosen == 0 ? "primary" : cluster.find(*chosen)->name;
+    if (request.dry_run) {
+        response.text = fmt::format("would let {} stream from {}", own, name);
+        co_return response;
+    }
+    const api::upstream_request order{cluster.id(), *chosen, call.by};
+    const auto agreed = co_await ctx.peers.call_leader(order);
+    if (!agreed) co_return agreed.error();
+    if (cluster.leads()) {
+        response.text =
+            fmt::format("{} is the primary; as a standby it will stream from {}", own, name);
+        co_return response;
+    }
+    const boot_time deadline = platform::boot_now() + request.wait.value_or(api::wait_default);
+    boot_time reported_at = platform::boot_now();
+    for (;;) {
+        const node_status status = ctx.peers.own_status();
+        const node_id from = *chosen == 0 ? cluster.leader() : *chosen;
+        if (status.streaming && status.upstream == from && from != 0) {
+            response.text = fmt::format("{} streams from {}", own, cluster.quoted_name(from));
+            co_return response;
+        }
+        const std::string why = status.reason.empty() ? "it is being pointed there" : status.reason;
+        if (platform::boot_now() >= deadline)
+            co_return error{
+                errc::timed_out,
+                fmt::format("{} does not stream from {} yet; it will when it can", own, name),
+                why + ".", "See \"replctl cluster explain\"."};
+        if (platform::boot_now() - reported_at >= rejoin_report_interval) {
+            reported_at = platform::boot_now();
+            call.report("waiting", why);
+        }
+        co_await cluster.changes.next(deadline);
+    }
+}
+
+// The leader's part.
+task<result<api::committed>> record_upstream(cluster_service& cluster, event_service& events,
+                                             const api::upstream_request& request) {
+    events.record({severity::notice,
+                   "",
+                   fmt::format("{} chooses another upstream for {}", request.by,
+                               cluster.quoted_name(request.node)),
+                   {}});
+    const choose_upstream_of order{request.node, request.upstream};
+    const auto done = co_await cluster.request(order, commit_limit);
+    if (!done) co_return done.error();
+    co_return api::committed{cluster.state()->version};
 }
 
 // Without an upstream: the next step that loses nothing.

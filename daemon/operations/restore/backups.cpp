@@ -9,6 +9,7 @@
 #include <sstream>
 
 #include "config/command_line.hpp"
+#include "postgres/server/programs.hpp"
 
 namespace repld {
 
@@ -316,12 +317,7 @@ std::optional<lsn> estimate_position(const std::vector<backup>& known, const res
 }
 
 using config::backup_tool;
-
-std::string shell_word(std::string_view text) {
-    std::string out = "'";
-    for (const char c : text) out += c == '\'' ? std::string("'\\''") : std::string(1, c);
-    return out + "'";
-}
+using postgres::shell_word;
 
 std::string list_line(const config::backup_section& tool) {
     const std::string name = shell_word(tool.name);

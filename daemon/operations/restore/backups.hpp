@@ -58,9 +58,6 @@ struct wal_moment {
                                                    const restore_target& target,
                                                    const wal_moment& now);
 
-// Quotes any text as one word of a shell's command line.
-[[nodiscard]] std::string shell_word(std::string_view text);
-
 [[nodiscard]] std::string list_line(const config::backup_section& tool);
 
 // `directory` is there and empty; tablespaces go into `spaces`, each in a directory of its own.

@@ -2,8 +2,10 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "async/sleep.hpp"
 #include "operations/pause.hpp"
 #include "operations/paused_server.hpp"
+#include "operations/refusal.hpp"
 #include "operations/restore/standbys.hpp"
 #include "operations/restore/swap_preparation.hpp"
 #include "platform/host.hpp"
@@ -90,7 +92,6 @@ task<result<api::archive_wal_response>> archive_current_wal(const node_services&
         "SELECT count(*)::text FROM pg_catalog.pg_ls_archive_statusdir() WHERE name = '{}.ready'",
         *segment);
     const boot_time deadline = platform::boot_now() + wal_archived_limit;
-    asio::steady_timer poll(node.host.loop);
     for (;;) {
         const auto waiting = co_await server.query_value(count_ready, wal_statement_limit);
         if (!waiting) co_return waiting.error();
@@ -99,8 +100,7 @@ task<result<api::archive_wal_response>> archive_current_wal(const node_services&
             co_return error{errc::timed_out,
                             fmt::format("segment {} is not archived yet", *segment), "",
                             "See archive_command in the log of the primary's PostgreSQL."};
-        poll.expires_after(wal_poll_interval);
-        co_await poll.async_wait(as_result);
+        co_await async::sleep(wal_poll_interval);
     }
     const bool complete = co_await node.server->complete_archive(history_limit);
     if (!complete) node.events.log.warning("the archive lacks history files of timelines");
@@ -163,7 +163,7 @@ error in_place_restore::describe_failure(const operation_result& ended) const {
         return {errc::needs_person,
                 "the restored data are in place, and the cluster does not go on with them yet",
                 fmt::format("{}. {}", why.message, why.detail), finish_hint};
-    why.detail = why.detail.empty() ? why.message : fmt::format("{}: {}", why.message, why.detail);
+    why.detail = one_line(why);
     why.message = "could not restore the cluster";
     why.code = ended.undo_error ? errc::needs_person : errc::failed_undone;
     if (ended.undo_error) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/units.hpp"
+#include "operations/refusal.hpp"
 #include "operations/restore/standbys.hpp"
 #include "platform/boottime.hpp"
 
@@ -233,9 +234,7 @@ api::restore_response describe_staged(const restore_context& context,
             "fetch a table: pg_dump {} -t TABLE DATABASE | psql -h PRIMARY DATABASE", options));
         response.text = fmt::format("a read-only server beside the cluster shows {}", target);
     } else {
-        const error& why = seen.error();
-        steps.push_back(why.detail.empty() ? why.message
-                                           : fmt::format("{}: {}", why.message, why.detail));
+        steps.push_back(one_line(seen.error()));
         response.text = fmt::format("restored data of {} lie in \"{}\", and no server shows them",
                                     target, journal.place.string());
     }

@@ -8,6 +8,7 @@
 #include <system_error>
 
 #include "api/restore.hpp"
+#include "async/sleep.hpp"
 #include "logging/redact.hpp"
 #include "operations/restore/backups.hpp"
 #include "operations/restore/first_data.hpp"
@@ -18,6 +19,7 @@
 #include "postgres/client/conninfo.hpp"
 #include "postgres/clone/clone_source.hpp"
 #include "postgres/format/controldata.hpp"
+#include "postgres/server/programs.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_limits.hpp"
 #include "process/runner.hpp"
@@ -164,10 +166,10 @@ task<result<void>> restore_stager::run_tool(staging_server s, backup chosen,
     const staging_dir& place = s.place;
     report(progress, "restore", "restores backup \"" + chosen.label + "\"");
     const config::backup_section& tool = node_.host.config.postgres->backup;
+    const std::string line =
+        restore_line(tool, chosen, place.data(), place.tablespaces(), s.target.timeline);
     process::command what =
-        process::shell_command("exec nice -n 10 /bin/sh -c " +
-                               shell_word(restore_line(tool, chosen, place.data(),
-                                                       place.tablespaces(), s.target.timeline)));
+        process::shell_command("exec nice -n 10 /bin/sh -c " + postgres::shell_word(line));
     // cancel() finds the tool by this directory.
     what.working_dir = place.root;
     what.on_line = [&progress](std::string_view line) {
@@ -234,7 +236,6 @@ task<result<staging_status>> restore_stager::wait_for_target(staging_server s,
     // pg_ctl returns before there is a sign of the postmaster.
     const boot_time appears = platform::boot_now() + appears_within;
     bool has_run = false;
-    asio::steady_timer pause(node_.host.loop);
     while (platform::boot_now() < deadline && !cancelled_) {
         const auto seen = co_await observe_staging_server(disk_, s);
         has_run = has_run || seen.has_value() || seen.error().kind == error_kind::missed_target;
@@ -243,8 +244,7 @@ task<result<staging_status>> restore_stager::wait_for_target(staging_server s,
         if (seen && seen->ready) co_return seen;
         report(progress, "replay",
                "replays WAL" + (seen && !seen->recovers.empty() ? ": " + seen->recovers : ""));
-        pause.expires_after(replay_poll_interval);
-        co_await pause.async_wait(as_result);
+        co_await async::sleep(replay_poll_interval);
     }
     co_return error{errc::timed_out, "the restored server does not reach " + describe(s.target)};
 }
@@ -394,20 +394,16 @@ task<result<std::vector<backup>>> restore_stager::list_backups() {
     if (tool.tool == config::backup_tool::none) co_return no_tool();
     process::command what = process::shell_command(list_line(tool));
     what.output_limit = list_bytes_max;
-    auto outcome = co_await process::run_command(std::move(what), list_limit);
-    auto done = process::require_success(std::move(outcome), "list the backups");
-    if (!done) {
-        error e = done.error();
-        e.detail = logging::redact(e.detail);
-        co_return e;
-    }
+    const auto listed =
+        co_await postgres::program_output(std::move(what), "list the backups", list_limit);
+    if (!listed) co_return listed.error();
     wanted_data wanted;
     if (node_.cluster.state() != nullptr)
         wanted.system_identifier = node_.cluster.state()->data_identifier();
     const fs::path programs = node_.server->instance().settings().bin_directory;
     const auto major = co_await postgres::server_programs_version(programs, names_limit);
     if (major) wanted.major = *major;
-    co_return parse_backups(done->output, wanted);
+    co_return parse_backups(*listed, wanted);
 }
 
 std::string restore_stager::other_histories_hint(const restore_target& target) const {
@@ -636,16 +632,14 @@ task<result<void>> restore_stager::remove_files(restore_journal journal) {
     std::vector<std::string> words = staged_directories(server_of(journal).place, journal.linked);
     words.insert(words.begin(), {"rm", "-rf", "--"});
     process::command what(std::move(words));
-    auto outcome = co_await process::run_command(std::move(what), remove_limit);
-    const auto removed =
-        process::require_success(std::move(outcome), "remove \"" + journal.place.string() + "\"");
-    if (!removed) co_return removed.error();
+    std::string purpose = "remove \"" + journal.place.string() + "\"";
+    done = co_await postgres::run_program(std::move(what), std::move(purpose), remove_limit);
+    if (!done) co_return done;
     co_return co_await journal_.remove(journal_limit);
 }
 
 task<result<void>> restore_stager::cancel(duration limit) {
     const boot_time deadline = platform::boot_now() + limit;
-    asio::steady_timer poll(node_.host.loop);
     cancelled_ = busy();
     while (busy()) {
         if (platform::boot_now() >= deadline)
@@ -656,8 +650,7 @@ task<result<void>> restore_stager::cancel(duration limit) {
             const auto end_tool = [root = (*found)->place] { return terminate_children_in(root); };
             static_cast<void>(co_await on_disk(end_tool, journal_limit));
         }
-        poll.expires_after(cancel_poll_interval);
-        co_await poll.async_wait(as_result);
+        co_await async::sleep(cancel_poll_interval);
     }
     co_return result<void>();
 }

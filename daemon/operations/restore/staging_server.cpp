@@ -13,9 +13,11 @@
 #include "platform/os_error.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/member_mark.hpp"
 #include "postgres/server/postmaster.hpp"
+#include "postgres/server/programs.hpp"
 #include "postgres/server/server_files.hpp"
 #include "process/runner.hpp"
 
@@ -29,8 +31,8 @@ constexpr duration staging_start_limit = std::chrono::seconds(60);
 constexpr duration staging_stop_limit = std::chrono::seconds(60);
 constexpr duration staging_disk_limit = std::chrono::seconds(10);
 constexpr duration staging_query_limit = std::chrono::seconds(5);
-constexpr std::streamoff log_tail_bytes = 64 * 1024;
-constexpr std::streamoff kept_log_bytes = 500 * 1000;
+constexpr std::size_t log_tail_bytes = std::size_t{64} * 1024;
+constexpr std::size_t kept_log_bytes = 500'000;
 // Only the owner of the socket's directory gets there, and that one could read the files as well.
 constexpr std::string_view staging_access = "local all all trust\n";
 constexpr int first_without_stats_directory = 15;
@@ -44,28 +46,10 @@ result<void> forget_origin(const fs::path& data) {
     for (const char* name : {"standby.signal", "recovery.signal", "promote", "postmaster.pid",
                              "postmaster.opts", postgres::mark_name, tablespace_map})
         if (auto gone = platform::remove_file_durably(data / name); !gone) return gone;
-    std::error_code failed;
-    for (fs::directory_iterator it(data / "pg_replslot", failed), end; !failed && it != end;
-         it.increment(failed)) {
-        std::error_code kept;
-        fs::remove_all(it->path(), kept);
-        if (kept) return platform::path_error("remove directory", it->path(), kept);
-    }
+    for (const fs::path& slot :
+         postgres::list_directory(data / "pg_replslot").value_or(std::vector<fs::path>()))
+        if (auto gone = postgres::remove_tree(slot); !gone) return gone;
     return {};
-}
-
-result<int> major_of(const fs::path& data) {
-    const auto version = platform::read_file(data / "PG_VERSION", 64);
-    if (!version) return version.error();
-    return std::atoi(version->c_str());
-}
-
-std::string tail_of(const fs::path& file, std::streamoff bytes = log_tail_bytes) {
-    std::ifstream in(file, std::ios::binary | std::ios::ate);
-    if (!in) return {};
-    const std::streamoff size = in.tellg();
-    in.seekg(std::max<std::streamoff>(0, size - bytes));
-    return {std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
 }
 
 struct server_signs {
@@ -77,7 +61,7 @@ task<result<server_signs>> signs_of(async::disk_worker& disk, staging_dir place)
     std::function<result<server_signs>()> read = [place]() -> result<server_signs> {
         const auto running = postgres::find_postmaster(place.data());
         if (!running) return running.error();
-        return server_signs{running->has_value(), tail_of(place.log())};
+        return server_signs{running->has_value(), postgres::file_tail(place.log(), log_tail_bytes)};
     };
     co_return co_await disk.run(std::move(read), staging_disk_limit);
 }
@@ -85,7 +69,7 @@ task<result<server_signs>> signs_of(async::disk_worker& disk, staging_dir place)
 // pg_ctl hands them to a shell.
 std::string start_words(const staging_server& s) {
     const auto set = [](const std::string& name, const std::string& value) {
-        return " -c " + shell_word(name + "=" + value);
+        return " -c " + postgres::shell_word(name + "=" + value);
     };
     std::string words = set("data_directory", s.place.data().string()) +
                         set("hba_file", s.place.access().string()) +
@@ -164,7 +148,7 @@ postgres::setting_changes staging_settings(const staging_server& s, int major) {
 
 result<void> prepare_first_start(const staging_server& s) {
     const fs::path data = s.place.data();
-    const auto major = major_of(data);
+    const auto major = postgres::data_directory_version(data);
     if (!major) return major.error();
     if (auto own = check_links(s.place, s.linked); !own) return own;
     if (auto none = check_later_tablespaces(s.own_data, data); !none) return none;
@@ -203,14 +187,15 @@ result<void> check_backup_time(const staging_server& s) {
 }
 
 result<void> save_staging_log(const staging_dir& place, const fs::path& kept) {
-    const std::string log = tail_of(place.log(), kept_log_bytes);
+    const std::string log = postgres::file_tail(place.log(), kept_log_bytes);
     if (log.empty()) return {};
-    return platform::write_file_durably(kept, tail_of(kept, kept_log_bytes) + log, 0600);
+    return platform::write_file_durably(kept, postgres::file_tail(kept, kept_log_bytes) + log,
+                                        0600);
 }
 
 result<void> prepare_restart(const staging_server& s) {
     const fs::path data = s.place.data();
-    const auto major = major_of(data);
+    const auto major = postgres::data_directory_version(data);
     if (!major) return major.error();
     if (auto gone = forget_origin(data); !gone) return gone;
     postgres::setting_changes settings = staging_settings(s, *major);
@@ -227,11 +212,8 @@ task<result<void>> start_staging_server(async::disk_worker& disk, staging_server
                            "-s", "-D", s.place.data().string(), "-l", s.place.log().string(), "-o",
                            *words});
     what.working_dir = s.place.root;
-    auto outcome = co_await process::run_command(std::move(what), staging_start_limit);
-    const auto done =
-        process::require_success(std::move(outcome), "start a server of the restored data");
-    if (!done) co_return done.error();
-    co_return result<void>();
+    co_return co_await postgres::run_program(std::move(what), "start a server of the restored data",
+                                             staging_start_limit);
 }
 
 task<result<void>> keep_all_wal(async::disk_worker& disk, staging_server s) {
@@ -243,11 +225,8 @@ task<result<void>> keep_all_wal(async::disk_worker& disk, staging_server s) {
     if (!written) co_return written;
     process::command what(
         {(s.bin_directory / "pg_ctl").string(), "reload", "-s", "-D", s.place.data().string()});
-    auto outcome = co_await process::run_command(std::move(what), staging_disk_limit);
-    const auto done =
-        process::require_success(std::move(outcome), "reload the server of the restored data");
-    if (!done) co_return done.error();
-    co_return result<void>();
+    co_return co_await postgres::run_program(
+        std::move(what), "reload the server of the restored data", staging_disk_limit);
 }
 
 task<result<void>> stop_staging_server(async::disk_worker& disk, staging_server s,
@@ -257,11 +236,8 @@ task<result<void>> stop_staging_server(async::disk_worker& disk, staging_server 
     if (!signs->runs) co_return result<void>();
     process::command what({(s.bin_directory / "pg_ctl").string(), "stop", "-w", "-s", "-m",
                            std::move(mode), "-D", s.place.data().string()});
-    auto outcome = co_await process::run_command(std::move(what), staging_stop_limit);
-    const auto done =
-        process::require_success(std::move(outcome), "stop the server of the restored data");
-    if (!done) co_return done.error();
-    co_return result<void>();
+    co_return co_await postgres::run_program(
+        std::move(what), "stop the server of the restored data", staging_stop_limit);
 }
 
 task<result<staging_status>> observe_staging_server(async::disk_worker& disk, staging_server s) {

@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/rejoin.hpp"
+#include "async/sleep.hpp"
 #include "core/restored.hpp"
 #include "operations/restore/stager.hpp"
 
@@ -73,15 +74,13 @@ bool standbys_are_done(const standby_progress& v) {
 task<void> reclone_standbys(restore_context& context, std::string by) {
     if (context.recloning_standbys) co_return;
     context.recloning_standbys = true;
-    asio::steady_timer pause(context.host.loop);
     for (;;) {
         const bool settled = co_await reclone_each(context, by);
         if (context.host.stopped()) co_return;
         const standby_progress now{context.cluster.id(), context.cluster.leader(),
                                    context.cluster.leads(), settled};
         if (standbys_are_done(now)) break;
-        pause.expires_after(reclone_retry_interval);
-        co_await pause.async_wait(as_result);
+        co_await async::sleep(reclone_retry_interval);
     }
     context.recloning_standbys = false;
     // A later restore may have begun while a standby was away.

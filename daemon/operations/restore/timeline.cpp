@@ -130,10 +130,8 @@ result<void> record_takeover(const fs::path& data, timeline_id timeline, const t
 task<result<recovery_end>> examine_recovery(async::disk_worker& disk, staging_server s,
                                             postgres::control_data backup,
                                             std::vector<timeline_id> adopted) {
-    std::function<result<recovered_path>()> read = [data = s.place.data()] {
-        return read_recovered_path(data);
-    };
-    const auto path = co_await disk.run(std::move(read), postgres::file_limit);
+    const auto path =
+        co_await disk.run(async::job(read_recovered_path, s.place.data()), postgres::file_limit);
     if (!path) co_return path.error();
     const postgres::timeline_switch& stop = path->timelines.back();
     recovery_end end{stop.timeline, 0};

@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/status.hpp"
+#include "operations/refusal.hpp"
 #include "schema/rows.hpp"
 #include "services/limits.hpp"
 
@@ -18,9 +19,8 @@ std::string time_text(duration since_1970) {
 }
 
 std::string refusal_text(const api::reply<api::switchover_response>& reply) {
-    const api::refusal why = reply ? reply->refused.value_or(api::refusal{"it was refused"})
-                                   : api::refusal{reply.error().message, reply.error().detail};
-    return why.detail.empty() ? why.message : fmt::format("{}: {}", why.message, why.detail);
+    if (!reply) return one_line(reply.error());
+    return one_line(reply->refused.value_or(api::refusal{"it was refused"}));
 }
 
 // Begins the switchover. Returns why the plan has to be dropped; empty: it does not.

@@ -9,6 +9,7 @@
 #include "core/quorum.hpp"
 #include "core/upstream.hpp"
 #include "failover/remedies.hpp"
+#include "operations/refusal.hpp"
 #include "operations/switchover/planned.hpp"
 #include "operations/switchover/switchover_target.hpp"
 #include "poolers/pooler_coordinator.hpp"
@@ -25,23 +26,6 @@ constexpr std::chrono::seconds stop_limit_max = std::chrono::minutes(10);
 
 std::chrono::milliseconds in_milliseconds(duration d) {
     return std::chrono::duration_cast<std::chrono::milliseconds>(d);
-}
-
-// One line of detail for each finding that prevents the switchover.
-std::optional<api::refusal> refusal_by(const std::vector<finding>& findings,
-                                       const api::switchover_request& request) {
-    std::vector<std::string> lines;
-    std::string hint;
-    for (const finding& f : findings) {
-        if (f.is != finding::verdict::refused &&
-            (f.is != finding::verdict::blocked || request.force))
-            continue;
-        lines.push_back(fmt::format("{}: {}", f.check, f.text));
-        if (hint.empty()) hint = f.hint;
-    }
-    if (lines.empty()) return std::nullopt;
-    return api::refusal{fmt::format("cannot switch over to \"{}\"", request.to),
-                        fmt::format("{}", fmt::join(lines, "\n")), hint};
 }
 
 // This node, and the standbys that stream now. Others were in trouble before the switchover.
@@ -266,7 +250,8 @@ task<switchover_reply> run_switchover(const switchover_context& ctx,
     auto asked = track_request(ctx.asked, to, request);
     auto view = co_await examine_switchover(ctx, *asked, limit.at(), call);
     if (view && !request.dry_run && !request.is_scheduled() && view->facts.contains(to) &&
-        should_catch_up(view->facts.at(to)) && !refusal_by(check_switchover(*view), request)) {
+        should_catch_up(view->facts.at(to)) &&
+        !refusal_by(check_switchover(*view), request.force)) {
         std::string obstacle = co_await wait_for_replay(ctx, *asked, limit, call);
         view = co_await examine_switchover(ctx, *asked, limit.at(), call);
         if (view) view->replay_obstacle = std::move(obstacle);
@@ -278,7 +263,8 @@ task<switchover_reply> run_switchover(const switchover_context& ctx,
                                       .checks = check_switchover(*view),
                                       .dry_run = request.dry_run};
     ctx.poolers.check(view->facts, response.checks);
-    response.refused = refusal_by(response.checks, request);
+    response.refused = refusal_by(response.checks, request.force,
+                                  fmt::format("cannot switch over to \"{}\"", request.to));
     if (response.refused) {
         response.text = response.refused->message;
         co_return switchover_reply(std::move(response), {}, api::exit_code_of(errc::refused));

@@ -5,6 +5,7 @@
 #include <limits>
 
 #include "api/status.hpp"
+#include "async/sleep.hpp"
 #include "checks/reach.hpp"
 #include "checks/server_facts.hpp"
 #include "postgres/server/server_rule.hpp"
@@ -93,7 +94,6 @@ void report_wait(const node_services& ctx, asked_switchover& asked, const reques
 task<void> wait_for_target(const node_services& ctx, asked_switchover& asked, boot_time deadline,
                            const request_context& call) {
     const node_id to = asked.to;
-    asio::steady_timer pause(ctx.host.loop);
     std::optional<boot_time> started_at;
     std::optional<boot_time> linked_at;  // as seen here
     boot_time reported_at{};
@@ -123,8 +123,7 @@ task<void> wait_for_target(const node_services& ctx, asked_switchover& asked, bo
                         ctx.cluster.quoted_name(to) + " can take over");
             reported_at = now;
         }
-        pause.expires_after(target_poll_interval);
-        co_await pause.async_wait(as_result);
+        co_await async::sleep(target_poll_interval);
     }
 }
 
@@ -194,7 +193,6 @@ task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
 // its beginning.
 task<std::string> wait_for_replay(const node_services& ctx, asked_switchover& asked,
                                   wait_limit limit, const request_context& call) {
-    asio::steady_timer pause(ctx.host.loop);
     const std::string name = ctx.cluster.quoted_name(asked.to);
     double least = std::numeric_limits<double>::max();
     lsn furthest{};
@@ -207,8 +205,7 @@ task<std::string> wait_for_replay(const node_services& ctx, asked_switchover& as
     duration best_lap = duration::max();
     unsigned slow_laps = 0;
     for (;;) {
-        pause.expires_after(replay_poll_interval);
-        co_await pause.async_wait(as_result);
+        co_await async::sleep(replay_poll_interval);
         co_await ctx.server->observe();
         if (!ctx.cluster.leads() || asked.is_aborted()) co_return "";
         const boot_time now = platform::boot_now();

@@ -2,6 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "async/sleep.hpp"
 #include "platform/boottime.hpp"
 #include "platform/host.hpp"
 #include "services/limits.hpp"
@@ -98,8 +99,7 @@ task<void> major_upgrade::wait_for_journal() {
     while (!node_.host.stopped()) {
         const auto loaded = co_await load_journal();
         if (loaded) co_return node_.events.log.info("the journal of upgrades can be read again");
-        asio::steady_timer timer(node_.host.loop, journal_retry_interval);
-        co_await timer.async_wait(as_result);
+        co_await async::sleep(journal_retry_interval);
     }
 }
 

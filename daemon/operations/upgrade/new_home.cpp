@@ -212,8 +212,7 @@ result<new_home> derive_home(const config::postgres_section& p, const fs::path& 
 }
 
 task<result<new_home>> find_home(host_service& host, int to) {
-    std::function<result<new_home>()> look = [c = host.config, to] { return look_for_home(c, to); };
-    auto home = co_await host.disk.run(std::move(look), home_limit);
+    auto home = co_await host.disk.run(async::job(look_for_home, host.config, to), home_limit);
     if (!home || !home->is_another()) co_return home;
     config::postgres_section later = *host.config.postgres;
     config::put_upgraded(later, home->values);
@@ -235,11 +234,8 @@ task<result<void>> enter_home(const node_services& node, new_home home,
     auto& server = node.server->instance();
     if (!home.is_another()) co_return co_await server.on_disk(std::move(move), move_limit);
     // While the data are in their old place, the note has no effect (upgraded_values.hpp).
-    std::function<result<void>()> note = [state = node.host.config.paths.state,
-                                          values = home.values] {
-        return config::note_upgraded(state, values);
-    };
-    auto done = co_await server.on_disk(std::move(note), move_limit);
+    auto done = co_await server.on_disk(
+        async::job(config::note_upgraded, node.host.config.paths.state, home.values), move_limit);
     if (done) done = co_await server.on_disk(std::move(move), move_limit);
     if (!done) co_return done;
     node.server->use_upgraded(home.values);
@@ -291,10 +287,8 @@ result<void> bring_home(const config::host_config& c, const new_home& home,
 
 task<result<void>> return_home(const node_services& node, new_home home,
                                std::function<result<void>()> move) {
-    std::function<result<void>()> back = [c = node.host.config, home, move = std::move(move)] {
-        return bring_home(c, home, move);
-    };
-    const auto done = co_await node.server->instance().on_disk(std::move(back), move_limit);
+    const auto done = co_await node.server->instance().on_disk(
+        async::job(bring_home, node.host.config, home, std::move(move)), move_limit);
     if (!done) co_return done;
     // A server may run where nothing has changed.
     const config::postgres_section before = before_upgrade(*node.host.config.postgres, home);

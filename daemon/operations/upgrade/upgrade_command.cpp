@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "commands/table.hpp"
+#include "operations/refusal.hpp"
 #include "operations/upgrade/major_upgrade.hpp"
 #include "operations/upgrade/old_data.hpp"
 #include "operations/upgrade/upgrade_facts.hpp"
@@ -87,14 +88,9 @@ public:
     }
 
 private:
-    [[nodiscard]] bool refuses(const api::finding& f) const {
-        return f.is == api::finding::verdict::refused ||
-               (f.is == api::finding::verdict::blocked && !request_.force);
+    [[nodiscard]] bool is_refused() const {
+        return refusal_by(findings_, request_.force).has_value();
     }
-    [[nodiscard]] bool any_refuses(const std::vector<api::finding>& all) const {
-        return std::any_of(all.begin(), all.end(), [this](const auto& f) { return refuses(f); });
-    }
-    [[nodiscard]] bool is_refused() const { return any_refuses(findings_); }
 
     [[nodiscard]] const upgrade_view& refreshed_view() {
         const node_view core = node_.cluster.view();
@@ -198,7 +194,7 @@ private:
             const auto again = co_await query_old_server(node_.host);
             if (again) view_.old = again;
             auto rechecked = check_major_upgrade(refreshed_view());
-            if (any_refuses(rechecked)) findings_ = std::move(rechecked);
+            if (refusal_by(rechecked, request_.force)) findings_ = std::move(rechecked);
         }
         approved_ = !request_.dry_run && !is_refused();
         if (!approved_) co_return error{errc::refused, "the upgrade was not approved"};
@@ -220,14 +216,7 @@ private:
 
     [[nodiscard]] upgrade_reply refused(api::upgrade_response response) const {
         response.text = fmt::format("cannot upgrade PostgreSQL to {}", request_.to);
-        api::refusal& refusal = response.refused.emplace(api::refusal{response.text});
-        std::vector<std::string> reasons;
-        for (const api::finding& f : findings_) {
-            if (!refuses(f)) continue;
-            reasons.push_back(fmt::format("{}: {}", f.check, f.text));
-            if (refusal.hint.empty()) refusal.hint = f.hint;
-        }
-        refusal.detail = fmt::to_string(fmt::join(reasons, "\n"));
+        response.refused = refusal_by(findings_, request_.force, response.text);
         return {std::move(response), {}, api::exit_code_of(errc::refused)};
     }
 

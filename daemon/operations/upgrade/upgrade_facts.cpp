@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <sstream>
 
+#include "operations/refusal.hpp"
 #include "operations/upgrade/new_home.hpp"
 #include "platform/files.hpp"
 #include "postgres/client/connection.hpp"
@@ -97,10 +98,8 @@ task<void> add_layout(host_service& host, int version, host_facts& facts) {
     if (!facts.layout_problem.value_or("").empty()) co_return;
     const auto home = co_await find_home(host, version);
     if (!home) {
-        const error& why = home.error();
-        facts.layout_problem =
-            why.detail.empty() ? why.message : fmt::format("{}. {}", why.message, why.detail);
-        facts.layout_hint = why.hint;
+        facts.layout_problem = one_line(home.error());
+        facts.layout_hint = home.error().hint;
         co_return;
     }
     facts.layout_problem = path_problem(*home);

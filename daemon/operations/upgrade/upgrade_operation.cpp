@@ -6,6 +6,7 @@
 #include <thread>
 #include <utility>
 
+#include "async/sleep.hpp"
 #include "core/assert.hpp"
 #include "operations/paused_server.hpp"
 #include "platform/boottime.hpp"
@@ -13,6 +14,7 @@
 #include "postgres/client/program_conninfo.hpp"
 #include "postgres/datadir/layout.hpp"
 #include "postgres/format/controldata.hpp"
+#include "postgres/server/programs.hpp"
 #include "postgres/server/wal_salvage.hpp"
 #include "postgres/upgrade/seeded_copy.hpp"
 #include "postgres/upgrade/single_user.hpp"
@@ -96,11 +98,6 @@ constexpr int statistics_kept_from_version = 18;
 // belong to somebody else's server.
 constexpr int spare_tablespaces = 0;
 constexpr const char* restart_hint = "Mend that, and start repld again on this host: it goes on.";
-
-task<void> wait_for(duration time) {
-    asio::steady_timer timer(co_await asio::this_coro::executor, time);
-    co_await timer.async_wait(as_result);
-}
 
 // Gives the new server the configuration of the old one. Blocks on the disk.
 result<void> copy_old_configuration(const upgrade_journal& journal,
@@ -548,7 +545,7 @@ task<result<void>> upgrade_operation::kill_until_none_left() {
         quiet_rounds = *killed == 0 ? quiet_rounds + 1 : 0;
         if (platform::boot_now() >= deadline)
             co_return error{errc::timed_out, "pg_upgrade cannot be ended"};
-        co_await wait_for(kill_interval);
+        co_await async::sleep(kill_interval);
     }
     co_return result<void>();
 }
@@ -573,7 +570,7 @@ task<result<void>> upgrade_operation::propose_new_data(duration limit) {
         if (done || (led && done.error().code == errc::refused)) co_return done;
         if (done.error().code != errc::refused) undecided = done.error();
         if (platform::boot_now() >= deadline) co_return undecided.value_or(done.error());
-        co_await wait_for(agree_interval);
+        co_await async::sleep(agree_interval);
     }
 }
 
@@ -615,7 +612,7 @@ task<result<void>> upgrade_operation::start_server(std::uint64_t system_identifi
                             seen.core.state == server_state::starting)) {
         if (platform::boot_now() >= deadline)
             co_return error{errc::needs_person, "PostgreSQL does not answer"};
-        co_await wait_for(agree_interval);
+        co_await async::sleep(agree_interval);
         seen = co_await instance.observe(look_limit);
     }
     // A server that this daemon has told to stop may be about to.
@@ -663,7 +660,7 @@ task<result<void>> upgrade_operation::resume_cluster() {
         const repld::resume_cluster order;
         done = co_await node_.cluster.request(order, commit_limit);
         if (done || platform::boot_now() >= deadline) break;
-        co_await wait_for(agree_interval);
+        co_await async::sleep(agree_interval);
     }
     if (!paused_for_us()) done = result<void>();  // somebody else may have resumed it
     co_await node_.poolers.release_all();
@@ -685,11 +682,11 @@ task<result<void>> upgrade_operation::analyze() {
                                        fmt::format("--jobs={}", jobs),
                                        fmt::format("--maintenance-db={}", connection->text)};
     if (journal_.to >= statistics_kept_from_version) arguments.emplace_back("--missing-stats-only");
-    process::command vacuumdb(std::move(arguments));
-    vacuumdb.extra_env = {{"LC_ALL", "C"}};
+    process::command vacuumdb = postgres::c_locale_command(std::move(arguments));
     connection->hand_secrets_to(vacuumdb);
-    auto outcome = co_await process::run_command(std::move(vacuumdb), analyze_limit);
-    if (const auto done = process::require_success(std::move(outcome), "gather statistics"); !done)
+    const auto done =
+        co_await postgres::run_program(std::move(vacuumdb), "gather statistics", analyze_limit);
+    if (!done)
         node_.events.log.warning(
             fmt::format("type ANALYZE in every database: {}", to_string(done.error())));
     co_return result<void>();

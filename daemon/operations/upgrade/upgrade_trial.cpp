@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "checks/json_access.hpp"
+#include "operations/refusal.hpp"
 #include "operations/upgrade/new_home.hpp"
 #include "operations/upgrade/upgrade_context.hpp"
 #include "operations/upgrade/upgrade_facts.hpp"
@@ -37,9 +38,8 @@ private:
     bool& flag_;
 };
 
-std::string one_line(const std::optional<error>& why) {
-    if (!why) return {};
-    return why->detail.empty() ? why->message : fmt::format("{}: {}", why->message, why->detail);
+std::string failure_text(const std::optional<error>& why) {
+    return why ? one_line(*why) : std::string();
 }
 
 // Shared with the call, which may outlive the coroutine that waits for it.
@@ -67,11 +67,7 @@ upgrade_trials::measurement not_measured(std::string_view why) {
 upgrade_trials::measurement measured_on(const std::string& name,
                                         const api::reply<api::upgrade_trial>& reply) {
     if (!reply.answered) return not_measured(to_string(reply.error()));
-    if (!reply) {
-        const error& why = reply.error();
-        return not_measured(why.detail.empty() ? why.message
-                                               : fmt::format("{}. {}", why.message, why.detail));
-    }
+    if (!reply) return not_measured(one_line(reply.error()));
     api::upgrade_trial figures = *reply;
     if (!figures.failure.empty())
         return {{"measure", api::finding::verdict::refused,
@@ -147,9 +143,9 @@ task<result<api::upgrade_host_facts>> upgrade_trials::rehearse(api::upgrade_targ
     if (!outcome) co_return flattened(outcome.error());
     co_return api::upgrade_host_facts{.rehearsed = true,
                                       .left_behind = outcome->left_behind,
-                                      .start_failure = one_line(outcome->start_failure),
-                                      .schema_failure = one_line(outcome->schema_failure),
-                                      .schema_untested = one_line(outcome->schema_untested)};
+                                      .start_failure = failure_text(outcome->start_failure),
+                                      .schema_failure = failure_text(outcome->schema_failure),
+                                      .schema_untested = failure_text(outcome->schema_untested)};
 }
 
 task<result<api::upgrade_trial>> upgrade_trials::run(api::upgrade_trial_request request,

@@ -11,6 +11,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "async/disk_worker.hpp"
+#include "async/sleep.hpp"
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
@@ -95,8 +97,7 @@ task<result<std::string>> ask_for_bytes(seed_source source, std::uint64_t from) 
         const bool silent = !bytes && (bytes.error().code == errc::unreachable ||
                                        bytes.error().code == errc::timed_out);
         if (!silent || platform::boot_now() >= give_up) co_return bytes;
-        asio::steady_timer pause(co_await asio::this_coro::executor, broken_link_pause);
-        co_await pause.async_wait(as_result);
+        co_await async::sleep(broken_link_pause);
     }
 }
 
@@ -200,8 +201,7 @@ task<result<std::shared_ptr<const seeded_copy>>> unpack_seed(clone_options optio
                                                              duration limit) {
     const boot_time deadline = platform::boot_now() + limit;
     const auto reader = std::make_shared<seed_reader>(to.place);
-    std::function<result<void>()> begin = [to] { return make_links(to); };
-    auto done = co_await options.disk(std::move(begin), unpack_limit);
+    auto done = co_await options.disk(async::job(make_links, to), unpack_limit);
     std::uint64_t from = 0;
     while (done && !reader->complete()) {
         if (platform::boot_now() >= deadline)

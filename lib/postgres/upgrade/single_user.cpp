@@ -6,10 +6,12 @@
 #include <system_error>
 #include <utility>
 
+#include "async/disk_worker.hpp"
 #include "logging/redact.hpp"
 #include "platform/files.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/format/controldata.hpp"
+#include "postgres/server/programs.hpp"
 #include "process/runner.hpp"
 
 namespace repld::postgres {
@@ -45,31 +47,21 @@ process::command single_user_command(const fs::path& programs, const server_home
         set("data_directory=" + home.data.string());
     }
     words.emplace_back("template1");
-    process::command what(std::move(words));
-    what.extra_env = {{"LC_ALL", "C"}};
+    process::command what = c_locale_command(std::move(words));
     what.working_dir = home.data;
     return what;
 }
 
-task<result<void>> write_statements(const server_home& home, std::string text,
+task<result<void>> write_statements(const server_home& home, const std::string& text,
                                     const disk_runner& disk) {
-    return disk(
-        [file = home.data / statements_name, text = std::move(text)] {
-            return platform::write_file_durably(file, text, S_IRUSR | S_IWUSR);
-        },
-        statements_limit);
+    return disk(async::job(platform::write_file_durably, home.data / statements_name, text,
+                           S_IRUSR | S_IWUSR),
+                statements_limit);
 }
 
 task<result<void>> remove_statements(const server_home& home, const disk_runner& disk) {
-    return disk(
-        [file = home.data / statements_name] { return platform::remove_file_durably(file); },
-        statements_limit);
-}
-
-std::string quoted_option(const std::string& name) {
-    std::string text = "\"";
-    for (const char c : name) text += c == '"' ? std::string("\"\"") : std::string(1, c);
-    return text + "\"";
+    return disk(async::job(platform::remove_file_durably, home.data / statements_name),
+                statements_limit);
 }
 
 }  // namespace
@@ -82,7 +74,7 @@ std::string statements_for_options(const std::vector<std::string>& options) {
         text += fmt::format(
             "BEGIN\nCREATE TABLE public.repld_options (a int)\nALTER TABLE public.repld_options "
             "ALTER COLUMN a SET ({} = 1)\nROLLBACK\n",
-            quoted_option(name));
+            quote_identifier(name));
     }
     return text;
 }
@@ -103,17 +95,12 @@ task<result<std::vector<std::string>>> unknown_column_options(fs::path programs,
     const auto written = co_await write_statements(fresh, statements_for_options(options), disk);
     if (!written) co_return written.error();
     process::command server = single_user_command(programs, fresh);
-    auto ran = co_await process::run_command(std::move(server), limit);
-    const auto done =
-        process::require_success(std::move(ran), "ask the new version for options of columns");
+    const auto output = co_await program_output(
+        std::move(server), "ask the new version for options of columns", limit);
     const auto removed = co_await remove_statements(fresh, disk);
-    if (!done) {
-        error why = done.error();
-        why.detail = logging::redact(why.detail);
-        co_return why;
-    }
+    if (!output) co_return output.error();
     if (!removed) co_return removed.error();
-    co_return refused_options(done->output, options);
+    co_return refused_options(*output, options);
 }
 
 task<result<lsn>> make_first_slots(fs::path programs, server_home fresh,
@@ -124,7 +111,7 @@ task<result<lsn>> make_first_slots(fs::path programs, server_home fresh,
         statements +=
             fmt::format("SELECT pg_catalog.pg_create_physical_replication_slot({}, true)\n",
                         quote_literal(name));
-    const auto written = co_await write_statements(fresh, std::move(statements), disk);
+    const auto written = co_await write_statements(fresh, statements, disk);
     if (!written) co_return written.error();
     process::command server = single_user_command(programs, fresh);
     auto ran = co_await process::run_command(std::move(server), limit);

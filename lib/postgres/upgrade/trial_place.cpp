@@ -73,9 +73,7 @@ result<void> clear_trial(const trial_place& place) {
     const std::string socket = fmt::format(".s.PGSQL.{}", trial_port);
     for (const std::string& name : {socket, socket + ".lock"})
         fs::remove(place.sockets / name, failed);
-    fs::remove_all(place.root, failed);
-    if (failed) return platform::path_error("remove directory", place.root, failed);
-    return {};
+    return remove_tree(place.root);
 }
 
 setting_changes trial_settings(const setting_changes& carried, const fs::path& sockets) {

@@ -8,8 +8,10 @@
 #include <charconv>
 #include <iterator>
 
+#include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "postgres/format/data_mode.hpp"
+#include "postgres/server/programs.hpp"
 #include "process/runner.hpp"
 
 namespace repld::postgres {
@@ -137,8 +139,7 @@ task<result<std::vector<unknown_setting>>> find_unknown_settings(fs::path bin_di
     const bool apart = !home.configuration.empty();
     words.insert(words.end(), {"-D", (apart ? home.configuration : home.data).string()});
     if (apart) words.insert(words.end(), {"-c", "data_directory=" + home.data.string()});
-    process::command read(std::move(words));
-    read.extra_env = {{"LC_ALL", "C"}};
+    process::command read = c_locale_command(std::move(words));
     auto outcome = co_await process::run_command(std::move(read), limit);
     if (!outcome) co_return outcome.error();
     auto unknown = parse_unknown(outcome->output);
@@ -155,10 +156,7 @@ task<result<std::vector<std::string>>> leave_unknown_out(fs::path bin_directory,
     const auto found = co_await find_unknown_settings(bin_directory, home, limit);
     if (!found) co_return found.error();
     if (found->empty()) co_return names;
-    std::function<result<void>()> change = [data = home.data, unknown = *found] {
-        return change_files(data, unknown);
-    };
-    const auto changed = co_await disk(std::move(change), limit);
+    const auto changed = co_await disk(async::job(change_files, home.data, *found), limit);
     if (!changed) co_return changed.error();
     for (const unknown_setting& each : *found) names.push_back(each.name);
     const auto left = co_await find_unknown_settings(bin_directory, home, limit);

@@ -264,8 +264,7 @@ result<void> copy_configuration(const server_home& before, const server_home& no
     auto left_out = lines_of(unknown);
     if (!left_out) return std::move(left_out).error();
     const fs::path half = half_configuration(now);
-    fs::remove_all(half, failed);
-    if (failed) return platform::path_error("remove directory", half, failed);
+    if (auto gone = remove_tree(half); !gone) return gone;
     const copy_changes wanted{names, std::move(*left_out)};
     if (auto copied = copy_entry(before.configuration, half, wanted); !copied) return copied;
     fs::rename(half, now.configuration, failed);
@@ -275,12 +274,8 @@ result<void> copy_configuration(const server_home& before, const server_home& no
 
 result<void> drop_configuration(const server_home& now) {
     if (now.configuration.empty()) return {};
-    for (const fs::path& folder : {half_configuration(now), now.configuration}) {
-        std::error_code failed;
-        fs::remove_all(folder, failed);
-        if (failed) return platform::path_error("remove directory", folder, failed);
-    }
-    return {};
+    if (auto gone = remove_tree(half_configuration(now)); !gone) return gone;
+    return remove_tree(now.configuration);
 }
 
 result<void> rename_in_data(const fs::path& data, const renamed_texts& names) {

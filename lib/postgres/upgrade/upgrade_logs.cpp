@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "platform/os_error.hpp"
+#include "postgres/server/programs.hpp"
 #include "postgres/upgrade/upgrade_run.hpp"
 
 namespace repld::postgres {
@@ -75,17 +76,6 @@ result<void> write_kept_log(const fs::path& file, const std::string& text) {
 }
 
 }  // namespace
-
-std::string file_tail(const fs::path& file, std::size_t bytes) {
-    std::ifstream in(file, std::ios::binary | std::ios::ate);
-    if (!in) return {};
-    in.seekg(std::max<std::streamoff>(
-        0, std::streamoff(in.tellg()) - static_cast<std::streamoff>(bytes)));
-    std::string text(bytes, '\0');
-    in.read(text.data(), static_cast<std::streamsize>(bytes));
-    text.resize(static_cast<std::size_t>(in.gcount()));
-    return text;
-}
 
 std::string last_logged_error(std::string_view log) {
     for (const std::string_view mark : {"ERROR:", "FATAL:", "error:"}) {

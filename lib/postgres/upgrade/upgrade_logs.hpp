@@ -32,7 +32,4 @@ struct pg_upgrade_report {
 // empty if there is none. Pure.
 [[nodiscard]] std::string last_logged_error(std::string_view log);
 
-// At most that many bytes from the end of a file; empty if it cannot be read. Blocks on the disk.
-[[nodiscard]] std::string file_tail(const std::filesystem::path& file, std::size_t bytes);
-
 }  // namespace repld::postgres

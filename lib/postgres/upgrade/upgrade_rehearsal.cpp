@@ -6,12 +6,14 @@
 #include <system_error>
 #include <utility>
 
+#include "async/disk_worker.hpp"
 #include "logging/redact.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/program_conninfo.hpp"
 #include "postgres/format/conf_files.hpp"
+#include "postgres/server/programs.hpp"
 #include "postgres/upgrade/upgrade_conf.hpp"
 #include "postgres/upgrade/upgrade_data.hpp"
 #include "postgres/upgrade/upgrade_logs.hpp"
@@ -75,10 +77,8 @@ result<void> copy_real_files(const rehearsal_request& r,
 task<result<rehearsal_files>> build_empty_cluster(const rehearsal_request& r,
                                                   old_properties properties) {
     const trial_request& t = r.trial;
-    std::function<result<void>()> make = [t] {
-        return make_trial_place(t.place, t.data_directory);
-    };
-    auto done = co_await t.disk(std::move(make), rehearsal_step_limit);
+    auto done = co_await t.disk(async::job(make_trial_place, t.place, t.data_directory),
+                                rehearsal_step_limit);
     auto arguments = initdb_arguments(properties, t.place.fresh(), {}, t.to);
     if (done)
         done = co_await make_new_data(t.new_programs, std::move(arguments), rehearsal_step_limit);
@@ -193,8 +193,7 @@ private:
 
     [[nodiscard]] process::command command(std::vector<std::string> words) const {
         words.front() = (request_.new_programs / words.front()).string();
-        process::command what(std::move(words));
-        what.extra_env = {{"LC_ALL", "C"}};
+        process::command what = c_locale_command(std::move(words));
         what.working_dir = request_.place.root;
         return what;
     }

@@ -7,12 +7,15 @@
 #include <sstream>
 #include <thread>
 
+#include "async/disk_worker.hpp"
 #include "logging/redact.hpp"
 #include "platform/boottime.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/client/connection.hpp"
+#include "postgres/datadir/layout.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/wal_file.hpp"
+#include "postgres/server/programs.hpp"
 #include "postgres/upgrade/upgrade_data.hpp"
 #include "postgres/upgrade/upgrade_logs.hpp"
 #include "postgres/upgrade/upgrade_server.hpp"
@@ -36,21 +39,6 @@ SELECT pg_catalog.pg_encoding_to_char(encoding) AS encoding, datcollate, datctyp
   (SELECT setting FROM pg_catalog.pg_settings WHERE name = 'wal_segment_size') AS segment,
   current_setting('data_directory_mode') = '0750' AS by_group
 FROM pg_catalog.pg_database d WHERE datname = 'template0')";
-
-process::command plain_command(std::vector<std::string> words) {
-    process::command what(std::move(words));
-    what.extra_env = {{"LC_ALL", "C"}};
-    return what;
-}
-
-task<result<void>> run_plainly(process::command what, std::string purpose, duration limit) {
-    auto outcome = co_await process::run_command(std::move(what), limit);
-    const auto done = process::require_success(std::move(outcome), purpose);
-    if (done) co_return result<void>{};
-    error e = done.error();
-    e.detail = logging::redact(e.detail);
-    co_return e;
-}
 
 task<result<upgrade_notices>> report_pg_upgrade(const upgrade_request& r,
                                                 result<process::command_outcome> outcome,
@@ -82,12 +70,13 @@ task<result<upgrade_notices>> report_pg_upgrade(const upgrade_request& r,
 
 // The lines of pg_controldata that change with every transaction that writes or locks a row.
 task<result<std::string>> transaction_counters(fs::path programs, fs::path data) {
-    process::command what = plain_command({(programs / "pg_controldata").string(), data.string()});
-    auto outcome = co_await process::run_command(std::move(what), small_program_limit);
-    const auto done = process::require_success(std::move(outcome), "read the old control file");
-    if (!done) co_return done.error();
+    process::command what =
+        c_locale_command({(programs / "pg_controldata").string(), data.string()});
+    const auto output =
+        co_await program_output(std::move(what), "read the old control file", small_program_limit);
+    if (!output) co_return output.error();
     std::string counters;
-    std::istringstream lines(done->output);
+    std::istringstream lines(*output);
     for (std::string line; std::getline(lines, line);)
         for (const std::string name : {"NextXID", "NextMultiXactId"})
             if (line.starts_with(fmt::format("Latest checkpoint's {}:", name)))
@@ -113,13 +102,7 @@ task<result<std::string>> counters_after_link(const upgrade_request& r) {
     auto done = co_await r.disk(std::move(link), small_program_limit);
     if (!done) co_return done.error();
     auto counters = co_await transaction_counters(r.old_programs, view);
-    std::function<result<void>()> unlink = [view]() -> result<void> {
-        std::error_code failed;
-        fs::remove_all(view, failed);
-        if (failed) return platform::path_error("remove directory", view, failed);
-        return {};
-    };
-    done = co_await r.disk(std::move(unlink), small_program_limit);
+    done = co_await r.disk(async::job(remove_tree, view), small_program_limit);
     if (!done) co_return done.error();
     co_return counters;
 }
@@ -141,7 +124,7 @@ task<result<upgrade_notices>> run_pg_upgrade(const upgrade_request& r, std::stri
         fmt::format("--jobs={}", jobs),
         "--retain",
         std::move(mode)};
-    process::command what = plain_command(std::move(words));
+    process::command what = c_locale_command(std::move(words));
     what.working_dir = r.fresh.data;
     what.extra_env["PGOPTIONS"] = upgrade_session_options(r.old_version);
     what.on_line = [say = r.on_step](std::string_view line) {
@@ -204,8 +187,8 @@ std::vector<std::string> initdb_arguments(const old_properties& old, const fs::p
 task<result<void>> make_new_data(fs::path new_programs, std::vector<std::string> arguments,
                                  duration limit) {
     arguments.insert(arguments.begin(), (new_programs / "initdb").string());
-    process::command what = plain_command(std::move(arguments));
-    co_return co_await run_plainly(std::move(what), "make the new data directory", limit);
+    process::command what = c_locale_command(std::move(arguments));
+    co_return co_await run_program(std::move(what), "make the new data directory", limit);
 }
 
 task<result<upgrade_notices>> check_upgrade(upgrade_request request) {
@@ -245,10 +228,10 @@ task<result<std::uint64_t>> put_on_timeline(fs::path new_programs, fs::path plac
     if (control->timeline < timeline) {
         wal_segment first = segment_of(timeline, control->checkpoint, control->wal_segment_size);
         ++first.number;
-        process::command reset =
-            plain_command({(new_programs / "pg_resetwal").string(), "-l",
-                           segment_name(first, control->wal_segment_size), "-D", place.string()});
-        auto done = co_await run_plainly(std::move(reset),
+        process::command reset = c_locale_command({(new_programs / "pg_resetwal").string(), "-l",
+                                                   segment_name(first, control->wal_segment_size),
+                                                   "-D", place.string()});
+        auto done = co_await run_program(std::move(reset),
                                          "put the new data on a timeline of their own", limit);
         if (!done) co_return done.error();
     }

@@ -12,6 +12,7 @@
 #include "logging/redact.hpp"
 #include "platform/files.hpp"
 #include "postgres/client/conninfo.hpp"
+#include "postgres/server/programs.hpp"
 #include "postgres/upgrade/trial_place.hpp"
 #include "postgres/upgrade/upgrade_data.hpp"
 #include "postgres/upgrade/upgrade_logs.hpp"
@@ -26,12 +27,6 @@ constexpr std::size_t private_log_bytes = 1500;
 constexpr const char* private_log_name = "repld-upgrade.log";
 constexpr int idle_session_timeout_since = 14;
 constexpr int transaction_timeout_since = 17;  // and login event triggers
-
-std::string shell_word(const std::string& text) {
-    std::string word = "'";
-    for (const char c : text) word += c == '\'' ? "'\\''" : std::string(1, c);
-    return word + "'";
-}
 
 // Leaves out what every such start logs.
 std::string unusual_messages(const std::string& log) {
@@ -52,12 +47,10 @@ task<result<void>> control_private(private_server server, std::vector<std::strin
     action.insert(action.begin(), {(server.programs / "pg_ctl").string(), "-w", "-s", "-t",
                                    fmt::to_string(private_server_limit.count()), "-D",
                                    server.home.data.string(), "-l", log.string()});
-    process::command what(std::move(action));
-    what.extra_env = {{"LC_ALL", "C"}};
+    process::command what = c_locale_command(std::move(action));
     what.working_dir = server.new_data;
-    auto outcome =
-        co_await process::run_command(std::move(what), private_server_limit + private_log_limit);
-    const auto done = process::require_success(std::move(outcome), purpose);
+    const auto done =
+        co_await run_program(std::move(what), purpose, private_server_limit + private_log_limit);
     if (done) co_return result<void>();
     const auto messages = std::make_shared<std::string>();
     std::function<result<void>()> read = [log, messages] {
@@ -66,8 +59,7 @@ task<result<void>> control_private(private_server server, std::vector<std::strin
     };
     const auto was_read = co_await server.disk(std::move(read), private_log_limit);
     error why = done.error();
-    if (was_read && !messages->empty()) why.detail = *messages;
-    why.detail = logging::redact(why.detail);
+    if (was_read && !messages->empty()) why.detail = logging::redact(*messages);
     co_return why;
 }
 

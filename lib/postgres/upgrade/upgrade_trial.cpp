@@ -6,14 +6,16 @@
 #include <system_error>
 #include <utility>
 
+#include "async/disk_worker.hpp"
+#include "async/sleep.hpp"
 #include "async/spawn.hpp"
 #include "core/upgrade.hpp"
-#include "logging/redact.hpp"
 #include "platform/boottime.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/clone/clone_backup.hpp"
 #include "postgres/clone/clone_source.hpp"
+#include "postgres/server/programs.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/upgrade/upgrade_run.hpp"
 #include "process/runner.hpp"
@@ -88,13 +90,10 @@ result<void> look_for_room(const trial_place& place) {
 }
 
 task<void> watch_room(trial_place place, disk_runner disk, std::shared_ptr<room_watch> watch) {
-    asio::steady_timer pause(co_await asio::this_coro::executor);
     for (;;) {
-        pause.expires_after(trial_room_again);
-        co_await pause.async_wait(as_result);
+        co_await async::sleep(trial_room_again);
         if (watch->over) co_return;
-        std::function<result<void>()> look = [place] { return look_for_room(place); };
-        const auto room = co_await disk(std::move(look), trial_question_limit);
+        const auto room = co_await disk(async::job(look_for_room, place), trial_question_limit);
         if (watch->over) co_return;
         if (room || room.error().code != errc::refused) continue;
         watch->full = true;
@@ -119,16 +118,10 @@ task<result<void>> order_trial_server(fs::path programs, trial_place place, fs::
                                    place.log().string()};
     words.insert(words.end(), more.begin(), more.end());
     const std::string purpose = more.front() + " the server of the copy";
-    process::command what(std::move(words));
-    what.extra_env = {{"LC_ALL", "C"}};
+    process::command what = c_locale_command(std::move(words));
     what.working_dir = place.root;
-    auto outcome = co_await process::run_command(std::move(what),
-                                                 trial_server_limit + std::chrono::seconds(10));
-    const auto done = process::require_success(std::move(outcome), purpose);
-    if (done) co_return result<void>();
-    error why = done.error();
-    why.detail = logging::redact(why.detail);
-    co_return why;
+    co_return co_await run_program(std::move(what), purpose,
+                                   trial_server_limit + std::chrono::seconds(10));
 }
 
 task<result<void>> copy_for_trial(const trial_request& r, clone_source source, boot_time deadline) {
@@ -155,18 +148,14 @@ task<result<void>> make_both(const trial_request& r, old_properties properties,
     if (!source) co_return std::move(source).error();
     const auto carried = co_await ask_carried(r.session);
     if (!carried) co_return carried.error();
-    std::function<result<void>()> room = [r, known = *source] { return make_trial_room(r, known); };
-    auto done = co_await r.disk(std::move(room), trial_files_limit);
+    auto done = co_await r.disk(async::job(make_trial_room, r, *source), trial_files_limit);
     if (!done) co_return done;
     tell_step(r, "copies the server");
     done = co_await copy_for_trial(r, std::move(*source), deadline);
     if (!done) co_return done;
     tell_step(r, "starts the copy");
     const setting_changes settings = trial_settings(*carried, r.place.sockets);
-    std::function<result<void>()> old = [data = r.place.old(), settings] {
-        return isolate_trial(data, settings);
-    };
-    done = co_await r.disk(std::move(old), trial_files_limit);
+    done = co_await r.disk(async::job(isolate_trial, r.place.old(), settings), trial_files_limit);
     std::vector<std::string> start{"start"};
     if (done)
         done =
@@ -175,10 +164,8 @@ task<result<void>> make_both(const trial_request& r, old_properties properties,
     auto arguments = initdb_arguments(properties, r.place.fresh(), {}, r.to);
     done = co_await make_new_data(r.new_programs, std::move(arguments), trial_initdb_limit);
     if (!done) co_return done;
-    std::function<result<void>()> fresh = [data = r.place.fresh(), settings] {
-        return isolate_trial(data, settings);
-    };
-    co_return co_await r.disk(std::move(fresh), trial_files_limit);
+    co_return co_await r.disk(async::job(isolate_trial, r.place.fresh(), settings),
+                              trial_files_limit);
 }
 
 task<result<void>> run_trial(const trial_request& r, trial_outcome& out) {
@@ -247,11 +234,9 @@ task<result<void>> end_trial(trial_place place, disk_runner disk) {
         quiet = *found == 0 ? quiet + 1 : 0;
         if (platform::boot_now() >= deadline)
             co_return error{errc::timed_out, "the programs of the trial cannot be ended"};
-        asio::steady_timer pause(co_await asio::this_coro::executor, trial_kill_again);
-        co_await pause.async_wait(as_result);
+        co_await async::sleep(trial_kill_again);
     }
-    std::function<result<void>()> clear = [place] { return clear_trial(place); };
-    co_return co_await disk(std::move(clear), trial_files_limit);
+    co_return co_await disk(async::job(clear_trial, place), trial_files_limit);
 }
 
 task<result<trial_outcome>> try_upgrade(trial_request request) {

@@ -2,7 +2,6 @@
 
 #include "catch.hpp"
 #include "poolers/pooler.hpp"
-#include "poolers/pooler_failures.hpp"
 
 using namespace repld;
 
