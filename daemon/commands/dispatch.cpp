@@ -40,8 +40,8 @@ error forbidden(const std::string& command, const net::request_origin& origin,
     if (origin.from == request_channel::peer && known != nullptr &&
         known->find(origin.node) == nullptr)
         return {errc::refused, fmt::format("node {} is not a member", origin.node),
-                fmt::format("Only members may ask for \"{}\".", command),
-                "Type it on a member, or join with \"replctl node join\"."};
+                fmt::format("Only members may run \"{}\".", command),
+                "Run the command on a member, or join with \"replctl node join\"."};
     return {errc::refused, fmt::format("unknown or forbidden request \"{}\"", command)};
 }
 
@@ -90,8 +90,9 @@ result<void> dispatcher::check_token(const command_entry& command, const json& a
     if (known != nullptr && known->identity == joiner->identity) return {};
     if (!takes_token(command.spec, arguments) || use_token_(origin.psk_identity, *joiner))
         return {};
-    return error{errc::refused, "this join token has been used, or has expired",
-                 "It admits one node, once.", "Run \"replctl cluster token\" again for each host."};
+    return error{errc::refused, "the join token has already been used or has expired",
+                 "A token admits only one node.",
+                 "Run \"replctl cluster token\" again for each host."};
 }
 
 // Enforces the condition of a command that needs a cluster, and names the operator.
@@ -106,9 +107,10 @@ task<result<void>> dispatcher::admit(const command_entry& command, json& argumen
     const bool needs_others =
         spec.allows(api::caller::member) || spec.needs == api::condition::admitted;
     if (needs_others && !cluster_.is_member())
-        co_return error{errc::refused, "this node is not a member of the cluster any more", "",
-                        fmt::format("Type it on a member, or join with \"replctl {} join\".",
-                                    server_ == nullptr ? "witness" : "node")};
+        co_return error{
+            errc::refused, "this node is no longer a member of the cluster", "",
+            fmt::format("Run the command on a member, or join with \"replctl {} join\".",
+                        server_ == nullptr ? "witness" : "node")};
     // A daemon that has just started may not know the leader yet, or will lead again in a moment.
     const auto led = [this] { return cluster_.leader() != 0 || host_.stopped(); };
     if (spec.needs == api::condition::led)
@@ -173,7 +175,7 @@ task<json> dispatcher::answer(json request, net::request_origin origin,
     };
     if (local && !command->spec.immediate)
         co_await cluster_.changes.until(checked, host_.process.started + first_check_patience);
-    error wrong{errc::usage, fmt::format("invalid arguments of \"{}\"", name)};
+    error wrong{errc::usage, fmt::format("invalid arguments for \"{}\"", name)};
     try {
         co_return co_await run(*command, std::move(arguments), std::move(origin),
                                std::move(progress));

@@ -14,9 +14,9 @@ constexpr duration replay_limit = std::chrono::seconds(5);  // of each statement
 
 std::string describe_replay(const api::replay_response& now) {
     return fmt::format("replay on \"{}\" is {}{}", now.node, now.paused ? "paused" : "running",
-                       now.bytes_behind
-                           ? fmt::format(", {} received bytes are not replayed", *now.bytes_behind)
-                           : "");
+                       now.bytes_behind ? fmt::format("; {} received bytes have not been replayed",
+                                                      *now.bytes_behind)
+                                        : "");
 }
 
 // A pause ends with a promotion, which resumes replay first.
@@ -26,14 +26,13 @@ task<result<api::replay_response>> run_replay(const node_services& ctx,
     const std::string& action = request.action;
     const bool pauses = action == "pause";
     if (request.changes() && !pauses && action != "resume")
-        co_return error{errc::usage,
-                        fmt::format("replay can be paused and resumed, not \"{}\"", action), "",
-                        "Give pause, resume or status."};
+        co_return error{errc::usage, fmt::format("invalid replay action \"{}\"", action), "",
+                        "Valid actions are pause, resume and status."};
     if (ctx.server == nullptr)
-        co_return error{errc::refused, "this node is a witness and replays nothing"};
+        co_return error{errc::refused, "this node is a witness and has no PostgreSQL server"};
     const auto before = co_await ctx.server->observe();
     if (before.core.state != server_state::standby)
-        co_return error{errc::refused, "the PostgreSQL of this node is no running standby",
+        co_return error{errc::refused, "PostgreSQL is not running as a standby on this node",
                         before.core.reason};
     if (request.changes() && !request.dry_run) {
         std::string sql = fmt::format("SELECT pg_catalog.pg_wal_replay_{}()::text", action);
@@ -56,11 +55,11 @@ task<result<api::replay_response>> run_replay(const node_services& ctx,
                                   .replay = seen.replay};
     response.text = describe_replay(response);
     if (request.dry_run)
-        response.text = fmt::format("would {} replay; now {}", action, response.text);
+        response.text = fmt::format("would {} replay; currently {}", action, response.text);
     else if (pauses)
         response.steps = {
-            "WAL is received and confirmed as before; it is kept until it is replayed",
-            "a promotion of this node resumes replay first"};
+            "WAL is still received and acknowledged, and is kept until it is replayed",
+            "promoting this node resumes replay first"};
     co_return response;
 }
 
@@ -88,19 +87,20 @@ task<api::start_check_response> check_start(const control_context& ctx,
             fmt::format("the daemon was started with data directory \"{}\"", own.string()));
     // R40: the members may not have agreed on the new data yet.
     if (ctx.upgrade.starts(request.system_identifier))
-        co_return api::start_check_response{true, true, "the upgrade of PostgreSQL starts it",
+        co_return api::start_check_response{true, true, "it is being started by a major upgrade",
                                             std::chrono::milliseconds(0)};
     if (request.system_identifier != fmt::to_string(durable.data_identifier()))
         co_return as_standby(
-            fmt::format("its system identifier is {} and that of cluster \"{}\" is {}",
+            fmt::format("its system identifier is {}, but that of cluster \"{}\" is {}",
                         request.system_identifier, durable.cluster, durable.data_identifier()));
     const bool after_reboot = co_await ctx.paused_primary->allows_start();
     ctx.cluster.advance_clock();
     start_verdict verdict = ctx.cluster.core().may_start(platform::boot_now());
     if (after_reboot) verdict = {true, "a majority confirms that the cluster is still paused", {}};
-    ctx.events.log.info(fmt::format("PostgreSQL is about to be started; it may {}: {}",
-                                    verdict.as_it_is ? "start as it is" : "only start as a standby",
-                                    verdict.reason));
+    ctx.events.log.info(
+        fmt::format("PostgreSQL is about to start and may {}: {}",
+                    verdict.as_it_is ? "start in its previous role" : "only start as a standby",
+                    verdict.reason));
     co_return api::start_check_response{
         true, verdict.as_it_is, verdict.reason,
         std::chrono::duration_cast<std::chrono::milliseconds>(verdict.lease_left)};

@@ -1,7 +1,7 @@
 // `node service`: starts, stops, restarts or reloads the PostgreSQL of this node.
 #include <spdlog/fmt/fmt.h>
 
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "checks/server_facts.hpp"
 #include "control/control.hpp"
 #include "control/service_plan.hpp"
@@ -30,8 +30,8 @@ std::vector<api::service_command> service_commands(const config::postgres_sectio
     };
     return {{"start", either(service.start, fmt::format("pg_ctl -D \"{}\" start",
                                                         postgres.data_directory.string()))},
-            {"stop", either(service.stop, "SIGINT to the postmaster (a fast stop)")},
-            {"restart", "stop, then " + either(service.restart, "start")},
+            {"stop", either(service.stop, "SIGINT to the postmaster (fast shutdown)")},
+            {"restart", fmt::format("stop, then {}", either(service.restart, "start"))},
             {"reload", either(service.reload, "SELECT pg_reload_conf()")}};
 }
 
@@ -39,7 +39,7 @@ service_view service_view_of(const control_context& ctx, const api::service_requ
     service_view v;
     v.running = ctx.server->last().postmaster != 0;
     v.shutting_down = ctx.server->last().shutting_down;
-    v.doing = ctx.host.joining()     ? "joining with"
+    v.doing = ctx.host.joining()     ? "joining"
               : ctx.host.upgrading() ? "upgrading"
                                      : ctx.server->doing();
     v.leads = ctx.cluster.leads();
@@ -58,14 +58,14 @@ task<result<void>> start_as_planned(const control_context& ctx, service_plan pla
                                     net::progress_sink progress) {
     using start_as = service_plan::start_as;
     if (plan.start == start_as::nothing) co_return result<void>();
-    report(progress, "start", "starts PostgreSQL");
+    report(progress, "start", "starting PostgreSQL");
     if (plan.start == start_as::primary) {
         ctx.cluster.advance_clock();
         const start_verdict verdict = ctx.cluster.core().may_start(platform::boot_now());
         if (!verdict.as_it_is)
             co_return error{
-                errc::needs_person, "PostgreSQL of this node is stopped",
-                fmt::format("It may not come up as the primary any more: {}.", verdict.reason),
+                errc::needs_person, "PostgreSQL is stopped on this node",
+                fmt::format("It may no longer start as the primary: {}.", verdict.reason),
                 "See \"replctl cluster show\"."};
         const auto up = co_await ctx.server->instance().start_as_primary(start_limit);
         co_await ctx.server->observe();
@@ -86,7 +86,7 @@ task<result<void>> start_as_planned(const control_context& ctx, service_plan pla
     while (ctx.server->last().core.state != server_state::standby || ctx.server->busy()) {
         if (ctx.server->last().core.advances) deadline = platform::boot_now() + start_limit;
         if (platform::boot_now() >= deadline)
-            co_return error{errc::timed_out, "PostgreSQL of this node is not up yet",
+            co_return error{errc::timed_out, "PostgreSQL has not started yet on this node",
                             ctx.peers.own_status().reason, "See \"replctl daemon status\"."};
         co_await ctx.cluster.changes.next(deadline);
     }
@@ -109,7 +109,7 @@ task<result<void>> shut_down(postgres::local_server& server, bool may_abort) {
 // Never returns. A stop and a start have no fixed limit, so the caller needs signs of life.
 task<void> report_while_waiting(const control_context& ctx, net::progress_sink progress) {
     for (;;) {
-        co_await async::sleep(service_report_interval);
+        co_await async::delay(service_report_interval);
         const postgres::observation& seen = ctx.server->last();
         if (seen.shutting_down)
             report(progress, "stop", "PostgreSQL is still shutting down");
@@ -121,7 +121,7 @@ task<void> report_while_waiting(const control_context& ctx, net::progress_sink p
 task<result<void>> stop_and_start(const control_context& ctx, service_plan plan,
                                   service_action wanted, net::progress_sink progress) {
     if (plan.stop) {
-        report(progress, "stop", "stops PostgreSQL");
+        report(progress, "stop", "stopping PostgreSQL");
         if (wanted == service_action::restart) ctx.server->instance().start_by_restart();
         const auto stopped = co_await shut_down(ctx.server->instance(), plan.may_abort_shutdown);
         if (!stopped) co_return stopped.error();
@@ -139,9 +139,9 @@ task<result<void>> while_clients_wait(const control_context& ctx, service_plan p
     if (comes_back) done = co_await ctx.poolers.hold_for_restart();
     if (done && plan.in_pause && !(ctx.cluster.leads() && ctx.cluster.state()->paused))
         done = error{errc::refused,
-                     fmt::format("cannot {} PostgreSQL of this node", to_string(wanted)),
-                     "The pause of the cluster has ended meanwhile.",
-                     "Pause it again: \"replctl cluster pause\"."};
+                     fmt::format("cannot {} PostgreSQL on this node", to_string(wanted)),
+                     "The cluster was resumed in the meantime.",
+                     "Pause it again with \"replctl cluster pause\"."};
     if (done) {
         using asio::experimental::awaitable_operators::operator||;
         auto either = stop_and_start(ctx, std::move(plan), wanted, progress) ||
@@ -158,9 +158,9 @@ task<result<void>> check_server_program(postgres::local_server& server) {
                                                      "postgres"]() -> result<void> {
         std::error_code failed;
         if (std::filesystem::exists(program, failed)) return {};
-        return error{errc::refused, "PostgreSQL could not be started again",
-                     fmt::format("There is no program \"{}\".", program.string()),
-                     "Correct postgres.bin_directory."};
+        return error{errc::refused, "PostgreSQL would not start again",
+                     fmt::format("Program \"{}\" does not exist.", program.string()),
+                     "Correct postgres.bin_directory in repld.yaml."};
     };
     co_return co_await server.on_disk(std::move(check), reload_limit);
 }
@@ -171,7 +171,7 @@ task<result<void>> execute_plan(const control_context& ctx, const service_plan& 
     postgres::local_server& server = ctx.server->instance();
     result<void> done;
     if (plan.stop && checkpoint) {
-        call.report("checkpoint", "writes a checkpoint");
+        call.report("checkpoint", "running a checkpoint");
         done = co_await server.checkpoint(checkpoint_limit);
     }
     if (done && plan.stop && plan.start != service_plan::start_as::nothing)
@@ -182,23 +182,23 @@ task<result<void>> execute_plan(const control_context& ctx, const service_plan& 
     if (wanted == service_action::stop && plan.in_pause) {
         const bool complete = co_await ctx.server->complete_archive(timeline_history_limit);
         if (!complete)
-            call.report(
-                "archive",
-                "the archive lacks history files of timelines: a restore may end too early");
+            call.report("archive",
+                        "timeline history files are missing from the archive; a restore might stop "
+                        "too early");
     }
     co_return co_await while_clients_wait(ctx, plan, wanted, call.progress);
 }
 
 const char* outcome_text(service_action action, const service_plan& plan) {
     switch (action) {
-        case service_action::reload: return "it reads its configuration files again";
-        case service_action::stop: return "PostgreSQL of this node is stopped";
-        case service_action::start: return "PostgreSQL of this node runs";
+        case service_action::reload: return "reloaded the configuration files";
+        case service_action::stop: return "PostgreSQL is stopped on this node";
+        case service_action::start: return "PostgreSQL is running on this node";
         case service_action::restart: break;
     }
     return plan.start == service_plan::start_as::nothing
-               ? "PostgreSQL of this node is stopped; see \"replctl cluster show\""
-               : "PostgreSQL of this node was restarted";
+               ? "PostgreSQL is stopped on this node; see \"replctl cluster show\""
+               : "restarted PostgreSQL on this node";
 }
 
 }  // namespace
@@ -210,9 +210,9 @@ task<result<api::service_response>> run_service(const control_context& ctx,
     if (request.list) co_return api::service_response{service_commands(*ctx.host.config.postgres)};
     const auto wanted = parse_service_action(request.action);
     if (!wanted)
-        co_return error{errc::usage, fmt::format("there is no action \"{}\"", request.action), "",
-                        "There are: start, stop, restart, reload. To promote, use \"replctl "
-                        "standby promote\" or \"replctl standby switchover\"."};
+        co_return error{errc::usage, fmt::format("invalid action \"{}\"", request.action), "",
+                        "Valid actions are start, stop, restart and reload. To promote, use "
+                        "\"replctl standby promote\" or \"replctl standby switchover\"."};
     std::optional<api::config_facts> configuration;
     if (*wanted == service_action::restart) configuration = co_await collect_config_facts(ctx.host);
     ctx.server->expect_no_restart();
@@ -226,13 +226,13 @@ task<result<api::service_response>> run_service(const control_context& ctx,
         .node = ctx.host.config.node.name, .action = request.action, .dry_run = request.dry_run};
     if (request.dry_run) {
         response.steps = plan.steps;
-        response.text = fmt::format("would {} PostgreSQL of this node", request.action);
+        response.text = fmt::format("would {} PostgreSQL on this node", request.action);
         co_return response;
     }
     ctx.events.record(
         {severity::notice,
          "",
-         fmt::format("{} asks to {} PostgreSQL of this node", call.by, request.action),
+         fmt::format("{} requested a {} of PostgreSQL on this node", call.by, request.action),
          {}});
     const bool checkpoint = request.checkpoint && !view.shutting_down;
     const auto done = co_await execute_plan(ctx, plan, *wanted, checkpoint, call);

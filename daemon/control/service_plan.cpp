@@ -18,7 +18,7 @@ constexpr std::array<std::pair<const char*, service_action>, 4> actions{
 service_plan refused(service_action action, std::string why, std::string hint = {}) {
     service_plan plan;
     plan.refusal =
-        error{errc::refused, fmt::format("cannot {} PostgreSQL of this node", to_string(action)),
+        error{errc::refused, fmt::format("cannot {} PostgreSQL on this node", to_string(action)),
               std::move(why), std::move(hint)};
     return plan;
 }
@@ -26,13 +26,13 @@ service_plan refused(service_action action, std::string why, std::string hint = 
 void add_start(service_plan& plan, const service_view& v) {
     if (v.leads && v.may_start_as_it_is) {
         plan.start = service_plan::start_as::primary;
-        plan.steps.push_back("it is started as the primary that it was");
+        plan.steps.push_back("start PostgreSQL as the primary");
     } else if (v.primary_known) {
         plan.start = service_plan::start_as::by_daemon;
-        plan.steps.push_back("it is started as a standby of the primary");
+        plan.steps.push_back("start PostgreSQL as a standby of the primary");
     } else {
         plan.start = service_plan::start_as::standby;
-        plan.steps.push_back("it is started as a standby; no primary is known at present");
+        plan.steps.push_back("start PostgreSQL as a standby; there is currently no primary");
     }
 }
 
@@ -40,20 +40,21 @@ void add_start(service_plan& plan, const service_view& v) {
 std::optional<service_plan> objection(service_action action, const service_view& v) {
     const bool back = action == service_action::restart;
     if (v.leads && !v.paused && !v.failover_meant)
-        return refused(action,
-                       "It is the primary and holds the lease: another node would be elected.",
-                       back ? "\"replctl cluster pause\", restart, \"replctl cluster resume\"; or "
-                              "hand over first: \"replctl standby switchover\"; or say --failover."
-                            : "Hand over first: \"replctl standby switchover\". For maintenance of "
-                              "all: \"replctl cluster pause\". Or say --failover.");
+        return refused(action, "This node is the primary; stopping it would cause a failover.",
+                       back ? "Use \"replctl cluster restart\", run \"replctl standby switchover\" "
+                              "or \"replctl cluster pause\" first, or add --failover."
+                            : "Run \"replctl standby switchover\" first, or \"replctl cluster "
+                              "pause\" for maintenance of the whole cluster, or add --failover.");
     if (!v.leads && !v.paused && !back)
-        return refused(action, "It is a standby, and repld would start it again at once.",
-                       "\"replctl cluster pause\" first; or --action restart.");
+        return refused(action,
+                       "This node is a standby, and repld would start it again immediately.",
+                       "Run \"replctl cluster pause\" first, or use --action restart.");
     if (!v.leads && !back && !v.holds_commits.empty() && !v.forced)
-        return refused(action, v.holds_commits, "Use --force where that is meant.");
+        return refused(action, v.holds_commits, "Use --force to stop it anyway.");
     if (back && !v.file_errors.empty() && !v.forced)
-        return refused(action, v.file_errors.front().text,
-                       v.file_errors.front().hint + " Or use --force.");
+        return refused(
+            action, v.file_errors.front().text,
+            fmt::format("{} Use --force to restart anyway.", v.file_errors.front().hint));
     return std::nullopt;
 }
 
@@ -63,25 +64,26 @@ service_plan plan_stop(service_action action, const service_view& v) {
     plan.stop = true;
     plan.in_pause = v.leads && v.paused;
     plan.may_abort_shutdown = v.shutting_down && v.forced;
-    plan.steps.push_back(v.shutting_down ? "the shutdown under way is completed"
-                                         : "it is stopped (fast): its sessions end");
+    plan.steps.push_back(v.shutting_down
+                             ? "complete the shutdown that is in progress"
+                             : "stop PostgreSQL (fast shutdown), terminating its sessions");
     if (plan.may_abort_shutdown)
-        plan.steps.push_back("if that makes no progress, an immediate shutdown follows");
+        plan.steps.push_back("switch to an immediate shutdown if that makes no progress");
     if (v.leads && !v.paused) {
         plan.steps.push_back(
-            "this node gives its lease up and another is elected, or, with on_crash = restart, it "
-            "is started again");
+            "fail over to another node, or start PostgreSQL again if on_crash = restart");
         return plan;
     }
     if (v.leads && action == service_action::stop)
         plan.steps.push_back(
-            "there is no primary until it is started again; nobody is elected in a pause");
+            "leave the cluster without a primary until this one is started; a paused cluster does "
+            "not fail over");
     if (action != service_action::restart) return plan;
     if (v.paused) {
         add_start(plan, v);
     } else {
         plan.start = service_plan::start_as::by_daemon;
-        plan.steps.push_back("it is started as a standby of the primary");
+        plan.steps.push_back("start PostgreSQL as a standby of the primary");
     }
     return plan;
 }
@@ -102,19 +104,19 @@ const char* to_string(service_action requested) noexcept {
 
 service_plan plan_service(service_action requested, const service_view& v) {
     if (!v.doing.empty())
-        return refused(requested, fmt::format("repld is {} it at this moment.", v.doing),
-                       "Try again when that is done; see \"replctl daemon status\".");
+        return refused(requested, fmt::format("repld is busy with this server ({}).", v.doing),
+                       "Try again when it has finished; see \"replctl daemon status\".");
     if (requested == service_action::start) {
         if (v.running && v.shutting_down) return plan_stop(service_action::restart, v);
-        if (v.running) return refused(requested, "It runs already.");
+        if (v.running) return refused(requested, "It is already running.");
         service_plan plan;
         add_start(plan, v);
         return plan;
     }
-    if (!v.running) return refused(requested, "It does not run.", "Use --action start.");
+    if (!v.running) return refused(requested, "It is not running.", "Use --action start.");
     if (requested != service_action::reload) return plan_stop(requested, v);
     service_plan plan;
-    plan.steps.push_back("it reads its configuration files again");
+    plan.steps.push_back("reloaded the configuration files");
     return plan;
 }
 

@@ -5,7 +5,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/server_facts.hpp"
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "core/quorum.hpp"
 #include "maintenance/paused_primary.hpp"
 #include "platform/boottime.hpp"
@@ -82,7 +82,7 @@ bool is_dispensable(const maintenance_context& node) {
 // Never returns.
 task<void> report_stop_progress(asio::io_context& loop, const request_context& context) {
     for (;;) {
-        co_await async::sleep(stop_report_interval);
+        co_await async::delay(stop_report_interval);
         context.report("handover", "waiting until PostgreSQL can be stopped");
     }
 }
@@ -185,7 +185,7 @@ task<void> planned_stop::hand_over(stop_cause cause) {
         if (one_returns)
             deadline = std::min(begun + successor_return_limit, now + successor_patience);
         if (now >= deadline || (others.staying == 0 && !one_returns)) co_return;
-        co_await async::sleep(switchover_retry_interval);
+        co_await async::delay(switchover_retry_interval);
     }
 }
 
@@ -200,8 +200,8 @@ task<void> planned_stop::stop_primary() {
     // Clients can still write during this one, and it makes the shutdown checkpoint short.
     const auto written = co_await server.checkpoint(last_checkpoint_limit);
     if (!written)
-        node_.events.log.info(
-            fmt::format("could not write a checkpoint first: {}", written.error().message));
+        node_.events.log.info(fmt::format("could not run a checkpoint before the shutdown: {}",
+                                          written.error().message));
     const auto stopped = co_await server.stop(postgres::stop_mode::fast, shutdown_stall_limit);
     if (!stopped) node_.events.log.warning(to_string(stopped.error()));
     co_await node_.server.observe();
@@ -252,7 +252,7 @@ task<api::prepare_stop_response> planned_stop::prepare_unit_stop(api::prepare_st
     postgres::start_gate& gate = node_.server.instance().gate();
     if (!response.managed || gate.in_own_stop()) {
         response.text = response.managed ? "repld itself is stopping PostgreSQL"
-                                         : "this server is in no cluster of this repld";
+                                         : "this server is not managed by this repld";
         co_return response;
     }
     const stop_cause cause =
@@ -265,7 +265,7 @@ task<api::prepare_stop_response> planned_stop::prepare_unit_stop(api::prepare_st
     auto either = prepare(cause) || report_stop_progress(node_.host.loop, context);
     co_await std::move(either);
     const node_id primary = node_.cluster.leader();
-    response.text = primary == 0 ? "PostgreSQL can be stopped; there is no primary now"
+    response.text = primary == 0 ? "PostgreSQL can be stopped; there is currently no primary"
                                  : fmt::format("PostgreSQL can be stopped; the primary is {}",
                                                node_.cluster.quoted_name(primary));
     co_return response;

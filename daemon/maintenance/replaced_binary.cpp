@@ -25,8 +25,8 @@ host_trouble replaced_binary_problem(const maintenance_context& node, const std:
                          binary_check};
     if (node.cluster.leads())
         problem.hint =
-            "Run \"replctl standby switchover\"; without a standby, restart it with \"replctl node "
-            "service --action restart --failover\".";
+            "Run \"replctl cluster restart\", or \"replctl standby switchover\" to restart only "
+            "this node.";
     else if (!refusal.empty())
         problem.text = fmt::format("{}, and could not be restarted: {}", problem.text, refusal);
     return problem;

@@ -33,19 +33,20 @@ std::optional<error> why_no_cluster_on(const postgres::observation& seen,
     if (seen.core.state != server_state::primary || !seen.core.position) {
         const bool standby = seen.core.state == server_state::standby;
         return error{errc::refused,
-                     standby ? "the PostgreSQL of this host is a standby"
-                             : "the PostgreSQL of this host does not run as a primary",
+                     standby ? "PostgreSQL on this host is a standby"
+                             : "PostgreSQL is not running as a primary on this host",
                      seen.core.reason.empty() ? seen.core.position_unknown : seen.core.reason,
-                     standby ? "Create the cluster on the primary's host."
-                             : fmt::format("Start it, then try again; its data directory is {}.",
-                                           data.string())};
+                     standby
+                         ? "Create the cluster on the primary's host."
+                         : fmt::format("Start PostgreSQL (data directory \"{}\") and try again.",
+                                       data.string())};
     }
     if (seen.wal_level == "minimal" || seen.max_wal_senders < 2)
         return error{
-            errc::refused, "this PostgreSQL cannot have standbys",
+            errc::refused, "this server is not configured for replication",
             fmt::format("wal_level is \"{}\" and max_wal_senders is {}.", seen.wal_level,
                         seen.max_wal_senders),
-            "Set wal_level = replica and max_wal_senders = 10, restart PostgreSQL, try again."};
+            "Set wal_level = replica and max_wal_senders = 10, restart PostgreSQL, and try again."};
     return std::nullopt;
 }
 
@@ -63,23 +64,25 @@ result<cluster_settings> first_settings(const api::create_request& request) {
 // A server that has left a cluster still has its data and usually its key.
 std::optional<error> why_not_named(const std::string& name, const durable_state& durable) {
     if (name.empty() || name.size() > 63 || !is_plain_text(name))
-        return error{errc::usage, fmt::format("cluster name \"{}\" is not allowed", escaped(name)),
-                     "It has 1 to 63 characters that can be seen, and is no formula."};
+        return error{errc::usage, fmt::format("invalid cluster name \"{}\"", escaped(name)),
+                     "A name must have 1 to 63 printable characters and must not start like a "
+                     "spreadsheet formula."};
     if (!durable.has_left() || durable.cluster != name) return std::nullopt;
     return error{errc::refused, fmt::format("this node has left cluster \"{}\"", name),
-                 "Members of two clusters of one name and the same data could not be told apart.",
-                 "Give the new cluster a name of its own: replctl cluster create --name NAME."};
+                 "Two clusters with the same name and the same data would be indistinguishable.",
+                 "Choose a different name with \"replctl cluster create --name NAME\"."};
 }
 
 std::string about_synchronous_names(const std::string& names, const cluster_settings& settings) {
     if (settings.synchronous > 0)
         return fmt::format(
-            "synchronous_standby_names is '{}': repld sets it from now on, because \"synchronous\" "
-            "is {}",
+            "synchronous_standby_names is '{}'; repld manages it from now on because "
+            "\"synchronous\" is {}",
             names, settings.synchronous);
     return fmt::format(
-        "synchronous_standby_names is '{}' and stays so, because \"synchronous\" is 0: commits "
-        "wait for those names. After a failover the configuration files of the new primary decide",
+        "synchronous_standby_names is '{}' and is left unchanged because \"synchronous\" is 0; "
+        "commits wait for those standbys, and after a failover the new primary's own configuration "
+        "applies",
         names);
 }
 
@@ -96,16 +99,17 @@ task<result<void>> await_strict_rule(const node_services& ctx, cluster_settings 
     co_return error{errc::timed_out,
                     "the cluster was created, but strict mode is not in effect yet",
                     "repld keeps trying to set synchronous_standby_names.",
-                    "\"replctl cluster show\" names the cause."};
+                    "Run \"replctl cluster show\" to see the cause."};
 }
 
 std::string about_missing_standbys(const cluster_settings& settings) {
     if (settings.strict)
-        return fmt::format("strict is on: commits will wait until {} joined and {} streaming",
-                           settings.synchronous == 1
-                               ? "a standby has"
-                               : fmt::format("{} standbys have", settings.synchronous),
-                           settings.synchronous == 1 ? "is" : "are");
+        return settings.synchronous == 1
+                   ? "strict is on: commits will wait until a standby has joined and is streaming"
+                   : fmt::format(
+                         "strict is on: commits will wait until {} standbys have joined and are "
+                         "streaming",
+                         settings.synchronous);
     return fmt::format("synchronous is {}, but commits are asynchronous until a standby has joined",
                        settings.synchronous);
 }
@@ -127,14 +131,16 @@ task<result<postgres::observation>> adopt_marked(const node_services& ctx,
                                                  bool dry_run) {
     const auto& directory = ctx.host.config.postgres->data_directory;
     if (!adopt)
-        co_return error{errc::refused, "the data directory bears the mark of " + seen.core.marked,
-                        "The state directory of this node was lost, or repld reads another one.",
-                        "Where that cluster lives, use \"replctl node join\". Where nothing of it "
-                        "runs or will run again, use --adopt-marked."};
+        co_return error{
+            errc::refused,
+            fmt::format("the data directory is marked as belonging to {}", seen.core.marked),
+            "This node's state directory was lost, or paths.state points to a different one.",
+            "If that cluster still exists, use \"replctl node join\". If none of its nodes will "
+            "ever run again, use --adopt-marked."};
     const bool standby = seen.core.state == server_state::standby && seen.core.position;
     if (!standby && seen.core.state != server_state::primary)
-        co_return error{errc::refused, "the PostgreSQL of this host does not run", seen.core.reason,
-                        "Start it as it is, as a standby: it is promoted by this command."};
+        co_return error{errc::refused, "PostgreSQL is not running on this host", seen.core.reason,
+                        "Start it as a standby; this command then promotes it."};
     if (dry_run) {
         seen.core.state = server_state::primary;  // its future state
         co_return seen;
@@ -148,8 +154,10 @@ task<result<postgres::observation>> adopt_marked(const node_services& ctx,
             next, platform::boot_now() + std::chrono::seconds(60));
         if (!promoted) co_return promoted.error();
     }
-    ctx.events.record(
-        {severity::warning, "", "a person has taken this server out of " + seen.core.marked, {}});
+    ctx.events.record({severity::warning,
+                       "",
+                       fmt::format("an operator removed this server from {}", seen.core.marked),
+                       {}});
     co_return co_await ctx.server->observe();
 }
 
@@ -162,22 +170,20 @@ task<std::optional<error>> why_no_guard(const node_services& ctx) {
     if (guarded) co_return std::nullopt;
     co_return error{
         errc::refused, "cannot create a cluster without a guard",
-        ctx.host.guard_problem() + ". Nothing was changed.",
-        "Install repld-guard beside repld, or name it in guard.program of repld.yaml, "
-        "and restart repld. \"guard: {enabled: off}\" creates it without a guard; every "
-        "status then warns of it."};
+        fmt::format("{}. Nothing was changed.", ctx.host.guard_problem()),
+        "Install repld-guard next to repld or set guard.program in repld.yaml, then restart repld. "
+        "To run without a guard, set \"guard: {enabled: off}\"; the status then shows a warning."};
 }
 
 std::optional<error> why_no_creator(const node_services& ctx) {
     const durable_state& d = ctx.cluster.durable();
     if (d.in_cluster() && !d.has_left())
         return error{errc::refused,
-                     fmt::format("this node is in cluster \"{}\" already", d.cluster)};
+                     fmt::format("this node is already a member of cluster \"{}\"", d.cluster)};
     if (ctx.server == nullptr)
         return error{errc::refused, "a witness cannot create a cluster", "",
                      "Run \"replctl cluster create\" on the host of the PostgreSQL primary."};
-    if (ctx.host.joining())
-        return error{errc::refused, "this node is joining a cluster at this moment"};
+    if (ctx.host.joining()) return error{errc::refused, "this node is currently joining a cluster"};
     return std::nullopt;
 }
 
@@ -270,14 +276,13 @@ task<create_reply> create_on_primary(const create_context& ctx, api::create_resp
     response.steps = made->statements;
     if (!ctx.proofs.secrets().password() && !own->has("passfile") && plan->role_has_password)
         notices.push_back(fmt::format(
-            "role \"{}\" has a password that repld does not know: put it into the passfile "
-            "(~/.pgpass) of the operating system user of repld on every data host, or drop the "
-            "role before",
+            "role \"{}\" has a password that repld does not know; add it to ~/.pgpass of repld's "
+            "operating system user on every data node, or drop the role first",
             objects.role));
     if (address.unreachable)
         notices.push_back(
-            fmt::format("could not connect to this server by postgres.conninfo ({} {}); other "
-                        "hosts will need that: check listen_addresses and pg_hba.conf",
+            fmt::format("could not connect to this server using postgres.conninfo ({} {}); other "
+                        "nodes need this connection, so check listen_addresses and pg_hba.conf",
                         address.unreachable->message, address.unreachable->detail));
     co_return create_reply(std::move(response), std::move(notices));
 }
@@ -310,7 +315,7 @@ task<create_reply> found_cluster(const create_context& ctx, api::create_request 
     response.dry_run = request.dry_run;
     // On a standby only the promotion can be planned.
     if (marked && request.dry_run && seen.in_recovery) {
-        response.steps = {"the mark is removed", "it is promoted"};
+        response.steps = {"remove the old cluster's marker file", "promote PostgreSQL"};
         co_return response;
     }
     if (const auto why = why_no_cluster_on(seen, ctx.host.config.postgres->data_directory))

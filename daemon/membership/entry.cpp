@@ -58,26 +58,25 @@ task<std::string> keep_own_entry(const node_services& ctx, const host_proofs& pr
     const auto wanted = changed_entry(cluster);
     if (!wanted || ctx.host.joining() || cluster.leader() == 0 || cluster.state()->switchover)
         co_return std::string();
-    const std::string keeps = "the list of members keeps the old entry of this node";
+    const std::string keeps = "could not update this node's member entry";
     if (ctx.server != nullptr && wanted->conninfo != cluster.find(cluster.id())->conninfo) {
         const address_check own =
             co_await check_own_address(ctx.host, proofs.secrets().passfile(), true);
         if (own.wrong)
             co_return fmt::format("{}: {}: {}", keeps, own.wrong->message, own.wrong->detail);
         if (own.unreachable)
-            co_return fmt::format("{}: postgres.conninfo leads nowhere: {}", keeps,
+            co_return fmt::format("{}: could not connect using postgres.conninfo: {}", keeps,
                                   own.unreachable->message);
     }
     const api::join_finish_request update{*wanted};
     const auto reply = co_await ctx.peers.call_leader(update);
     if (!reply)
         co_return fmt::format("{}: {} {}", keeps, reply.error().message, reply.error().detail);
-    ctx.events.record(
-        {severity::notice,
-         "node_moved",
-         fmt::format("the list of members has the new settings of this node: {}{}{}",
-                     wanted->address, wanted->conninfo.empty() ? "" : ", ", wanted->conninfo),
-         {}});
+    ctx.events.record({severity::notice,
+                       "node_moved",
+                       fmt::format("updated this node's member entry: {}{}{}", wanted->address,
+                                   wanted->conninfo.empty() ? "" : ", ", wanted->conninfo),
+                       {}});
     co_return std::string();
 }
 
@@ -86,11 +85,11 @@ task<result<void>> check_moved_member(const node_services& ctx, const host_proof
     if (now.address != before.address) {
         const auto there = co_await daemon_status_at(ctx, proofs, now.address, now.id, before.name);
         if (!there || there->id != now.id)
-            co_return error{
-                errc::refused,
-                fmt::format("could not reach \"{}\" at {}", before.name, now.address),
-                there ? fmt::format("Node {} answers there.", there->id) : there.error().message,
-                "Check peer.advertise in its repld.yaml."};
+            co_return error{errc::refused,
+                            fmt::format("could not reach \"{}\" at {}", before.name, now.address),
+                            there ? fmt::format("That address belongs to node {}.", there->id)
+                                  : there.error().message,
+                            "Check peer.advertise in its repld.yaml."};
     }
     // The leader's own daemon has checked its address before.
     const bool other_server = now.role == node_role::data && now.id != ctx.cluster.id();
@@ -103,7 +102,7 @@ task<result<void>> check_moved_member(const node_services& ctx, const host_proof
                                              ctx.cluster.state()->data_identifier(), probe_limit);
     if (probe.ok) co_return result<void>();
     co_return error{errc::refused,
-                    fmt::format("could not connect to the PostgreSQL of \"{}\"", before.name),
+                    fmt::format("could not connect to PostgreSQL on \"{}\"", before.name),
                     probe.failure, "Check postgres.conninfo in its repld.yaml."};
 }
 
@@ -132,7 +131,8 @@ task<result<node_id>> identify_member_at(const node_services& ctx, const host_pr
     const member* found = ctx.cluster.state()->find(there->node);
     if (found == nullptr || there->id != found->id ||
         there->cluster != ctx.cluster.state()->cluster)
-        co_return error{errc::refused, "the daemon there is not a member of this cluster"};
+        co_return error{errc::refused,
+                        "the daemon at that address is not a member of this cluster"};
     co_return found->id;
 }
 

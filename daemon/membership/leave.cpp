@@ -6,7 +6,7 @@
 
 #include "api/membership.hpp"
 #include "api/names.hpp"
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "membership/peers.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/format/member_mark.hpp"
@@ -50,9 +50,9 @@ task<result<void>> drop_slot_of(const leave_context& ctx, node_id id) {
         if (platform::boot_now() >= deadline) {
             ctx.slots.soon();
             if (!dropped) co_return dropped.error();
-            co_return error{errc::timed_out, "it is in use"};
+            co_return error{errc::timed_out, "the slot is still active"};
         }
-        co_await async::sleep(slot_poll_interval);
+        co_await async::delay(slot_poll_interval);
     }
 }
 
@@ -71,22 +71,21 @@ task<bool> is_synchronized_slot(postgres::local_server& server, node_id id) {
 task<std::vector<std::string>> removal_steps(const leave_context& ctx, const member& target) {
     std::vector<std::string> steps;
     const cluster_state& state = *ctx.cluster.state();
-    if (state.is_voter(target.id)) steps.emplace_back("its vote is taken away");
+    if (state.is_voter(target.id)) steps.emplace_back("remove its vote");
     if (state.sync && state.sync->members.contains(target.id))
-        steps.emplace_back("it leaves the synchronous standbys");
-    steps.emplace_back("it is removed from the list of members");
+        steps.emplace_back("remove it from the synchronous standbys");
+    steps.emplace_back("remove it from the member list");
     if (target.role == node_role::witness) co_return steps;
-    steps.emplace_back("its replication slots are dropped on every node");
+    steps.emplace_back("drop its replication slots on every node");
     // Asked before the removal, since slot_keeper may drop the slot before this command does.
     const bool synchronized = co_await is_synchronized_slot(ctx.server->instance(), target.id);
     if (synchronized)
-        steps.push_back(fmt::format(
-            "{} is taken out of synchronized_standby_slots, so that no logical subscriber waits "
-            "for it",
-            postgres::slot_name(target.id)));
+        steps.push_back(
+            fmt::format("remove {} from synchronized_standby_slots, so that logical subscribers do "
+                        "not wait for it",
+                        postgres::slot_name(target.id)));
     steps.emplace_back(
-        "replication to it ends; its PostgreSQL stays a read-only standby until somebody promotes "
-        "it");
+        "stop replicating to it; its PostgreSQL remains a read-only standby until you promote it");
     co_return steps;
 }
 
@@ -96,11 +95,11 @@ error cannot_remove(const member& target, const char* detail, const char* hint) 
 
 error cannot_remove_primary(const cluster_state& state, const member& primary) {
     const bool has_standby = std::ranges::count(state.members, node_role::data, &member::role) > 1;
-    return cannot_remove(
-        primary, "It is the primary.",
-        has_standby ? "Switch over to another node first."
-                    : "There is no other data node. To end this cluster and keep the server as it "
-                      "is, take the witness out first: \"replctl witness unregister\".");
+    return cannot_remove(primary, "It is the primary.",
+                         has_standby
+                             ? "Switch over to another node first."
+                             : "There is no other data node. To dissolve the cluster and keep this "
+                               "server running, first run \"replctl witness unregister\".");
 }
 
 task<leave_reply> remove_other_member(const leave_context& ctx, member target,
@@ -109,25 +108,27 @@ task<leave_reply> remove_other_member(const leave_context& ctx, member target,
     const bool streams = status != nullptr && status->streaming;
     // repmgr's `primary unregister` is for a primary that has failed.
     if (request.role == "primary" && streams && !request.force)
-        co_return cannot_remove(target, "It is no former primary but a standby that streams.",
+        co_return cannot_remove(target, "It is a streaming standby, not a former primary.",
                                 "Use \"replctl standby unregister\" or \"replctl node leave\".");
     leave_reply reply = api::leave_response{
         target.name, target.id, request.dry_run,
         fmt::format("{} \"{}\" from the cluster{}", request.dry_run ? "would remove" : "removed",
-                    target.name, request.dry_run && streams ? "; it streams at present" : "")};
+                    target.name, request.dry_run && streams ? "; it is currently streaming" : "")};
     reply->steps = co_await removal_steps(ctx, target);
     // Its archive_command belongs to the operator, and stays.
     if (const std::string& mode = ctx.server->last().archive_mode;
         target.role == node_role::data && !mode.empty() && mode != "off")
         reply.notices.push_back(fmt::format(
-            "before you promote the PostgreSQL of \"{}\", give it an archive of its own, or "
-            "archive_mode = off and a restart; otherwise a restore from the cluster's archive "
-            "follows that server and lacks what the cluster writes",
+            "before you promote PostgreSQL on \"{}\", give it its own archive or restart it with "
+            "archive_mode = off; otherwise a restore from the cluster's archive would follow that "
+            "server's timeline and miss the cluster's changes",
             target.name));
     if (request.dry_run) co_return reply;
 
-    ctx.events.record(
-        {severity::notice, "", fmt::format("{} removes \"{}\"", by, target.name), {}});
+    ctx.events.record({severity::notice,
+                       "",
+                       fmt::format("{} requested the removal of \"{}\"", by, target.name),
+                       {}});
     ctx.addresses.keep_for(target.id, target.address, removal_limit + commit_limit);
     const remove_member order{target.id, request.force};
     auto removed = co_await ctx.cluster.request(order, commit_limit);
@@ -139,9 +140,9 @@ task<leave_reply> remove_other_member(const leave_context& ctx, member target,
     co_await ctx.slots.forget_synchronized();
     const auto dropped = co_await drop_slot_of(ctx, target.id);
     if (!dropped)
-        reply.notices.push_back(fmt::format("slot \"{}\" is still there and is tried again: {}",
-                                            postgres::slot_name(target.id),
-                                            dropped.error().message));
+        reply.notices.push_back(
+            fmt::format("could not drop replication slot \"{}\", will retry: {}",
+                        postgres::slot_name(target.id), dropped.error().message));
     co_return reply;
 }
 
@@ -149,12 +150,12 @@ std::string what_stays(const leave_context& ctx) {
     const config::host_config& config = ctx.host.config;
     const bool by_key = ctx.proofs.secrets().key().has_value();
     return fmt::format(
-        "the {} key ({}) and the state directory ({}){} stay on this host; docs/footprint.md says "
-        "how to remove them",
+        "the {} key ({}) and the state directory ({}){} remain on this host; see docs/footprint.md "
+        "to remove them",
         by_key ? "cluster" : "private",
         (by_key ? config.peer.key_file : config.peer.private_key_file).string(),
         config.paths.state.string(),
-        ctx.server != nullptr ? ", and the database and role of repld," : "");
+        ctx.server != nullptr ? ", as well as repld's database and role," : "");
 }
 
 // Removes everything that would fence the server later, or keep WAL in it for no consumer.
@@ -186,22 +187,22 @@ task<leave_reply> end_cluster(const leave_context& ctx, std::string by, bool dry
     cluster_service& cluster = ctx.cluster;
     const std::string name = cluster.state()->cluster;
     if (const auto synchronous = cluster.state()->settings.synchronous; synchronous > 0)
-        co_return error{errc::refused, fmt::format("cannot end cluster \"{}\"", name),
-                        fmt::format("\"synchronous\" is {}: commits could wait for standbys that "
-                                    "nobody names any more.",
-                                    synchronous),
-                        "Set it to 0 first: \"replctl cluster settings synchronous 0\"."};
+        co_return error{
+            errc::refused, fmt::format("cannot dissolve cluster \"{}\"", name),
+            fmt::format("\"synchronous\" is {}, so commits could wait forever for a standby.",
+                        synchronous),
+            "Run \"replctl cluster settings synchronous 0\" first."};
     leave_reply reply =
         api::leave_response{ctx.host.config.node.name, cluster.id(), dry_run,
-                            fmt::format("{} cluster \"{}\", whose last member this is",
+                            fmt::format("{} cluster \"{}\"; this was its last member",
                                         dry_run ? "would end" : "ended", name)};
-    reply->steps = {"the cluster is paused: no lease is enforced any more",
-                    "its replication slots and its mark are removed",
-                    "PostgreSQL goes on as a primary of its own"};
+    reply->steps = {"pause the cluster, so that the lease is no longer enforced",
+                    "remove repld's replication slots and marker file",
+                    "leave PostgreSQL running as a standalone primary"};
     if (dry_run) co_return reply;
     const bool was_paused = cluster.state()->paused.has_value();
     if (!was_paused) {
-        pause_note why{std::move(by), "its last member leaves", {}};
+        pause_note why{std::move(by), "the last member is leaving", {}};
         const auto paused = co_await ctx.pause(std::move(why));
         if (!paused && !cluster.state()->paused) co_return paused.error();
     }
@@ -211,7 +212,7 @@ task<leave_reply> end_cluster(const leave_context& ctx, std::string by, bool dry
         const resume_cluster resume{};
         if (!was_paused)
             if (const auto undone = co_await cluster.request(resume, commit_limit); !undone)
-                why.hint = "The cluster is still paused: \"replctl cluster resume\".";
+                why.hint = "The cluster is still paused; run \"replctl cluster resume\".";
         co_return why;
     }
     reply.notices.push_back(what_stays(ctx));
@@ -226,22 +227,24 @@ task<void> release_own_server(const leave_context& ctx, std::vector<std::string>
     if (!has_left() || seen.core.state != server_state::standby) {
         const auto frozen = co_await ctx.server->instance().freeze(last_freeze_limit);
         notices.push_back(fmt::format(
-            "replication to this host has ended{}; its PostgreSQL is let go as soon as this node "
-            "has heard that it is no member any more and has seen it run as a standby",
-            frozen ? "" : ", but not its streaming: " + frozen.error().message));
+            "replication to this host has ended{}; repld will release its PostgreSQL once this "
+            "node has learned of its removal and the server is running as a standby",
+            frozen ? ""
+                   : fmt::format(", but its WAL receiver could not be stopped: {}",
+                                 frozen.error().message)));
         co_return;
     }
     if (!seen.core.marked.empty())
         if (const std::string wrong = co_await ctx.slots.let_server_go(); !wrong.empty())
-            notices.push_back("not everything was taken back in its PostgreSQL: " + wrong);
+            notices.push_back(
+                fmt::format("could not remove all of repld's changes from PostgreSQL: {}", wrong));
     notices.emplace_back(
-        "replication to this host has ended: its PostgreSQL is a read-only standby without a "
-        "primary until you promote it (pg_ctl promote); \"replctl node join\" brings it back into "
-        "a cluster");
+        "replication to this host has ended; PostgreSQL remains a read-only standby until you "
+        "promote it with \"pg_ctl promote\" or run \"replctl node join\"");
 }
 
 api::leave_response nothing_to_remove(const std::string& name, const std::string& why) {
-    return {.node = name, .text = why + "; nothing to do", .already_done = true};
+    return {.node = name, .text = fmt::format("{}; nothing to do", why), .already_done = true};
 }
 
 // --if-needed, repeated on the node that left. No leader would listen to it.
@@ -295,8 +298,8 @@ task<result<void>> await_removal(cluster_service& cluster, node_id id, duration 
     co_await cluster.changes.until(settled, platform::boot_now() + limit);
     if (cluster.find(id) == nullptr) co_return result<void>();
     co_return error{errc::timed_out, fmt::format("{} is still a member", name),
-                    "Its removal is agreed and goes on as soon as neither a vote nor a synchronous "
-                    "commit depends on it.",
+                    "Its removal is recorded and will complete as soon as neither the quorum nor "
+                    "synchronous commits depend on it.",
                     hint};
 }
 

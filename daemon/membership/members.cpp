@@ -16,7 +16,7 @@ result<voter_choice> parse_votes(const std::string& votes) {
     if (votes == "off") return voter_choice::never;
     if (votes == "auto") return voter_choice::automatic;
     return error{errc::usage,
-                 fmt::format("a node's vote is \"on\", \"off\" or \"auto\", not \"{}\"", votes)};
+                 fmt::format("vote must be \"on\", \"off\" or \"auto\", not \"{}\"", votes)};
 }
 
 std::optional<error> check_votes(const api::voter_request& request) {
@@ -41,9 +41,8 @@ task<api::reply<api::voter_response>> set_voter(cluster_service& cluster, const 
                               request.dry_run ? "would set" : "set", target->name, request.votes,
                               reply->voters);
     if (voters.size() % 2 == 0)
-        reply.notices.push_back(
-            fmt::format("{} voters survive the loss of no more nodes than {} would", voters.size(),
-                        voters.size() - 1));
+        reply.notices.push_back(fmt::format("{} voters tolerate no more failures than {} voters",
+                                            voters.size(), voters.size() - 1));
     if (request.dry_run) co_return reply;
     const auto done = co_await cluster.request(order, commit_limit);
     if (!done) co_return done.error();
@@ -56,16 +55,17 @@ task<result<api::adopt_response>> adopt(cluster_service& cluster, const host_ser
     const std::string& name = host.config.node.name;
     api::adopt_response response{name, request.dry_run, cluster.view().role == "idle"};
     response.consequences = {
-        fmt::format("This machine is node \"{}\" from now on. The machine that its state directory "
-                    "comes from must never run as that node again.",
+        fmt::format("This machine becomes node \"{}\". The machine that its state directory was "
+                    "copied from must never run as that node again.",
                     name),
-        "It votes again when the others have sent their records of it and one lease has passed."};
+        "It will vote again after it has heard from the other members and one lease period has "
+        "passed."};
     if (!response.adopted) {
-        response.text = fmt::format("this machine is node \"{}\" already", name);
+        response.text = fmt::format("this machine is already node \"{}\"", name);
     } else if (request.dry_run) {
         response.text = fmt::format("would make this machine node \"{}\"", name);
     } else {
-        response.text = fmt::format("this machine is node \"{}\" from now on", name);
+        response.text = fmt::format("this machine is now node \"{}\"", name);
         const adopt_node order{};
         const auto done = co_await cluster.request(order, commit_limit);
         if (!done) co_return done.error();
@@ -82,21 +82,20 @@ api::reply<api::register_response> show_registration(const node_services& ctx, r
                      "Use \"replctl witness join HOST:7432 --token T\"."};
     const member* own = ctx.cluster.find(ctx.cluster.id());
     if (own == nullptr || own->leaving)
-        return error{
-            errc::refused, "this node is not in a cluster", "",
-            wanted == register_as::primary
-                ? "On the host of the primary: \"replctl cluster create\"."
-                : "On a member: \"replctl cluster token\"; then here: \"replctl node join "
-                  "HOST:7432 --token T\". Data that are here already are used as they are."};
+        return error{errc::refused, "this node is not in a cluster", "",
+                     wanted == register_as::primary
+                         ? "Run \"replctl cluster create\" on the primary's host."
+                         : "Run \"replctl cluster token\" on a member, then \"replctl node join "
+                           "HOST:7432 --token T\" here. Existing data is reused."};
     const std::string role = ctx.peers.own_status().role;
     const bool is_primary = role == "primary";
     api::reply<api::register_response> reply = api::register_response{
         own->name, own->id, role,
-        fmt::format("node \"{}\" (id {}) is registered in cluster \"{}\" already, as the {}",
-                    own->name, own->id, ctx.cluster.state()->cluster,
-                    is_primary ? "primary" : "standby that it is")};
+        fmt::format("node \"{}\" (id {}) is already registered in cluster \"{}\" as {}", own->name,
+                    own->id, ctx.cluster.state()->cluster,
+                    is_primary ? "the primary" : "a standby")};
     if (wanted == register_as::primary && !is_primary)
-        reply.notices.emplace_back("to make it the primary, type \"replctl standby switchover\"");
+        reply.notices.emplace_back("to make it the primary, run \"replctl standby switchover\"");
     return reply;
 }
 

@@ -2,7 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "config/endpoint.hpp"
 #include "platform/files.hpp"
 #include "security/join_tokens.hpp"
@@ -36,7 +36,7 @@ void peer_list::keep_for(node_id id, std::string address, duration time) {
 }
 
 task<void> peer_list::forget(node_id id, duration time) {
-    co_await async::sleep(time);
+    co_await async::delay(time);
     departing_.erase(id);
     if (!host_.stopped() && cluster_.state() != nullptr) update(*cluster_.state());
 }
@@ -169,8 +169,8 @@ void peer_list::take_agreed_name(const cluster_state& s) {
     const member* known = s.find(cluster_.id());
     if (known == nullptr || known->name == own_name_) return;
     log_.warning(
-        fmt::format("repld.yaml calls this node \"{}\"; it stays \"{}\", as the cluster "
-                    "knows it, until it joins anew",
+        fmt::format("repld.yaml names this node \"{}\", but the cluster knows it as \"{}\"; "
+                    "keeping the cluster's name",
                     own_name_, known->name));
     own_name_ = known->name;
 }

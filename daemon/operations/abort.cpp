@@ -67,12 +67,14 @@ task<abort_reply> abort_host_operation(operation_lock& operations, bool dry_run)
     if (const auto why = running.why_no_abort()) co_return *why;
     const operation::kind kind = running.is;
     const std::string what =
-        kind == operation::kind::upgrade ? "upgrade of PostgreSQL" : running.title;
-    if (dry_run) co_return api::abort_response{{}, false, true, "would undo the " + what};
+        kind == operation::kind::upgrade ? "PostgreSQL upgrade" : running.title;
+    if (dry_run)
+        co_return api::abort_response{{}, false, true, fmt::format("would undo the {}", what)};
     const auto undone = co_await operations.abort(kind, abort_limit);
     if (!undone) co_return undone.error();
-    const char* const state = kind == operation::kind::clone ? "the data directory is unchanged"
-                                                             : "the old server serves as before";
+    const char* const state = kind == operation::kind::clone
+                                  ? "the data directory is unchanged"
+                                  : "the old server is running as before";
     co_return api::abort_response{{}, true, false, fmt::format("undid the {}; {}", what, state)};
 }
 
@@ -92,15 +94,15 @@ std::string report_not_begun(const abort_context& context, const node_set& targe
     std::vector<std::string> names;
     for (const node_id to : targets) names.push_back(context.cluster.quoted_name(to));
     const std::string what = fmt::format("the switchover to {}", fmt::join(names, " and "));
-    if (dry_run) return fmt::format("would abort {}, which has not begun", what);
-    std::string text = fmt::format("aborted {} before it began", what);
+    if (dry_run) return fmt::format("would abort {}, which has not started", what);
+    std::string text = fmt::format("aborted {} before it started", what);
     context.events.record({severity::notice, "", fmt::format("{} {}", by, text), {}});
     return text;
 }
 
 task<result<std::string>> cancel_planned_switchover(const abort_context& context, std::string what,
                                                     std::string by, bool dry_run) {
-    if (dry_run) co_return "would cancel " + what;
+    if (dry_run) co_return fmt::format("would cancel {}", what);
     forget_planned order{context.cluster.state()->planned->id};
     const auto done = co_await context.cluster.request(std::move(order), commit_limit);
     if (!done) co_return done.error();
@@ -108,15 +110,15 @@ task<result<std::string>> cancel_planned_switchover(const abort_context& context
                            "switchover_cancelled",
                            fmt::format("{} was cancelled by {}", what, by),
                            {}});
-    co_return "cancelled " + what;
+    co_return fmt::format("cancelled {}", what);
 }
 
 task<result<std::string>> undo_switchover(cluster_service& cluster, std::string what,
                                           std::string by, bool dry_run) {
     const switchover_plan plan = *cluster.state()->switchover;
     if (dry_run && plan.at == switchover_plan::phase::handing_over)
-        co_return std::string("would refuse: the lease is being handed over");
-    if (dry_run) co_return "would undo " + what;
+        co_return std::string("would refuse to abort: the handover is already in progress");
+    if (dry_run) co_return fmt::format("would undo {}", what);
     abort_switchover order{by};
     const auto decided = co_await cluster.request(std::move(order), commit_limit);
     if (!decided) co_return decided.error();
@@ -126,13 +128,13 @@ task<result<std::string>> undo_switchover(cluster_service& cluster, std::string 
     };
     const bool ended = co_await cluster.changes.until(over, platform::boot_now() + abort_limit);
     if (!ended)
-        co_return error{errc::timed_out, fmt::format("{} is being undone; that goes on", what), "",
+        co_return error{errc::timed_out, fmt::format("{} is still being undone", what), "",
                         "See \"replctl cluster status --operation\"."};
     if (!cluster.leads())
         co_return error{errc::needs_person,
-                        fmt::format("this node lost the lead while it undid {}", what), "",
+                        fmt::format("this node lost the primary role while undoing {}", what), "",
                         "See \"replctl cluster explain\"."};
-    co_return fmt::format("undid {}; {} is the primary as before", what,
+    co_return fmt::format("undid {}; {} is still the primary", what,
                           cluster.quoted_name(cluster.id()));
 }
 
@@ -152,18 +154,19 @@ task<abort_reply> handle_abort(const abort_context& context, api::abort_request 
         result<std::string> text = std::string();
         const std::string what = fmt::format("switchover to \"{}\"", switchover->to);
         if (context.cluster.state()->switchover)
-            text = co_await undo_switchover(context.cluster, "the " + what, call.by, dry_run);
+            text = co_await undo_switchover(context.cluster, fmt::format("the {}", what), call.by,
+                                            dry_run);
         else
-            text = co_await cancel_planned_switchover(context, "the planned " + what, call.by,
-                                                      dry_run);
+            text = co_await cancel_planned_switchover(context, fmt::format("the planned {}", what),
+                                                      call.by, dry_run);
         if (!text) co_return text.error();
         response.text = *text;
     } else if (!not_begun.empty()) {
         response.text = report_not_begun(context, not_begun, call.by, dry_run);
     } else {
         if (!dry_run) response.aborted = co_await context.cancel_upgrade_trial();
-        response.text = response.aborted ? "called off the trial of an upgrade on a copy"
-                                         : "no operation is under way";
+        response.text =
+            response.aborted ? "cancelled the trial upgrade" : "no operation is in progress";
     }
     co_return response;
 }

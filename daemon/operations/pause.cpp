@@ -29,18 +29,18 @@ struct pause_context : node_services {
 // What it means to declare the paused primary fenced.
 std::vector<std::string> consequences(const std::string& primary) {
     return {
-        fmt::format("You state that the PostgreSQL of \"{}\" is stopped, or can be reached by no "
-                    "client. repld cannot check that.",
+        fmt::format("You confirm that PostgreSQL on \"{}\" is stopped or unreachable for all "
+                    "clients. repld cannot verify this.",
                     primary),
-        fmt::format("Another node is elected at once. If \"{}\" still accepts writes there are two "
-                    "primaries, and the writes that one of them acknowledges are lost.",
+        fmt::format("Another node is promoted immediately. If \"{}\" still accepts writes, there "
+                    "will be two primaries and the commits on one of them will be lost.",
                     primary),
-        fmt::format("Writes that \"{}\" acknowledged and no standby has received are lost, as "
-                    "after a crash of its host.",
-                    primary),
-        fmt::format("When its daemon comes back, the PostgreSQL of \"{}\" is stopped there and "
-                    "rejoins as a standby.",
-                    primary)};
+        fmt::format(
+            "Commits on \"{}\" that no standby has received are lost, as after a host crash.",
+            primary),
+        fmt::format(
+            "When repld returns on \"{}\", it stops PostgreSQL there and rejoins it as a standby.",
+            primary)};
 }
 
 // The paused primary's own daemon decides, even if it no longer leads.
@@ -54,14 +54,14 @@ task<resume_reply> forward_resume(const node_services& node, const api::resume_r
         if (cluster.leader() != 0 || reply.exit_code != api::exit_code_of(errc::unreachable))
             co_return reply;
     }
-    if (!cluster.state()->paused) co_return api::resume_response{false, "it is not paused"};
-    co_return error{
-        errc::unreachable,
-        fmt::format("the paused leader {} does not answer",
-                    cluster.quoted_name(cluster.state()->leader)),
-        "The cluster is resumed by its own daemon.",
-        "Start repld on that host. If that is impossible and its PostgreSQL is certainly "
-        "stopped, type \"replctl cluster resume --force\" on a data node."};
+    if (!cluster.state()->paused)
+        co_return api::resume_response{false, "the cluster is not paused"};
+    co_return error{errc::unreachable,
+                    fmt::format("{}, the primary of the paused cluster, is unreachable",
+                                cluster.quoted_name(cluster.state()->leader)),
+                    "Only the daemon on that node can resume the cluster.",
+                    "Start repld on that host. If that is impossible and its PostgreSQL is "
+                    "definitely stopped, run \"replctl cluster resume --force\" on a data node."};
 }
 
 task<resume_reply> resume_normally(const pause_context& node, const api::resume_request& request,
@@ -71,14 +71,15 @@ task<resume_reply> resume_normally(const pause_context& node, const api::resume_
     if (!cluster.leads() && !(was_paused && cluster.state()->leader == cluster.id()))
         co_return co_await forward_resume(node, request, call);
     if (node.operations.owns_server())
-        co_return error{errc::refused, "PostgreSQL is being upgraded", "",
-                        "The cluster resumes by itself when that is done, or undone."};
+        co_return error{
+            errc::refused, "PostgreSQL is being upgraded", "",
+            "The cluster resumes automatically when the upgrade has completed or been undone."};
     const bool dry_run = request.dry_run;
     const bool manual = cluster.state()->settings.failover == failover_mode::manual;
     const char* const text = !was_paused ? "the cluster is not paused"
                              : dry_run   ? "would resume the cluster"
                              : manual    ? "resumed the cluster"
-                                         : "resumed the cluster: failover is automatic again";
+                                      : "resumed the cluster; automatic failover is enabled again";
     if (was_paused && !dry_run) {
         const auto done = co_await resume_as_leader(node, call.by);
         if (!done) co_return done.error();
@@ -87,9 +88,9 @@ task<resume_reply> resume_normally(const pause_context& node, const api::resume_
     if (was_paused && node.server != nullptr &&
         node.server->last().core.state == server_state::stopped)
         reply.notices.push_back(
-            fmt::format("PostgreSQL of {}, the primary, is stopped: another node {} elected. To "
-                        "keep it, start it before: \"replctl node service --action start\"",
-                        cluster.quoted_name(cluster.id()), dry_run ? "would be" : "is"));
+            fmt::format("PostgreSQL is stopped on the primary {}, so another node {} promoted; to "
+                        "avoid that, run \"replctl node service --action start\" before resuming",
+                        cluster.quoted_name(cluster.id()), dry_run ? "would be" : "will be"));
     co_return reply;
 }
 
@@ -118,7 +119,7 @@ task<resume_reply> resume_by_force(const pause_context& node, const api::resume_
         co_return co_await resume_normally(node, request, call);
     const std::string primary = quoted_name(&newest, newest.leader);
     if (cluster.leader() != 0 && !stranded)
-        co_return error{errc::refused, fmt::format("the leader {} is alive", primary), "",
+        co_return error{errc::refused, fmt::format("the primary {} is reachable", primary), "",
                         "Resume without --force."};
     if (node.server == nullptr)
         co_return error{errc::refused, "this node is a witness", "",
@@ -128,14 +129,14 @@ task<resume_reply> resume_by_force(const pause_context& node, const api::resume_
     // The cluster may have changed while the operator was being asked.
     if (request.primary.value_or(name) != name)
         co_return error{
-            errc::refused, "cannot resume by force",
-            fmt::format("\"{}\" was confirmed, but {} has become the primary meanwhile.",
+            errc::refused, "cannot force the cluster to resume",
+            fmt::format("You confirmed \"{}\", but {} has become the primary in the meantime.",
                         *request.primary, primary),
             "See \"replctl cluster show\"."};
     const bool dry_run = request.dry_run;
     if (!dry_run) {
-        const std::string text = fmt::format(
-            "{} resumes the cluster by force and says that {} is fenced", call.by, primary);
+        const std::string text =
+            fmt::format("{} forced the cluster to resume, declaring {} fenced", call.by, primary);
         node.events.record({severity::warning, "", text, {}});
         const auto done = co_await cluster.request(resume, commit_limit);
         if (!done) co_return done.error();
@@ -144,14 +145,14 @@ task<resume_reply> resume_by_force(const pause_context& node, const api::resume_
         .paused = dry_run, .dry_run = dry_run, .primary = name, .consequences = consequences(name)};
     if (stranded)
         response.text = fmt::format(
-            "{} accepting writes, since no majority answers; \"replctl cluster explain\" shows the "
-            "next step",
+            "{} accepting writes because no majority is reachable; \"replctl cluster explain\" "
+            "shows the next step",
             dry_run ? "would stop" : "stopped");
     else if (dry_run)
         response.text = fmt::format("would resume the cluster without {}", primary);
     else
         response.text = fmt::format(
-            "resumed the cluster without {}: a primary is elected now, see \"replctl cluster "
+            "resumed the cluster without {}; a new primary is being elected, see \"replctl cluster "
             "show\"",
             primary);
     co_return response;
@@ -169,7 +170,7 @@ task<resume_reply> handle_resume(const pause_context& node, api::resume_request 
             co_return api::resume_response{
                 .text = request.dry_run
                             ? "would acknowledge the failovers on every node"
-                            : "acknowledged the failovers: failover_limit counts from now on",
+                            : "acknowledged the failovers and reset the count for failover_limit",
                 .dry_run = request.dry_run,
                 .acknowledged = acknowledged};
     }
@@ -184,10 +185,10 @@ task<resume_reply> handle_resume(const pause_context& node, api::resume_request 
 
 std::optional<error> validate_pause(const api::pause_request& request) {
     if (request.limit < std::chrono::seconds(0) || request.limit > pause_max)
-        return error{errc::usage, "a pause with an end may last between 1s and 30d"};
+        return error{errc::usage, "the duration of a pause must be between 1s and 30d"};
     if (request.reason.size() > reason_bytes_max)
         return error{errc::usage,
-                     fmt::format("the reason has more than {} bytes", reason_bytes_max)};
+                     fmt::format("the reason must not be longer than {} bytes", reason_bytes_max)};
     return std::nullopt;
 }
 
@@ -196,11 +197,11 @@ task<api::reply<api::pause_response>> handle_pause(cluster_service& cluster,
                                                    request_context call) {
     std::vector<std::string> notices;
     if (const auto before = cluster.state()->paused)
-        notices.push_back(fmt::format("the cluster was paused already{}{}",
+        notices.push_back(fmt::format("the cluster was already paused{}{}",
                                       before->by.empty() ? "" : " by " + before->by,
                                       before->reason.empty() ? "" : ": " + before->reason));
     if (request.dry_run && cluster.state()->switchover)
-        co_return error{errc::refused, "cannot pause the cluster", "A switchover is under way."};
+        co_return error{errc::refused, "cannot pause the cluster", "A switchover is in progress."};
     if (!request.dry_run) {
         pause_cluster pause{{call.by, request.reason, request.limit}};
         const auto done = co_await cluster.request(std::move(pause), commit_limit);
@@ -213,14 +214,14 @@ task<api::reply<api::pause_response>> handle_pause(cluster_service& cluster,
         .reason = request.reason,
         .limit = request.limit,
         .dry_run = request.dry_run,
-        .text = fmt::format("{} the cluster; it stays so until \"replctl cluster resume\"", verb),
-        .steps = {
-            "nobody is elected, whatever fails",
-            "no lease is enforced: a primary that is cut off goes on accepting writes",
-            "standbys go on streaming",
-            "a reboot of the primary's host is no switchover: nobody can write until it is back"}};
+        .text = fmt::format("{} the cluster until \"replctl cluster resume\"", verb),
+        .steps = {"there is no failover, whatever fails",
+                  "the lease is not enforced: an isolated primary continues to accept writes",
+                  "standbys continue to stream",
+                  "rebooting the primary's host does not cause a switchover: writes are "
+                  "unavailable until it is back"}};
     if (request.limit.count() > 0)
-        response.text = fmt::format("{} the cluster; it resumes by itself after {}", verb,
+        response.text = fmt::format("{} the cluster; it resumes automatically after {}", verb,
                                     format_duration(request.limit));
     co_return api::reply<api::pause_response>(std::move(response), std::move(notices));
 }
@@ -245,7 +246,7 @@ void add_pause_commands(command_table& table, const node_services& node,
 // All daemons may have been restarted during the pause. Their links then need some seconds, and the
 // core refuses until they are up.
 task<result<void>> resume_as_leader(const node_services& node, std::string by) {
-    node.events.record({severity::notice, "", fmt::format("{} resumes the cluster", by), {}});
+    node.events.record({severity::notice, "", fmt::format("{} is resuming the cluster", by), {}});
     // The server's data may have been restored a moment ago.
     if (node.server != nullptr) co_await node.server->observe();
     cluster_service& cluster = node.cluster;

@@ -1,5 +1,7 @@
 #include "operations/paused_server.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <map>
 
 #include "core/paused_start.hpp"
@@ -34,7 +36,7 @@ struct pause_query : api::no_fields {
 };
 
 result<void> refusal(const std::string& why) {
-    return error{errc::needs_person, "PostgreSQL of this node may not be started", why,
+    return error{errc::needs_person, "cannot start PostgreSQL on this node", why,
                  "See \"replctl cluster show\"."};
 }
 
@@ -57,10 +59,12 @@ task<result<void>> still_paused_for_us(const node_services& node) {
     }
     switch (judge_paused_start(known, node.cluster.id(), answers)) {
         case paused_start::may: co_return result<void>();
-        case paused_start::another_leads: co_return refusal("\"" + leads + "\" leads now.");
+        case paused_start::another_leads:
+            co_return refusal(fmt::format("\"{}\" is now the primary.", leads));
         case paused_start::unconfirmed: break;
     }
-    co_return refusal("A majority has to say that the cluster is still paused for it.");
+    co_return refusal(
+        "A majority must confirm that the cluster is still paused with this node as its primary.");
 }
 
 // The core answers this when no earlier change is under way any more. Another leader's value has
@@ -81,17 +85,17 @@ task<result<void>> pause_for_work(const node_services& node, pause_note note,
     pause_cluster order{note};
     auto done = co_await node.cluster.request(std::move(order), commit_limit);
     if (done || done.error().code != errc::timed_out) co_return done;
-    node.events.log.warning("waits until it is known whether the cluster is paused: " +
-                            note.reason);
+    node.events.log.warning(
+        fmt::format("waiting for a majority to confirm the pause: {}", note.reason));
     while (!node.host.stopped()) {
         const bool settled = co_await earlier_changes_are_settled(node, note);
         if (settled) break;
         const auto waits = judge_pause_wait(!wanted || wanted(), platform::boot_now() - asked);
         if (waits == pause_wait::called_off)
-            co_return error{errc::refused, "a person has called it off"};
+            co_return error{errc::refused, "cancelled by an operator"};
         if (waits == pause_wait::too_late)
             co_return error{errc::timed_out, "could not pause the cluster",
-                            "No majority has answered for minutes.",
+                            "No majority has responded for two minutes.",
                             "See \"replctl cluster explain\"."};
         const auto news = [&node, leader = node.cluster.leader()] {
             return node.host.stopped() || node.cluster.leader() != leader;
@@ -177,7 +181,8 @@ task<void> work_pause_watch::end_pause(nonce work) {
         events_.record(
             {severity::notice,
              "",
-             "resumed the cluster, which was still paused for work that is over: " + reason,
+             fmt::format("resumed the cluster, which was still paused for a finished operation: {}",
+                         reason),
              {}});
 }
 

@@ -23,9 +23,9 @@ void publish_result(active_operation& status, const operation_result& ended) {
     const error& why = ended.undo_error ? *ended.undo_error : ended.cause.value();
     status.owns_server = false;
     status.progress = fmt::format("failed: {}", why.message);
-    status.failure =
-        error{errc::needs_person, fmt::format("could not undo the {}", status.title),
-              status.progress, "Mend that, and start repld again on this host: it goes on."};
+    status.failure = error{
+        errc::needs_person, fmt::format("could not undo the {}", status.title), status.progress,
+        "Fix the problem and restart repld on this host; the operation will resume."};
 }
 
 }  // namespace repld::detail

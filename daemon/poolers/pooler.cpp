@@ -1,5 +1,7 @@
 #include "poolers/pooler.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <spdlog/fmt/ranges.h>
 
 #include <algorithm>
@@ -40,7 +42,7 @@ std::string missing_tcp_limits(postgres::pooler_settings& settings) {
 }
 
 error routing_error(const std::string& purpose, const error& why) {
-    return {why.code, "could not " + purpose,
+    return {why.code, fmt::format("could not {}", purpose),
             why.message + (why.detail.empty() ? "" : ": " + why.detail)};
 }
 
@@ -49,8 +51,10 @@ error routing_error(const std::string& purpose, const error& why) {
 result<std::string> route_line(const std::string& command, const primary_address& to) {
     for (const std::string& each : {to.host, to.port, to.name})
         if (!is_plain_address(each))
-            return error{errc::refused, "the address of the primary is not usable in route_command",
-                         fmt::format("\"{}\" would go to a shell.", each)};
+            return error{
+                errc::refused, "the primary's address cannot be used in route_command",
+                fmt::format("\"{}\" contains characters that are unsafe in a shell command.",
+                            each)};
     return config::fill_placeholders(command, [&](char letter) {
         if (letter == 'h') return to.host;
         if (letter == 'p') return to.port;
@@ -219,9 +223,9 @@ task<result<void>> pooler::pause() {
         if (!resumed) co_return resumed.error();
         const bool busy = done.error().code == errc::timed_out;
         co_return error{done.error().code,
-                        name() + " was not paused: " +
-                            (busy ? "a transaction stayed open for longer than pause_limit"
-                                  : done.error().message)};
+                        fmt::format("could not pause {}: {}", name(),
+                                    (busy ? "a transaction stayed open for longer than pause_limit"
+                                          : done.error().message))};
     }
     co_return result<void>();
 }
@@ -264,7 +268,7 @@ task<result<void>> pooler::write_route(primary_address to, logging::logger& log)
         log.info(fmt::format("poolers.route_command: {}", said));
     };
     auto ran = co_await process::run_command(std::move(what), route_limit);
-    const std::string purpose = fmt::format("lead {} to {}", name(), to.name);
+    const std::string purpose = fmt::format("route {} to {}", name(), to.name);
     const auto judged = process::require_success(std::move(ran), purpose);
     if (!judged) co_return judged.error();
     const bool holds = !sessions_.empty();

@@ -57,7 +57,7 @@ std::optional<api::finding> pooler_coordinator::check_unreached(const member& m)
         "poolers",
         up && last->poolers == node_status::poolers_abort ? verdict::blocked : verdict::warning,
         fmt::format(
-            "the poolers of \"{}\" cannot be paused or rerouted, because its repld does not answer",
+            "the poolers of \"{}\" cannot be paused or rerouted because its repld is unreachable",
             m.name),
         "Start repld there, or use --force."};
 }
@@ -84,7 +84,7 @@ void pooler_coordinator::check(const std::map<node_id, api::server_facts>& facts
         }
     }
     if (any_answers && findings.size() == before)
-        findings.push_back({"poolers", verdict::good, "the console of every pooler answers"});
+        findings.push_back({"poolers", verdict::good, "every pooler's console is responding"});
 }
 
 task<result<void>> pooler_coordinator::hold(nonce operation, bool forced) {
@@ -112,7 +112,7 @@ task<result<void>> pooler_coordinator::hold(nonce operation, bool forced) {
     for (std::size_t i = 0; i < paused.size(); ++i) {
         const std::string why = paused[i]
                                     ? paused[i]->given_up
-                                    : fmt::format("{} did not say that its poolers are paused",
+                                    : fmt::format("{} did not confirm that its poolers are paused",
                                                   cluster_.quoted_name(with_poolers[i]));
         if (why.empty()) continue;
         events_.record({severity::warning, "pooler_not_paused", why, {}});

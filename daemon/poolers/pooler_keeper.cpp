@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <functional>
 
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "platform/files.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "services/gather.hpp"
@@ -42,12 +42,12 @@ std::string route_of(const config::pooler_section& how) {
 
 activity routing_of(const pooler& which) {
     return {"pooler", fmt::format("route {} to the primary", which.name()),
-            "Check poolers.route_command in repld.yaml and the log of PgBouncer.", true};
+            "Check poolers.route_command in repld.yaml and the PgBouncer log.", true};
 }
 
 activity resuming_of(const pooler& which) {
-    return {"pooler", "resume " + which.name(),
-            "Its clients wait. Run RESUME for each paused database on its console.", true};
+    return {"pooler", fmt::format("resume {}", which.name()),
+            "Its clients are waiting. Run RESUME for each paused database on its console.", true};
 }
 
 }  // namespace
@@ -93,12 +93,12 @@ task<void> pooler_keeper::run() {
 }
 
 task<void> pooler_keeper::watch(config::pooler_section how) {
-    const activity probing{"pooler", "connect to the console of " + pooler_name(how),
+    const activity probing{"pooler", fmt::format("connect to the console of {}", pooler_name(how)),
                            "Start PgBouncer, or correct poolers.console in repld.yaml."};
     while (!host_.stopped()) {
         const auto probed = co_await probe_pooler(how);
         events_.health.report(probing, probed);
-        co_await async::sleep(probed ? probe_interval : failed_probe_interval);
+        co_await async::delay(probed ? probe_interval : failed_probe_interval);
     }
 }
 
@@ -131,7 +131,8 @@ task<void> pooler_keeper::load() {
     if (!known) {
         events_.record({severity::error,
                         "pooler_not_resumed",
-                        "does not know which poolers it has paused: " + known.error().message,
+                        fmt::format("could not determine which poolers are still paused: {}",
+                                    known.error().message),
                         {}});
         co_return;
     }
@@ -273,7 +274,7 @@ task<void> pooler_keeper::release(std::vector<held_databases> over) {
             fail(pooler_step::resume, console,
                  {severity::error,
                   "pooler_not_resumed",
-                  fmt::format("{} could not be resumed: {}; tries again", whose[i]->name(),
+                  fmt::format("could not resume {}, will retry: {}", whose[i]->name(),
                               outcomes[i].error().message),
                   {}});
             continue;
@@ -282,7 +283,7 @@ task<void> pooler_keeper::release(std::vector<held_databases> over) {
         std::erase_if(left.held, [&](const held_databases& h) { return h.console == console; });
     }
     if (left.held.empty())
-        events_.record({severity::info, "poolers_resumed", "the clients of its poolers go on", {}});
+        events_.record({severity::info, "poolers_resumed", "resumed the poolers", {}});
     const auto written = co_await write(left);
     if (!written) events_.log.warning(to_string(written.error()));
     keep(std::move(left));
@@ -292,7 +293,7 @@ task<void> pooler_keeper::release(std::vector<held_databases> over) {
 task<result<api::poolers_prepared>> pooler_keeper::prepare(api::prepare_poolers_request request) {
     api::poolers_prepared outcome;
     if (poolers_.empty()) co_return outcome;
-    if (ending_) co_return error{errc::refused, "its daemon is about to end"};
+    if (ending_) co_return error{errc::refused, "its repld is shutting down"};
     if (!co_await wait_for_turn())
         co_return error{errc::timed_out, "its poolers are busy with an earlier request"};
     const turn mine(in_use_);
@@ -305,7 +306,7 @@ task<result<api::poolers_prepared>> pooler_keeper::prepare(api::prepare_poolers_
         if (found[i] && !found[i]->names.empty()) now.add(*found[i]);
         if (found[i]) continue;
         const std::string why =
-            fmt::format("{} does not answer: {}", poolers_[i].name(), found[i].error().message);
+            fmt::format("{} is not responding: {}", poolers_[i].name(), found[i].error().message);
         events_.record({severity::warning, "pooler_not_paused", why, {}});
         if (aborts_unpaused(poolers_[i].how(), found[i].error())) outcome.aborts = why;
     }
@@ -332,7 +333,7 @@ task<api::poolers_paused> pooler_keeper::pause() {
         co_return outcome;
     }
     if (ending_) {
-        outcome.given_up = "its daemon is about to end";
+        outcome.given_up = "its repld is shutting down";
         co_return outcome;
     }
     const turn mine(in_use_);

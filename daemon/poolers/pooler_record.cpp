@@ -46,7 +46,7 @@ result<pooler_record> decode_pooler_record(std::string_view text) {
                         h.at("databases").get<std::vector<std::string>>()});
         return record;
     } catch (const nlohmann::json::exception& e) {
-        return error{errc::corrupt, "the record of paused poolers cannot be read", e.what()};
+        return error{errc::corrupt, "could not parse the list of paused poolers", e.what()};
     }
 }
 

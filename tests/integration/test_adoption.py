@@ -94,7 +94,7 @@ def test_a_diverged_standby_is_told_at_once_and_comes_back(lab):
             lab.start_daemon(host)
     two.replctl("cluster", "create", "--set", "failover_limit=off", limit=90)
     joined = lab.join(three, two)
-    assert "left the history" in joined.out and "by itself" in joined.out, joined
+    assert "has diverged" in joined.out and "automatically" in joined.out, joined
     # PostgreSQL's own first checkpoint after the promotion takes minutes: repld asks for one.
     wait_for(lambda: lab.streaming(three, two), 40, "n3 streams from n2")
     assert not three.sql("select 1 from pg_class where relname = 'only_here'")

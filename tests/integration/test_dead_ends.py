@@ -130,6 +130,6 @@ def test_what_a_server_promoted_without_repld_has_left_is_not_archived(trio, arc
 def test_a_node_that_leaves_is_told_of_the_archive(trio):
     """Its server keeps its archive_command, and would bring its own timeline there."""
     told = standby_of(trio).replctl("node", "leave", "--dry-run")
-    assert "give it an archive of its own" in told.err, told
+    assert "give it its own archive" in told.err, told
     told = trio["w"].replctl("node", "leave", "--dry-run")
     assert "archive" not in told.err, told

@@ -18,14 +18,14 @@ def test_upgrade(new_lab):
     lab, primary, standby = cluster.lab, cluster.primary, cluster.standby
     primary.sql("create extension pg_stat_statements")
     told = cluster.upgrade("--dry-run")
-    assert "old_snapshot_threshold" in told.out and "its own checks find nothing" in told.out, told
+    assert "old_snapshot_threshold" in told.out and "pg_upgrade --check passed" in told.out, told
     assert "pg_stat_statements (1.11)" in told.out and "repld_rewind" not in told.out, told
     assert not os.path.exists(primary.data + ".repld-upgrade") and lab.wait_healthy() is primary
 
     with lab.writers() as record:
         wait_for(lambda: record.acknowledged("n1")[-10:-9], 20, "writes")
         done = cluster.upgrade()
-        assert "PostgreSQL 17 serves" in done.out, done
+        assert "upgraded to PostgreSQL 17" in done.out, done
         moment = time.monotonic_ns()
         wait_for(lambda: record.first("n1", after=moment), 20, "writes to the new server")
         assert cluster.serves(17) is primary
@@ -66,7 +66,7 @@ def test_measured_on_a_copy(new_lab):
 
     command = begin()
     called_off = standby.replctl("cluster", "abort", limit=60)
-    assert "called off" in called_off.out, called_off
+    assert "cancelled the trial" in called_off.out, called_off
     assert command.wait(60) == 0
     assert not os.path.exists(trial)
 
@@ -91,7 +91,7 @@ def test_what_stands_in_the_way(new_lab):
     missing = primary.replctl("cluster", "upgrade", "--to", "16", check=False)
     assert missing.code == 2 and "no programs of PostgreSQL 16" in missing.out, missing
     earlier = primary.replctl("cluster", "upgrade", "--to", "14", check=False)
-    assert earlier.code == 2 and "later one" in earlier.err, earlier
+    assert earlier.code == 2 and "must be later" in earlier.err, earlier
     cluster.leaves_nothing()
     assert cluster.serves(15) is primary
 
@@ -105,7 +105,7 @@ def test_a_step_that_fails_is_undone(new_lab):
     pid = wait_for(cluster.pg_upgrade, 90, "pg_upgrade works")
     os.kill(pid, signal.SIGSTOP)
     refused = primary.replctl("cluster", "upgrade", "--drop-old", "--yes", check=False)
-    assert refused.code == 2 and "upgrade of PostgreSQL is under way" in refused.err, refused
+    assert refused.code == 2 and "upgrade is in progress" in refused.err, refused
     os.kill(pid, signal.SIGKILL)
     assert command.wait(120) == 5
     assert cluster.serves(15) is primary
@@ -128,7 +128,7 @@ def test_a_person_calls_it_off(new_lab):
     os.kill(pid, signal.SIGCONT)
     cluster.wait_linking()
     told = standby.replctl("cluster", "abort", limit=90)
-    assert "the old server serves" in told.out, told
+    assert "the old server is running" in told.out, told
     assert command.wait(30) == 5
     assert cluster.serves(15) is primary and not cluster.lab.show(primary)["paused"]
     cluster.leaves_nothing()
@@ -175,7 +175,7 @@ def test_a_host_dies(new_lab, dies, moment):
         if moment == "preparing":
             return os.path.exists(primary.data + ".repld-upgrade/PG_VERSION")
         if moment == "following":
-            return "gets the new ones from" in host.log_text()
+            return "getting the upgraded data from" in host.log_text()
         with open(journal, encoding="utf-8") as file:
             return '"serving"' in file.read()
 
@@ -225,7 +225,7 @@ def test_a_service_that_asks(new_lab):
     command.wait(30)
     lab.start_daemon(primary)
     assert cluster.serves(15) is primary
-    assert "the upgrade of PostgreSQL starts it" in primary.log_text()
+    assert "being started by a major upgrade" in primary.log_text()
     cluster.leaves_nothing()
 
 
@@ -239,7 +239,7 @@ def test_a_journal_that_cannot_be_read(new_lab):
     host.power_off()
     settings.write_file(journal, "{")
     lab.start_daemon(host)
-    wait_for(lambda: "starts no PostgreSQL here" in host.log_text(), 20, "people are told")
+    wait_for(lambda: "not starting PostgreSQL because an upgrade" in host.log_text(), 20, "people are told")
     holds_for(2 * LEASE, lambda: host.postmaster() is None, "nothing starts")
     os.unlink(journal)
     lab.wait_healthy()

@@ -129,9 +129,9 @@ def test_called_off_while_the_majority_is_away(new_lab):
     finally:
         os.kill(checkpointer, signal.SIGCONT)
     assert changed.code != 0, changed
-    wait_for(lambda: "waits until it is known whether the cluster is paused" in primary.log_text(), 30, "it waits")
+    wait_for(lambda: "waiting for a majority to confirm the pause" in primary.log_text(), 30, "it waits")
     told = primary.replctl("cluster", "abort", limit=60)
-    assert "the old server serves" in told.out, told
+    assert "the old server is running" in told.out, told
     assert command.wait(30) == 5
     cluster.leaves_nothing()
     lab.network.heal()

@@ -89,7 +89,7 @@ def test_the_dry_run_tries_the_real_files_and_the_schema(cluster):
     refused = cluster.upgrade("--dry-run", check=False)
     settings.write_file(hba, before)
     primary.sql("drop view checkpoints")
-    assert refused.code == 2 and 'does not start with the files of "n2"' in refused.err, refused
+    assert refused.code == 2 and 'does not start with the configuration of "n2"' in refused.err, refused
     assert "clientcert" in refused.err and f'"{hba}"' in refused.err and "checkpoints_timed" in refused.err, refused
     cluster.leaves_nothing()
     assert not any(os.path.exists(host.data + ".repld-trial") for host in cluster.lab.data_hosts())
@@ -115,7 +115,7 @@ def test_a_write_during_pg_upgrade_undoes_the_upgrade(cluster):
                   f'case "$*" in *50432*) {cluster.bin}/psql -h {cluster.primary.run_dir} -p 50432 -U postgres '
                   f'-c "insert into kept values (-1)";; esac\nexec {cluster.bin}/pg_dumpall "$@"')
     failed = upgrade_with(cluster.primary, programs)
-    assert failed.code == 5 and "was written to while pg_upgrade ran" in failed.err, failed
+    assert failed.code == 5 and "was written to while pg_upgrade was running" in failed.err, failed
     assert cluster.serves(15) is cluster.primary
     assert cluster.primary.value("select count(*) from kept where n = -1") == 1
     cluster.leaves_nothing()

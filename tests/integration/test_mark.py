@@ -190,7 +190,7 @@ def test_state_directory_of_a_former_primary_is_lost(trio, checked):
         said = old.replctl("daemon", "status", check=False).out + old.replctl("cluster", "show", check=False).err
         assert "--adopt-marked" in said + old.log_text()[told:]
         refused = old.replctl("cluster", "create", check=False)
-        assert refused.code == 2 and (not checked or "bears the mark" in refused.err), refused
+        assert refused.code == 2 and (not checked or "is marked as belonging" in refused.err), refused
         # Back as a new installation of the same node.
         primary.replctl("standby", "unregister", "--node", old.node_name, "--force", limit=90)
         trio.join(old, primary, replace=True)

@@ -112,17 +112,25 @@ def finish_by_token(host, via, token, **more):
         link.communicate()
 
 
+def test_the_port_of_postgresql_is_recognized(members):
+    primary = members["n1"]
+    token = primary.replctl("cluster", "token").out.strip()
+    address = f"{primary.address}:{primary.value('show port')}"
+    outcome = members["x"].replctl("node", "join", address, "--token", token, "--replace", check=False)
+    assert outcome.code == 2 and "address of PostgreSQL" in outcome.err and f"{primary.address}:7432" in outcome.err, outcome
+
+
 def test_wrong_or_used_token_is_refused(members):
     x, witness = members["x"], members["w"]
     token = members["n1"].replctl("cluster", "token").out.strip()
     witness.replctl("node", "leave")
     witness.replctl("witness", "join", members["n1"].peer, "--token", token)
     again = x.replctl("node", "join", members["n1"].peer, "--token", token, "--replace", check=False)
-    assert again.code == 2 and "has been used" in again.err, again
+    assert again.code == 2 and "has already been used" in again.err, again
     # A rehearsal of the first step takes no token; the last step is never one.
     for more in ({}, {"dry_run": True}):
         answer = finish_by_token(x, members["n1"], token, **more)
-        assert answer["t"] == "response" and "has been used" in json.dumps(answer), answer
+        assert answer["t"] == "response" and "has already been used" in json.dumps(answer), answer
     token = members["n1"].replctl("cluster", "token").out.strip()
     wrong = token[:-3] + ("aaa" if token[-3:] != "aaa" else "bbb")
     outcome = x.replctl("node", "join", members["n1"].peer, "--token", wrong, "--replace", check=False)

@@ -48,7 +48,7 @@ def test_a_backup_begins_another_cluster(archived):
     archive, own = os.path.join(archived.dir, "archive"), folder(archived, "archive-of-second")
     new = fresh(archived, "n3", 3, **primary.options)
     foreign = new.replctl(*words(moment, "--replace", "--archive-command", f"cp %p {archive}/%f"), check=False)
-    assert foreign.code == 2 and "an archive of its own" in foreign.err, foreign
+    assert foreign.code == 2 and "its own WAL archive" in foreign.err, foreign
     occupied = new.replctl(*words(moment), check=False)
     assert occupied.code == 2 and "--replace" in occupied.err, occupied
     plan = new.replctl(*words(moment, "--replace", "--dry-run"), form="json").json
@@ -107,7 +107,7 @@ def test_a_member_begins_no_cluster(archived):
     """Neither does a host whose data bear the mark of one."""
     primary, standby = archived["n1"], archived["n2"]
     refused = primary.replctl(*words("2020-01-01 00:00Z"), check=False)
-    assert refused.code == 2 and "in cluster" in refused.err, refused
+    assert refused.code == 2 and "already a member of cluster" in refused.err, refused
     standby.power_off()
     state = os.path.join(standby.dir, "state")
     for name in os.listdir(state):
@@ -115,5 +115,5 @@ def test_a_member_begins_no_cluster(archived):
     os.unlink(standby.key_file)
     archived.start_daemon(standby)
     refused = standby.replctl(*words("2020-01-01 00:00Z", "--replace"), check=False)
-    assert refused.code == 2 and "bears the mark" in refused.err, refused
+    assert refused.code == 2 and "is marked as belonging" in refused.err, refused
     assert primary.value("select not pg_is_in_recovery()")

@@ -189,7 +189,7 @@ def test_abort_of_a_switchover_that_has_not_begun(trio):
     command = subprocess.Popen(words, cwd=primary.dir, env=primary.environment(), stdin=subprocess.DEVNULL,
                                stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
     told = command.stderr.readline()
-    assert "waits until" in told, told
+    assert "waiting until" in told, told
 
     def shown():
         waiting = third.replctl("cluster", "status", "--operation", form="json").json["waiting_operations"]

@@ -82,7 +82,7 @@ def test_resume_by_force(trio):
     primary.replctl("cluster", "pause")
     wait_for(lambda: paused(standby), 10, "the standby knows of the pause")
     refused = standby.replctl("cluster", "resume", "--force", "--yes", check=False)
-    assert refused.code == 2 and "alive" in refused.err, refused
+    assert refused.code == 2 and "is reachable" in refused.err, refused
     primary.power_off()
     holds_for(2 * LEASE, lambda: not trio.primaries([standby]), "the standby is not elected")
     refused = standby.replctl("cluster", "resume", check=False)

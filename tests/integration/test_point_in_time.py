@@ -57,9 +57,9 @@ def test_a_dropped_table_is_fetched_beside_a_busy_cluster(archived):
 
 def test_what_cannot_be_restored_is_told(archived):
     primary = archived["n1"]
-    for to, code, words in (("2020-01-01 00:00Z", 2, "no backup reaches back to 2020-01-01 00:00:00+00"),
-                            ("2099-01-01 00:00Z", 1, "lies in the future"), ("2026-02-30 14:05", 1, "There is no such day"),
-                            ("nobody made this", 2, "does not lead to that moment")):
+    for to, code, words in (("2020-01-01 00:00Z", 2, "no backup is old enough to reach 2020-01-01 00:00:00+00"),
+                            ("2099-01-01 00:00Z", 1, "is in the future"), ("2026-02-30 14:05", 1, "There is no such day"),
+                            ("nobody made this", 2, "from this backup")):
         refused = primary.replctl("cluster", "restore", "--inspect", "--to", to, check=False, limit=90)
         assert refused.code == code and words in refused.err, refused
     assert note_of(primary) is None and not os.path.exists(primary.data + ".repld-restore")
@@ -208,7 +208,7 @@ def test_another_node_is_promoted_in_the_middle(archived):
     archived.wait_healthy(60, members=[standby, archived["w"]])
     has_data(archived, restored=False)
     archived.start_daemon(primary)
-    wait_for(lambda: "Another one was elected in the middle of a restore" in primary.log_text(), 60, "it is told")
+    wait_for(lambda: "Another node was promoted during the restore" in primary.log_text(), 60, "it is told")
     assert os.path.exists(primary.data + ".repld-old-1/global/pg_control")
     assert archived.primary() is standby
     primary.replctl("cluster", "restore", "--inspect", "--end")
@@ -263,8 +263,8 @@ def test_the_host_dies_before_the_cluster_is_touched(archived):
     told = len(primary.log_text())
     primary.stop_daemon()
     archived.start_daemon(primary)
-    wait_for(lambda: "could not see whether a restore was interrupted" in primary.log_text()[told:], 30, "it is told")
-    assert "an interrupted restore is not at its end" not in primary.log_text()[told:]
+    wait_for(lambda: "could not check for an interrupted restore" in primary.log_text()[told:], 30, "it is told")
+    assert "could not complete an interrupted restore" not in primary.log_text()[told:]
     os.unlink(file.name)
 
 
@@ -283,7 +283,7 @@ def is_corrected(primary, shown):
 def test_corrected_data_outlive_a_refusal(archived):
     primary = archived["n1"]
     moment, shown = corrected(primary)
-    for to, words in ((moment, "with all changes made there"), ("another point", 'are on "n1" already')):
+    for to, words in ((moment, "including all changes made there"), ("another point", 'already exists on "n1"')):
         plan = primary.replctl("cluster", "restore", "--to", to, "--dry-run", limit=60, form="json").json
         assert words in plan["steps"][0], plan
     wait_for(lambda: side_query(primary, shown, "show wal_keep_size").out == "1TB\n", 10, "it keeps what people write")
@@ -292,7 +292,7 @@ def test_corrected_data_outlive_a_refusal(archived):
     side_query(primary, shown, "checkpoint")
     primary.run("rm", os.path.join(shown["directory"], "data", "pg_wal", first))
     refused = primary.replctl("cluster", "restore", "--to", moment, "--yes", check=False, limit=120)
-    assert refused.code != 0 and "lost the beginning of their own WAL" in refused.err, refused
+    assert refused.code != 0 and "first WAL segments of the restored timeline have been removed" in refused.err, refused
     assert archived.show(primary)["paused"] is False
     has_data(archived, restored=False)
     wait_for(lambda: is_corrected(primary, shown), 30, "the corrected data are shown again")
@@ -312,7 +312,7 @@ def test_a_note_that_came_late_does_not_touch_a_pause_of_the_owner(archived):
         json.dump(note, file)
     sandbox.give(file.name)
     archived.start_daemon(primary)
-    wait_for(lambda: "an interrupted restore waits" in primary.log_text(), 60, "it is told")
+    wait_for(lambda: "an interrupted restore is waiting" in primary.log_text(), 60, "it is told")
     assert archived.show(primary)["paused"] and not os.path.exists(os.path.join(primary.data, "postmaster.pid"))
     assert os.path.exists(os.path.join(shown["directory"], "data", "global", "pg_control"))
     primary.replctl("node", "service", "--action", "start")

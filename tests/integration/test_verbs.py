@@ -171,7 +171,7 @@ def test_follow_is_verified(trio):
     standby = others(trio, primary)[0]
     told = standby.replctl("standby", "follow", form="json").json
     assert told["rung"] == "none" and told["leader"] == primary.name, told
-    assert f'streams from "{primary.name}"' in told["text"], told
+    assert f'is streaming from "{primary.name}"' in told["text"], told
     assert standby.replctl("node", "rejoin", "--dry-run", form="json").json["rung"] == "none"
     for words in (["standby", "follow"], ["node", "rejoin"], ["standby", "clone", "--yes"]):
         refused = primary.replctl(*words, check=False)
@@ -205,6 +205,17 @@ def test_rejoin_by_hand(trio):
         would = standby.replctl("node", "rejoin", "--allow", "rewind", "--dry-run", form="json").json
         assert would["rung"] == "rewind" and would["left_at"] and would["lost"]["bytes"] > 0 and would["lost"]["transactions"] is not None, would
         assert standby.value("select count(*) from pg_stat_wal_receiver") == 0
+        closed = os.path.join(standby.data, "closed")   # pg_rewind cannot list it
+        standby.run("mkdir", "-m", "000", closed)
+        try:
+            assert standby.replctl("node", "rejoin", "--allow", "rewind", check=False, limit=120).code != 0
+
+            def offer():
+                return standby.replctl("node", "rejoin", "--allow", "rewind", "--dry-run", check=False)
+            wait_for(lambda: "has already failed" in offer().out, 30, "the dry run reports the failed rewind")
+            assert "--allow clone" in offer().err
+        finally:
+            os.rmdir(closed)
         done = standby.replctl("node", "rejoin", "--allow", "rewind", form="json", limit=120).json
         assert done["leader"] == primary.name and "rewound" in done["done"], done
         settings = primary.replctl("cluster", "settings", "rejoin", form="json").json["settings"]
@@ -253,7 +264,7 @@ def test_service_of_a_standby(trio):
     refused = service(standby, "stop", check=False)
     assert refused.code == 2 and "start it again" in refused.err, refused
     refused = service(standby, "start", check=False)
-    assert refused.code == 2 and "runs already" in refused.err, refused
+    assert refused.code == 2 and "already running" in refused.err, refused
     service(standby, "restart", "--dry-run")
     assert standby.postmaster() == postmaster
     service(standby, "restart")

@@ -134,7 +134,7 @@ def test_a_new_name_in_the_file(trio):
     renamed.stop_daemon()
     settings.write_file(renamed.config, text.replace(f"name: {renamed.node_name}", "name: another"))
     trio.start_daemon(renamed)
-    wait_for(lambda: 'calls this node "another"' in renamed.log_text(), 10, "the log tells of the name")
+    wait_for(lambda: 'names this node "another"' in renamed.log_text(), 10, "the log tells of the name")
     reconnects(trio)
     wait_for(lambda: {row[0] for row in primary.sql("select application_name from pg_stat_replication")}
              == {host.node_name for host in others}, 20, "they stream under their names")
@@ -167,7 +167,7 @@ def test_a_node_that_left_commands_nobody(trio):
     checks = (["doctor"], ["cluster", "matrix"], ["cluster", "crosscheck"])
     for words in changes + checks:
         outcome = witness.replctl(*words, check=False)
-        assert outcome.code == 2 and "not a member" in outcome.err and "witness join" in outcome.err, outcome
+        assert outcome.code == 2 and "no longer a member" in outcome.err and "witness join" in outcome.err, outcome
     shown = trio.show(trio["n1"])
     assert not shown["paused"] and len(shown["nodes"]) == 3
     trio.join(witness, trio["n1"])
@@ -186,7 +186,7 @@ def test_a_host_is_replaced(trio):
     token = trio["w"].replctl("cluster", "token").out.strip()
     words = ["node", "join", trio["w"].peer, "--token", token, "--replace", "--replace-member"]
     alive = new.replctl(*words, check=False, limit=120)
-    assert alive.code == 2 and "answers" in alive.err, "a host that lives is not replaced"
+    assert alive.code == 2 and "still responding" in alive.err, "a host that lives is not replaced"
     broken.power_off()
     token = trio["w"].replctl("cluster", "token").out.strip()
     words[4] = token

@@ -41,9 +41,9 @@ result<node_id> find_predecessor(const node_services& ctx, const member& joiner,
                      "Switch over to another node first."};
     if (ctx.peers.is_linked(before->id))
         return error{errc::refused, cannot,
-                     fmt::format("Its repld answers at {}.", before->address),
-                     "A host that lives leaves by \"replctl node leave\". Otherwise stop repld and "
-                     "PostgreSQL there for good."};
+                     fmt::format("Its repld is still responding at {}.", before->address),
+                     "Run \"replctl node leave\" on that host, or stop repld and PostgreSQL there "
+                     "permanently."};
     return before->id;
 }
 
@@ -55,8 +55,9 @@ task<result<void>> free_slot_of(const node_services& ctx, node_id id, bool dry_r
         co_await postgres::ask_slot_consumer(ctx.server->instance(), slot, consumer_answer_limit);
     if (!consumer) co_return consumer.error();
     if (*consumer == postgres::slot_consumer::lives)
-        co_return error{errc::refused, "cannot replace " + ctx.cluster.quoted_name(id),
-                        "Its PostgreSQL still streams.", "Stop it there for good."};
+        co_return error{errc::refused,
+                        fmt::format("cannot replace {}", ctx.cluster.quoted_name(id)),
+                        "Its PostgreSQL is still streaming.", "Stop that server permanently."};
     if (*consumer == postgres::slot_consumer::none || dry_run) co_return result<void>{};
     co_return co_await postgres::end_slot_consumer(ctx.server->instance(), slot, look_limit);
 }
@@ -66,12 +67,13 @@ task<result<void>> free_slot_of(const node_services& ctx, node_id id, bool dry_r
 task<result<void>> remove_predecessor(const node_services& ctx, node_id id) {
     ctx.events.record({severity::notice,
                        "",
-                       fmt::format("{} makes place for another host", ctx.cluster.quoted_name(id)),
+                       fmt::format("removing {} so that another host can replace it",
+                                   ctx.cluster.quoted_name(id)),
                        {}});
     const remove_member order{id, false};
     const auto begun = co_await ctx.cluster.request(order, commit_limit);
     if (!begun) co_return begun;
-    co_return co_await await_removal(ctx.cluster, id, leave_limit, "Join again then.");
+    co_return co_await await_removal(ctx.cluster, id, leave_limit, "Then repeat the join.");
 }
 
 // This check comes before the copy: a member with a refused certificate gets no links. A member
@@ -80,7 +82,7 @@ result<void> check_certificate_of(const host_proofs& proofs,
                                   const api::join_begin_request& request) {
     if (proofs.certificate() && request.certificate.empty() && !proofs.secrets().key())
         return error{errc::refused, "this host has no certificate",
-                     "The cluster has no key, only certificates.",
+                     "The cluster uses certificates only and has no cluster key.",
                      "Set peer.cert_file, peer.private_key_file and peer.ca_file."};
     if (!proofs.certificate() || request.certificate.empty()) return {};
     const auto at = config::parse_endpoint(request.joiner.address);
@@ -122,7 +124,7 @@ task<result<api::admission>> begin_join(const admission_context& ctx,
     const auto replaced = find_predecessor(ctx, joiner, request.replace_member);
     if (!replaced) co_return replaced.error();
     if (!cluster.view().writable)
-        co_return error{errc::unreachable, "the primary is not writable at present", "",
+        co_return error{errc::unreachable, "the primary is currently not accepting writes", "",
                         "Try again in a moment."};
     if (const auto valid = check_certificate_of(ctx.proofs, request); !valid)
         co_return valid.error();
@@ -193,10 +195,10 @@ task<result<api::committed>> finish_join(const admission_context& ctx,
 std::optional<error> why_too_old(const cluster_state* state, bool knows_upgrades) {
     if (knows_upgrades || state == nullptr || !state->upgraded) return std::nullopt;
     return error{errc::refused, "this version of repld is too old for the cluster",
-                 fmt::format("PostgreSQL was upgraded to version {} by \"replctl cluster "
-                             "upgrade\", and it would forget which data count.",
+                 fmt::format("PostgreSQL was upgraded to version {} with \"replctl cluster "
+                             "upgrade\", which this version of repld does not support.",
                              state->upgraded->version),
-                 "Install the version of repld that the other members have."};
+                 "Install the same version of repld as on the other members."};
 }
 
 void add_admission_commands(command_table& table, const admission_context& ctx) {

@@ -3,11 +3,14 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/names.hpp"
+#include "async/deadline.hpp"
+#include "async/name_resolver.hpp"
 #include "checks/reach.hpp"
 #include "config/endpoint.hpp"
 #include "membership/entry.hpp"
 #include "membership/peers.hpp"
 #include "net/call_peer.hpp"
+#include "net/tcp_connect.hpp"
 #include "operations/join/join_server.hpp"
 #include "operations/rejoin/clone.hpp"
 #include "security/proofs.hpp"
@@ -29,9 +32,30 @@ constexpr duration member_limit = std::chrono::seconds(10);
 result<net::psk> key_for_joining(const join_context& ctx, const join_token& token) {
     if (token) return psk_of_token(*token);
     if (const auto& key = ctx.proofs.secrets().key()) return net::make_psk(*key);
-    return error{errc::usage, "joining needs a token or the cluster key",
+    return error{errc::usage, "joining requires a token or the cluster key",
                  fmt::format("There is no key in \"{}\".", ctx.host.config.peer.key_file.string()),
                  "Run \"replctl cluster token\" on a member and pass it with --token."};
+}
+
+// PostgreSQL and PgBouncer answer an SSLRequest with a single byte, before any login.
+task<bool> speaks_postgres(config::endpoint at) {
+    static constexpr std::array<unsigned char, 8> ssl_request{0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f};
+    const auto executor = co_await asio::this_coro::executor;
+    const auto resolver = std::make_shared<async::name_resolver>();
+    const auto addresses =
+        co_await async::name_resolver::resolve(resolver, at.host, at.port, look_limit);
+    if (!addresses) co_return false;
+    for (const auto& address : *addresses) {
+        const auto socket = std::make_shared<asio::ip::tcp::socket>(executor);
+        const auto connected = co_await net::connect_tcp(socket, address, look_limit);
+        if (!connected) continue;
+        const async::deadline limit(executor, look_limit, [socket] { socket->close(); });
+        char answer = 0;
+        co_await asio::async_write(*socket, asio::buffer(ssl_request), as_result);
+        co_await asio::async_read(*socket, asio::buffer(&answer, 1), as_result);
+        co_return answer == 'S' || answer == 'N';
+    }
+    co_return false;
 }
 
 task<result<json>> send_to_member(const join_context& ctx, json request, std::string address,
@@ -44,11 +68,20 @@ task<result<json>> send_to_member(const join_context& ctx, json request, std::st
     auto body =
         co_await net::call_peer(ctx.host.loop.get_executor(), at->host, at->port, std::move(psk),
                                 ctx.peers.own_hello(), std::move(request), limit, {});
-    if (!body && token && body.error().code == errc::refused)
-        co_return error{errc::refused, "the join token was not accepted by " + address,
-                        fmt::format("It is wrong, has expired, or was made by another member: {}.",
-                                    body.error().message),
-                        "Run \"replctl cluster token\" on that very member and use its address."};
+    if (body) co_return body;
+    const bool wrong_port = co_await speaks_postgres(*at);
+    if (wrong_port)
+        co_return error{
+            errc::refused,
+            fmt::format("{} is the address of PostgreSQL or a pooler, not of repld", address), "",
+            fmt::format("Use that node's peer.advertise address, by default {}.",
+                        config::to_string(config::endpoint{at->host, 7432}))};
+    if (token && body.error().code == errc::refused)
+        co_return error{
+            errc::refused, fmt::format("the join token was rejected by {}", address),
+            fmt::format("It is invalid, has expired, or was created on another member: {}.",
+                        body.error().message),
+            "Run \"replctl cluster token\" on the member whose address you use."};
     co_return body;
 }
 
@@ -94,13 +127,14 @@ result<void> check_proofs(const join_context& ctx, const api::admission& admitte
         return proofs.secrets().expect_key(admitted.key_name.value_or(""));
     if (!proofs.certificate())
         return error{errc::refused, "this host has no certificate",
-                     "The members of that cluster know each other by certificates.",
+                     "The members of that cluster authenticate with certificates.",
                      "Set peer.ca_file, peer.cert_file and peer.private_key_file."};
     if (!proofs.secrets().key()) return {};
-    return error{errc::refused, "this host holds the key of another cluster",
-                 fmt::format("The cluster to join has none, and \"{}\" would be accepted here.",
+    return error{errc::refused, "this host has the key of another cluster",
+                 fmt::format("The cluster to be joined has no key, but this host would still "
+                             "accept the one in \"{}\".",
                              ctx.host.config.peer.key_file.string()),
-                 "Move that file away."};
+                 "Move that file elsewhere."};
 }
 
 task<result<void>> store_secrets(secrets_writer& writer, const api::admission& admitted) {
@@ -149,7 +183,9 @@ task<void> cancel_join(const join_context& ctx, const api::join_options& request
     const auto done =
         co_await ask_cluster(ctx, cancel, request.address, request.token, join_cancel_limit);
     if (!done)
-        ctx.events.log.info("join: could not tell that it was given up: " + done.error().message);
+        ctx.events.log.info(
+            fmt::format("join: could not notify the primary that the join was abandoned: {}",
+                        done.error().message));
 }
 
 task<result<void>> become_member(const join_context& ctx, const api::admission& admitted,
@@ -174,10 +210,12 @@ task<result<void>> become_member(const join_context& ctx, const api::admission& 
     const bool in_time =
         co_await ctx.cluster.changes.until(listed, platform::boot_now() + member_limit);
     if (in_time) co_return result<void>{};
-    co_return error{
-        errc::timed_out, "the leader has admitted this node and has not reached it yet",
-        fmt::format("Its address is {}.", config::to_string(ctx.host.config.peer.advertise)),
-        "Check that other hosts reach that address; it goes on by itself."};
+    co_return error{errc::timed_out,
+                    "the primary has admitted this node but has not connected to it yet",
+                    fmt::format("This node's address is {}.",
+                                config::to_string(ctx.host.config.peer.advertise)),
+                    "Check that the other hosts can reach that address; the join then completes "
+                    "automatically."};
 }
 
 task<join_reply> describe_joined(const join_context& ctx, const api::admission& admitted,
@@ -188,13 +226,14 @@ task<join_reply> describe_joined(const join_context& ctx, const api::admission& 
     if (ctx.server == nullptr)
         reply->text = fmt::format("witness \"{}\" has joined", name);
     else if (run.divergence.empty())
-        reply->text = fmt::format("node \"{}\" streams from \"{}\"", name, admitted.leader);
+        reply->text = fmt::format("node \"{}\" is streaming from \"{}\"", name, admitted.leader);
     else
-        reply->text = fmt::format("{}. {}\nnode \"{}\" has joined, and rejoins \"{}\" by itself",
-                                  left_history, run.divergence, name, admitted.leader);
+        reply->text =
+            fmt::format("{}. {}\nnode \"{}\" has joined and will rejoin \"{}\" automatically",
+                        left_history, run.divergence, name, admitted.leader);
     if (const node_id upstream = admitted.upstream.value_or(0); upstream != 0)
-        reply->text +=
-            fmt::format("; as soon as {} serves, from that", ctx.cluster.quoted_name(upstream));
+        reply->text += fmt::format("; it will stream from {} once that node is available",
+                                   ctx.cluster.quoted_name(upstream));
     if (ctx.server == nullptr) co_return reply;
     reply->upstream.emplace(admitted.leader);
     if (!run.keeps_data && !ctx.copies->warning().empty())
@@ -206,8 +245,8 @@ task<join_reply> describe_joined(const join_context& ctx, const api::admission& 
         co_await check_own_address(ctx.host, ctx.proofs.secrets().passfile(), true);
     if (address.unreachable)
         reply.notices.push_back(fmt::format(
-            "could not connect to this server by postgres.conninfo ({} {}); no standby could "
-            "follow it as the primary: check port, listen_addresses and pg_hba.conf",
+            "could not connect to this server using postgres.conninfo ({} {}); no standby could "
+            "follow it after a promotion, so check port, listen_addresses and pg_hba.conf",
             address.unreachable->message, address.unreachable->detail));
     co_return reply;
 }
@@ -215,12 +254,11 @@ task<join_reply> describe_joined(const join_context& ctx, const api::admission& 
 std::optional<error> why_no_join(const join_context& ctx, node_role role,
                                  const api::join_options& request) {
     if (ctx.server != nullptr && role != node_role::data)
-        return error{errc::refused, "this node has role data", "", "Use \"replctl node join\"."};
+        return error{errc::refused, "this node is a data node", "", "Use \"replctl node join\"."};
     if (ctx.server == nullptr && role == node_role::data)
-        return error{errc::refused, "this node has role witness", "",
-                     "Use \"replctl witness join\"."};
+        return error{errc::refused, "this node is a witness", "", "Use \"replctl witness join\"."};
     if (ctx.joining.under_way())
-        return error{errc::refused, "this node is joining already", ctx.joining.step()};
+        return error{errc::refused, "this node is already joining", ctx.joining.step()};
     if (ctx.server != nullptr)
         if (const auto clone = clone_options_of(*ctx.host.config.postgres, request.copy); !clone)
             return clone.error();
@@ -229,14 +267,14 @@ std::optional<error> why_no_join(const join_context& ctx, node_role role,
 
 error already_a_member(const node_services& ctx) {
     return {errc::refused,
-            fmt::format("this node is a member of cluster \"{}\" already",
+            fmt::format("this node is already a member of cluster \"{}\"",
                         ctx.cluster.durable().cluster),
             "",
             ctx.host.shares_process()
-                ? fmt::format("Another cluster needs a file of its own beside \"{}\", with other "
-                              "paths and another key.",
+                ? fmt::format("For another cluster, create a separate file next to \"{}\" with its "
+                              "own paths and key.",
                               ctx.host.config.file.string())
-                : "To join another cluster, leave this one first: \"replctl node leave\"."};
+                : "To join another cluster, first run \"replctl node leave\"."};
 }
 
 task<join_reply> join_cluster(const join_context& ctx, node_role role,
@@ -252,14 +290,14 @@ task<join_reply> join_cluster(const join_context& ctx, node_role role,
         if (!loaded) co_return loaded.error();
     }
 
-    run.step("asking", fmt::format("asks {} for admission", request.address));
+    run.step("asking", fmt::format("requesting admission from {}", request.address));
     const api::join_begin_request begin = admission_request(ctx, request);
     const auto admitted =
         co_await ask_cluster(ctx, begin, request.address, request.token, join_begin_limit);
     if (!admitted) co_return admitted.error();
     if (begin.upstream && !admitted->upstream)
-        co_return error{errc::refused, "the primary does not know of other upstreams",
-                        "Its repld is of an earlier version.", "Join without --upstream."};
+        co_return error{errc::refused, "the primary does not support --upstream",
+                        "It is running an older version of repld.", "Join without --upstream."};
     if (listed && admitted->is_member) co_return already_a_member(ctx);
     const auto ready = co_await follow_admission(ctx, *admitted, run);
     if (!ready) {
@@ -272,7 +310,7 @@ task<join_reply> join_cluster(const join_context& ctx, node_role role,
                                      .dry_run = true,
                                      .steps = run.steps};
 
-    run.step("registering", "registers with " + admitted->leader);
+    run.step("registering", fmt::format("registering with {}", admitted->leader));
     const auto joined = co_await become_member(ctx, *admitted, request);
     if (!joined) co_return joined.error();
     co_return co_await describe_joined(ctx, *admitted, run);
@@ -286,17 +324,16 @@ task<join_reply> reconnect(const join_context& ctx, member moved,
     api::join_response response{ctx.host.config.node.name, ctx.cluster.durable().cluster};
     response.dry_run = request.dry_run;
     if (request.dry_run) {
-        response.text = "would connect to " + where;
+        response.text = fmt::format("would connect to {}", where);
         co_return response;
     }
     ctx.addresses.also_dial(moved.id, request.address);
     const auto linked = [&] { return ctx.peers.is_linked(moved.id); };
     const bool up = co_await ctx.cluster.changes.until(linked, platform::boot_now() + member_limit);
     if (!up)
-        co_return error{errc::unreachable, "could not connect to " + where,
+        co_return error{errc::unreachable, fmt::format("could not connect to {}", where),
                         link_state(ctx.peers, moved.id).failure};
-    response.text =
-        fmt::format("connected to {}; the primary records it in the list of members", where);
+    response.text = fmt::format("connected to {}; the primary will update the member list", where);
     co_return response;
 }
 
@@ -314,8 +351,9 @@ task<std::optional<join_reply>> joined_before(const join_context& ctx, node_role
     if (!there)
         co_return error{
             there.error().code,
-            fmt::format("this node is a member of cluster \"{}\", and {} is not known to be one",
-                        name, request.address),
+            fmt::format(
+                "this node is a member of cluster \"{}\", but could not confirm that {} is one too",
+                name, request.address),
             there.error().message,
             "Check the address. To join another cluster, first run \"replctl node leave\"."};
     const auto confirmed = [&] { return cluster.leader() != 0 || ctx.peers.is_linked(*there); };

@@ -9,8 +9,9 @@ namespace repld {
 namespace {
 
 parting on_strange_timeline(timeline_id timeline) {
-    return {fmt::format("They are on timeline {}, which the primary does not come from.", timeline),
-            true};
+    return {
+        fmt::format("The data is on timeline {}, which is not in the primary's history.", timeline),
+        true};
 }
 
 postgres::server_history parse_history(const timeline_list& lines) {
@@ -65,10 +66,11 @@ parting where_left(const timeline_list& history, const wal_position& last,
     const postgres::server_history theirs = parse_history(history);
     if (theirs.earlier.empty() && theirs.timeline > 1) {
         if (last.timeline == theirs.timeline) return {};
-        return {fmt::format("They are on timeline {}, and the primary cannot tell where its "
-                            "timeline {} comes from.",
-                            last.timeline, theirs.timeline),
-                true};
+        return {
+            fmt::format(
+                "The data is on timeline {}, and the primary has no history for its timeline {}.",
+                last.timeline, theirs.timeline),
+            true};
     }
     postgres::server_history own{last.timeline, earlier};
     if (earlier.empty() && last.timeline > 1) {
@@ -88,11 +90,12 @@ parting where_left(const timeline_list& history, const wal_position& last,
     const auto line = std::ranges::find(history, fork->timeline, &api::history_entry::timeline);
     const bool restored = line != history.end() && line->restored;
     if (fork->timeline != last.timeline)
-        return {fmt::format("They are on timeline {}, which left the primary's history at {}.",
-                            last.timeline, to_string(wal_position{fork->timeline, fork->at})),
+        return {fmt::format(
+                    "The data is on timeline {}, which forked from the primary's history at {}.",
+                    last.timeline, to_string(wal_position{fork->timeline, fork->at})),
                 restored};
-    return {fmt::format("They go to {}, and the primary left that timeline at {}.", to_string(last),
-                        to_string(fork->at)),
+    return {fmt::format("The data ends at {}, but the primary forked from that timeline at {}.",
+                        to_string(last), to_string(fork->at)),
             restored};
 }
 

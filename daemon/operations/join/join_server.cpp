@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <functional>
 
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "checks/reach.hpp"
 #include "checks/server_checks.hpp"
 #include "operations/join/join_history.hpp"
@@ -52,9 +52,9 @@ task<wal_position> data_end(postgres::local_server& server, const postgres::cont
 }
 
 error primary_of_same_cluster() {
-    return {errc::refused, "the PostgreSQL of this host is a primary of the same cluster",
-            "It may hold data that the cluster does not have.",
-            "Use --replace to set its data directory aside and clone."};
+    return {errc::refused, "PostgreSQL on this host is running as a primary of the same cluster",
+            "It may contain data that the cluster does not have.",
+            "Use --replace to move its data directory aside and clone."};
 }
 
 // Data that a failover left behind is rewound as soon as this node is a member. Only an operator
@@ -74,7 +74,7 @@ task<result<void>> check_history(const node_services& ctx, const api::admission&
     if (left.where.empty()) co_return result<void>{};
     if (left.needs_person)
         co_return error{errc::refused, left_history, left.where,
-                        "Use --replace to set them aside and clone."};
+                        "Use --replace to move the data aside and clone."};
     if (seen.core.state == server_state::primary) co_return primary_of_same_cluster();
     run.divergence = left.where;
     co_return result<void>{};
@@ -90,17 +90,17 @@ task<result<void>> check_data_directory(const node_services& ctx, const api::adm
     if (*empty || run.request.replace) co_return result<void>{};
     const auto control = co_await postgres::read_control_data(postgres.bin_directory,
                                                               postgres.data_directory, disk_limit);
-    const char* const hint = "Use --replace to set it aside and clone; nothing in it is deleted.";
+    const char* const hint = "Use --replace to move it aside and clone; nothing is deleted.";
     const std::string directory = postgres.data_directory.string();
     if (!control)
         co_return error{
             errc::refused,
-            "the data directory is not empty and holds no PostgreSQL cluster that can be read",
+            "the data directory is not empty and does not contain a readable PostgreSQL cluster",
             fmt::format("\"{}\": {}", directory, control.error().message), hint};
     const std::uint64_t expected = admitted.data_identifier.value_or(admitted.system_identifier);
     if (control->system_identifier != expected)
-        co_return error{errc::refused, "the data directory holds another PostgreSQL cluster",
-                        fmt::format("\"{}\" has system identifier {}, the cluster has {}.",
+        co_return error{errc::refused, "the data directory contains a different PostgreSQL cluster",
+                        fmt::format("\"{}\" has system identifier {}, but the cluster has {}.",
                                     directory, control->system_identifier, expected),
                         hint};
     const auto usable = co_await check_history(ctx, admitted, *control, run);
@@ -125,8 +125,8 @@ task<result<void>> check_standby_settings(postgres::local_server& server,
     if (own) values.insert(own->begin(), own->end());
     for (const setting_finding& f : check_settings(values, server_role::standby))
         if (f.fatal)
-            co_return error{errc::refused, "this host could not join as a standby",
-                            fmt::format("There {}.", f.text), f.hint};
+            co_return error{errc::refused, "this host cannot join as a standby",
+                            fmt::format("On this host, {}.", f.text), f.hint};
     co_return result<void>{};
 }
 
@@ -153,7 +153,8 @@ task<result<void>> check_primary_accepts(const host_service& host, std::string l
         co_return result<void>{};
     const auto cause = fmt::format("{} {}", reached.error().message, reached.error().detail);
     std::string hint =
-        "Its listen_addresses must include the address of its conninfo, and its pg_hba.conf needs:";
+        "On the primary, listen_addresses must include the address in postgres.conninfo, and "
+        "pg_hba.conf needs:";
     if (const auto theirs = postgres::conninfo::parse(conninfo))
         for (const auto& line : schema::hba_lines(
                  theirs->get("user").value_or("repld"), theirs->get("dbname").value_or("repld"),
@@ -168,7 +169,8 @@ task<result<void>> check_primary_accepts(const host_service& host, std::string l
 task<result<void>> clone_for_join(const join_context& ctx, const api::admission& admitted,
                                   clone_wish options, bool running, join_run& run) {
     const std::string source = admitted.source.value_or(admitted.leader);
-    run.step("cloning", options.command.empty() ? "clones from " + source : "restores a backup");
+    run.step("cloning", options.command.empty() ? fmt::format("cloning from {}", source)
+                                                : "restoring a backup");
     options.source =
         ctx.host.conninfo.streaming(admitted.source_conninfo.value_or(admitted.conninfo));
     // The leader has kept the WAL since it was asked; a standby has no slot for a stranger.
@@ -177,7 +179,7 @@ task<result<void>> clone_for_join(const join_context& ctx, const api::admission&
         co_await copy_with_progress(*ctx.copies, std::move(options), run.call.progress);
     if (!copied) co_return copied;
     if (!running) co_return co_await ctx.copies->place();
-    run.step("stopping", "stops the PostgreSQL that runs here");
+    run.step("stopping", "stopping the local PostgreSQL server");
     co_return co_await ctx.copies->use();
 }
 
@@ -187,13 +189,13 @@ task<result<void>> start_and_follow(const join_context& ctx, std::string leader,
     auto seen = co_await ctx.server->observe();
     if (seen.core.state == server_state::primary) co_return primary_of_same_cluster();
     if (seen.core.state == server_state::stopped) {
-        run.step("starting", "starts PostgreSQL as a standby");
+        run.step("starting", "starting PostgreSQL as a standby");
         const auto started = co_await server.start_as_standby(std::chrono::seconds(120));
         if (!started) co_return started.error();
     }
     // It could not stream. As a member it is rewound or cloned, as the setting "rejoin" allows.
     if (!run.divergence.empty()) co_return result<void>{};
-    run.step("following", "follows " + leader);
+    run.step("following", fmt::format("following {}", leader));
     std::string bounded = postgres::with_bounded_silence(conninfo);
     const auto followed =
         co_await server.follow(std::move(bounded), postgres::slot_name(ctx.cluster.id()));
@@ -207,20 +209,20 @@ task<result<void>> start_and_follow(const join_context& ctx, std::string leader,
             if (own.wrong) co_return *own.wrong;
             co_return result<void>{};
         }
-        co_await async::sleep(std::chrono::milliseconds(50));
+        co_await async::delay(std::chrono::milliseconds(50));
     }
     co_return error{errc::failed_undone,
-                    fmt::format("this node does not stream from \"{}\"", leader), seen.core.reason,
-                    "The log of its PostgreSQL tells why."};
+                    fmt::format("this node is not streaming from \"{}\"", leader), seen.core.reason,
+                    "See the PostgreSQL log on this node."};
 }
 
 std::string dry_run_step(const api::admission& admitted, const join_run& run) {
     if (!run.divergence.empty())
-        return fmt::format("would join, and then rejoin {} by itself: {}. {}", admitted.leader,
+        return fmt::format("would join and then rejoin {} automatically: {}. {}", admitted.leader,
                            left_history, run.divergence);
     if (run.keeps_data)
-        return fmt::format("would follow {} with the data that is here", admitted.leader);
-    return "would clone from " + admitted.source.value_or(admitted.leader);
+        return fmt::format("would follow {} using the existing data", admitted.leader);
+    return fmt::format("would clone from {}", admitted.source.value_or(admitted.leader));
 }
 
 }  // namespace
@@ -238,7 +240,7 @@ task<std::vector<postgres::timeline_switch>> earlier_timelines(postgres::local_s
 task<result<void>> prepare_server(const join_context& ctx, const api::admission& admitted,
                                   join_run& run) {
     const std::string conninfo = ctx.host.conninfo.streaming(admitted.conninfo);
-    if (conninfo.empty()) co_return error{errc::protocol, "the primary's conninfo cannot be read"};
+    if (conninfo.empty()) co_return error{errc::protocol, "could not parse the primary's conninfo"};
     const auto options = clone_options_of(*ctx.host.config.postgres, run.request.copy);
     if (!options) co_return options.error();
 
@@ -248,16 +250,17 @@ task<result<void>> prepare_server(const join_context& ctx, const api::admission&
     if (done) done = co_await check_standby_settings(ctx.server->instance(), admitted, clone);
     if (!done) co_return done;
     if (clone && options->command.empty() && admitted.no_copy)
-        co_return error{errc::refused, "the primary cannot be copied",
-                        fmt::format("There {}.", admitted.no_copy->text), admitted.no_copy->hint};
+        co_return error{errc::refused, "cannot clone the primary",
+                        fmt::format("On the primary, {}.", admitted.no_copy->text),
+                        admitted.no_copy->hint};
     co_await warn_of_directories(ctx.server->instance(), run);
     done = co_await check_primary_accepts(ctx.host, admitted.leader, conninfo, run.request.dry_run);
     if (!done) co_return done;
     if (run.request.replace && !run.keeps_data)
         run.steps.push_back(
-            fmt::format("{} PostgreSQL if it runs; existing data is kept as \"*repld-old-N\" "
-                        "beside the data directory, or inside it if that is a mount point",
-                        run.request.dry_run ? "would stop" : "stops"));
+            fmt::format("{} PostgreSQL if it is running; existing data is kept as \"*repld-old-N\" "
+                        "next to the data directory, or inside it if that is a mount point",
+                        run.request.dry_run ? "would stop" : "stopping"));
     if (run.request.dry_run) {
         run.steps.push_back(dry_run_step(admitted, run));
         co_return done;

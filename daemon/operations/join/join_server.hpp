@@ -2,6 +2,8 @@
 // data directory.
 #pragma once
 
+#include <spdlog/fmt/fmt.h>
+
 #include <string>
 #include <vector>
 
@@ -33,12 +35,12 @@ struct join_run {
     void step(const std::string& name, const std::string& text) {
         attempt.enter(name);
         steps.push_back(text);
-        log.info("join: " + text);
+        log.info(fmt::format("join: {}", text));
         call.report(name, text);
     }
 };
 
-inline constexpr const char* left_history = "the data of this host left the history of the cluster";
+inline constexpr const char* left_history = "the data on this host has diverged from the cluster";
 
 // The timelines before `timeline`, from that server's history file. Empty if the disk does not
 // answer.

@@ -20,11 +20,11 @@ constexpr duration next_leader_limit = std::chrono::minutes(1);
 
 // Null: nothing is known against it.
 const char* why_too_stale(const api::server_facts& facts, const cluster_settings& settings) {
-    if (!facts.answered()) return "It does not answer.";
+    if (!facts.answered()) return "It is not responding.";
     if (facts.apply_delay_ms > 0 || facts.replay_paused)
-        return "Its replay is delayed or paused, and a copy of it would be as old.";
+        return "Its replay is delayed or paused, so a clone would be equally far behind.";
     if (std::cmp_greater(facts.replay_bytes_behind.value_or(0), settings.max_lag_bytes))
-        return "It replays more than max_lag behind, and a copy of it would be as old.";
+        return "Its replay lag exceeds max_lag, so a clone would be equally far behind.";
     return nullptr;
 }
 
@@ -43,8 +43,8 @@ task<result<void>> copy_once(const node_services& ctx, server_copies& copies,
     clone->upstream = ctx.host.conninfo.upstream(ctx.cluster.leader());
     // Without a host libpq would connect to the local server.
     if (clone->upstream.empty())
-        co_return error{errc::refused, "cannot copy this node now", "No primary is known.",
-                        "See \"replctl cluster show\"."};
+        co_return error{errc::refused, "cannot clone this node now",
+                        "There is currently no primary.", "See \"replctl cluster show\"."};
     clone->source = clone->upstream;
     if (!options.from.empty()) {
         auto source = co_await conninfo_to_copy(ctx, options.from);
@@ -62,7 +62,7 @@ result<clone_wish> clone_options_of(const config::postgres_section& postgres,
     clone_wish clone{
         .command = options.command, .verify = options.verify, .by_links = options.by_links};
     if (!options.from.empty() && !clone.command.empty())
-        return error{errc::usage, "a copy comes from a member or from a command, not from both"};
+        return error{errc::usage, "cannot clone from both a member and a command"};
     if (clone.command.empty() && options.from.empty() && !clone.verify)
         clone.command = postgres.clone_command;
     for (const std::string& text : options.tablespaces) {
@@ -82,16 +82,17 @@ task<result<std::string>> conninfo_to_copy(const node_services& ctx, std::string
     if (m == nullptr || m->role != node_role::data)
         co_return no_such_member(*cluster.state(), name);
     const node_id id = m->id;
-    if (id == cluster.id()) co_return error{errc::usage, "a node cannot be copied from itself"};
+    if (id == cluster.id()) co_return error{errc::usage, "cannot clone a node from itself"};
     if (id == cluster.leader()) co_return ctx.host.conninfo.upstream(id);
     const api::server_facts_request request{};
     const auto reply = co_await ctx.peers.call(id, request, copy_facts_limit);
     const api::server_facts facts = reply.value_or(api::server_facts{});
     if (const char* why = why_too_stale(facts, cluster.state()->settings))
-        co_return error{errc::refused, fmt::format("cannot copy {} now", cluster.quoted_name(id)),
-                        why, "Copy the primary (without --from), or another standby."};
+        co_return error{errc::refused,
+                        fmt::format("cannot clone from {} now", cluster.quoted_name(id)), why,
+                        "Clone from the primary (omit --from) or from another standby."};
     if (const auto obstacle = check_copy_source(facts))
-        co_return error{errc::refused, fmt::format("cannot copy {}", cluster.quoted_name(id)),
+        co_return error{errc::refused, fmt::format("cannot clone from {}", cluster.quoted_name(id)),
                         obstacle->text + ".", obstacle->hint};
     co_return ctx.host.conninfo.upstream(id);
 }
@@ -100,7 +101,7 @@ void report_copy(const server_copies& copies, const net::progress_sink& progress
     if (!progress) return;
     const copy_progress copied = copies.progress();
     json report = {{"step", "clone"},
-                   {"text", copied.text.empty() ? "begins to copy" : copied.text},
+                   {"text", copied.text.empty() ? "starting the copy" : copied.text},
                    {"bytes_done", copied.done},
                    {"bytes_total", copied.total}};
     if (copied.total > 0)
@@ -132,15 +133,16 @@ task<result<void>> copy_member(const node_services& ctx, server_copies& copies,
         co_await ctx.cluster.changes.until(led, platform::boot_now() + next_leader_limit);
         // It was elected itself. The core refuses the rest, and a primary never copies itself.
         if (!is_copied_again(ctx.cluster.id(), ctx.cluster.leader())) break;
-        ctx.events.log.warning("copies this node again: another one was promoted meanwhile");
+        ctx.events.log.warning(
+            "restarting the clone because another node was promoted in the meantime");
         copied = co_await copy_once(ctx, copies, options, progress);
     }
     if (copied) co_return copied;
     co_await copies.drop_outdated();
     const error& why = copied.error();
     if (why.code == errc::refused || why.code == errc::usage) co_return copied;
-    co_return error{errc::failed_undone, "could not copy this node afresh", one_line(why),
-                    why.hint.empty() ? "Its PostgreSQL runs as before." : why.hint};
+    co_return error{errc::failed_undone, "could not re-clone this node", one_line(why),
+                    why.hint.empty() ? "PostgreSQL on this node is unaffected." : why.hint};
 }
 
 }  // namespace repld

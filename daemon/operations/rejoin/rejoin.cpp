@@ -7,7 +7,7 @@
 #include <cerrno>
 
 #include "api/names.hpp"
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "core/upstream.hpp"
 #include "operations/rejoin/clone.hpp"
 #include "platform/os_error.hpp"
@@ -43,7 +43,8 @@ constexpr duration transient_state_limit = std::chrono::seconds(5);
 constexpr duration outlook_interval = std::chrono::milliseconds(200);
 // News of the cluster may still be on its way to this node.
 constexpr duration halted_for = std::chrono::seconds(1);
-constexpr const char* no_rewind_reason = "neither wal_log_hints nor data checksums are on here";
+constexpr const char* no_rewind_reason =
+    "neither wal_log_hints nor data checksums are enabled on this node";
 
 bool replaces_data(rejoin_method method) {
     return method == rejoin_method::rewind || method == rejoin_method::clone;
@@ -78,7 +79,7 @@ task<rejoin_outlook> await_outlook(const node_services& ctx, rejoin_now order, d
         if (!may_pass || now >= deadline || now - idle_since >= transient_state_limit)
             co_return found;
         call.report("waiting", found.reason);
-        co_await async::sleep(outlook_interval);
+        co_await async::delay(outlook_interval);
     }
 }
 
@@ -100,7 +101,7 @@ task<result<bool>> prepare_data_directory(const node_services& ctx, bool clone, 
                 "Mount its volume, or create the parent directory for the user that runs repld."};
         if (!clone)
             return error{errc::refused, missing, "",
-                         "Run \"replctl standby clone\" to copy the primary."};
+                         "Run \"replctl standby clone\" to clone the primary."};
         if (dry_run) return true;
         if (::mkdir(data.c_str(), S_IRWXU) == 0) return false;
         const int cause = errno;
@@ -142,10 +143,10 @@ task<api::lost_wal> count_lost_wal(server_service& server, rejoin_outlook found)
 }
 
 std::string loss_text(const api::lost_wal& lost) {
-    if (!lost.bytes) return "how much of its own WAL is given up is not known yet";
+    if (!lost.bytes) return "discard an as yet unknown amount of local WAL";
     return fmt::format(
-        "gives up {} bytes of its own WAL{}", *lost.bytes,
-        lost.transactions ? fmt::format(" with {} transactions", *lost.transactions) : "");
+        "discard {} bytes of local WAL{}", *lost.bytes,
+        lost.transactions ? fmt::format(" containing {} transactions", *lost.transactions) : "");
 }
 
 // The steps and the cost of a rejoin. The method is `refused` if the server cannot be rewound and
@@ -164,20 +165,19 @@ task<api::rejoin_response> describe_rejoin(const node_services& ctx, rejoin_outl
     const auto located =
         co_await ctx.server->instance().read_disk(std::move(locate), rejoin_disk_limit);
     const std::string staging = located.value_or(data.string() + ".repld-clone");
-    const auto copied =
-        fmt::format("the data directory is copied from {} to \"{}\"", source, staging);
-    const auto aside =
-        fmt::format("the old one is kept as \"{}old-N\"; remove it when nobody needs it",
-                    staging.substr(0, staging.size() - std::string_view("clone").size()));
+    const auto copied = fmt::format("copy the data directory from {} to \"{}\"", source, staging);
+    const auto aside = fmt::format(
+        "keep the old data directory as \"{}old-N\"; remove it when it is no longer needed",
+        staging.substr(0, staging.size() - std::string_view("clone").size()));
     std::vector<std::string>& steps = response.steps.emplace();
     switch (found.next) {
-        case rejoin_method::none: steps.emplace_back("nothing has to be done"); break;
+        case rejoin_method::none: steps.emplace_back("nothing to do"); break;
         case rejoin_method::start:
             steps.emplace_back(
-                "PostgreSQL is started as a standby; further steps follow where they are needed");
+                "start PostgreSQL as a standby, then rewind or re-clone it if necessary");
             break;
         case rejoin_method::follow:
-            steps.push_back(fmt::format("it is pointed at {} by a reload; nothing is lost",
+            steps.push_back(fmt::format("follow {} by reloading the configuration; nothing is lost",
                                         ctx.cluster.quoted_name(found.upstream)));
             break;
         case rejoin_method::rewind: {
@@ -185,24 +185,24 @@ task<api::rejoin_response> describe_rejoin(const node_services& ctx, rejoin_outl
             const bool resumes = co_await is_half_rewound(ctx);
             const bool may_clone = found.allowed == rejoin_policy::clone;
             if (resumes || postgres::settings_allow_rewind(ctx.server->last())) {
-                steps.push_back("PostgreSQL is stopped and rewound to the branch of " +
-                                ctx.cluster.quoted_name(found.leader));
+                steps.push_back(fmt::format("stop PostgreSQL and rewind it to the timeline of {}",
+                                            ctx.cluster.quoted_name(found.leader)));
                 if (may_clone) steps.emplace_back("if that fails:");
             } else {
                 response.method = may_clone ? rejoin_method::clone : rejoin_method::refused;
-                steps.push_back(fmt::format("it cannot be rewound: {}", no_rewind_reason));
+                steps.push_back(fmt::format("cannot rewind: {}", no_rewind_reason));
             }
             if (may_clone) {
-                steps.push_back(copied + "; PostgreSQL is stopped when that is done");
+                steps.push_back(fmt::format("{}, then stop PostgreSQL", copied));
                 steps.push_back(aside);
             }
-            steps.push_back(fmt::format("{}; that WAL is kept in \"{}\"", loss_text(*response.lost),
+            steps.push_back(fmt::format("{}; a copy is kept in \"{}\"", loss_text(*response.lost),
                                         (ctx.host.config.paths.state / "divergent").string()));
             break;
         }
         case rejoin_method::clone:
-            steps.push_back(copied + ", while PostgreSQL of this node runs on");
-            steps.emplace_back("it is stopped only while the copy is put in its place");
+            steps.push_back(fmt::format("{} while PostgreSQL keeps running", copied));
+            steps.emplace_back("stop PostgreSQL only to swap the directories");
             steps.push_back(aside);
             if (found.branch.end.valid()) {
                 response.lost = co_await count_lost_wal(*ctx.server, found);
@@ -216,7 +216,7 @@ task<api::rejoin_response> describe_rejoin(const node_services& ctx, rejoin_outl
 
 std::string streaming_text(const node_services& ctx) {
     const postgres::observation& seen = ctx.server->last();
-    return fmt::format("\"{}\" streams from {} on timeline {}; {}{} bytes left to replay",
+    return fmt::format("\"{}\" is streaming from {} on timeline {}; {}{} bytes left to replay",
                        ctx.host.config.node.name, ctx.cluster.quoted_name(seen.core.upstream),
                        seen.received_timeline, seen.replay_paused ? "replay is paused, with " : "",
                        seen.wal_end > seen.replay ? seen.wal_end.value - seen.replay.value : 0);
@@ -231,6 +231,16 @@ bool streams_as_agreed(const node_services& ctx) {
            seen.received_timeline == ctx.cluster.state()->last_timeline();
 }
 
+// Why the last rejoin failed, unless one has succeeded since.
+std::optional<std::string> last_rejoin_failure(const event_history& history) {
+    std::optional<std::string> why;
+    for (const event_history::entry& one : history.decisions()) {
+        if (one.what.name == "rejoin_failed") why = one.what.text;
+        if (one.what.name == "node_rejoin") why.reset();
+    }
+    return why;
+}
+
 // The text of the first event with one of these names since that time.
 std::optional<std::string> find_event(const event_history& history, boot_time since,
                                       std::initializer_list<std::string_view> names) {
@@ -242,32 +252,32 @@ std::optional<std::string> find_event(const event_history& history, boot_time si
 
 task<error> rejoin_failure(const node_services& ctx, std::string cause) {
     const bool half = co_await is_half_rewound(ctx);
-    co_return error{half ? errc::needs_person : errc::failed_undone,
-                    "could not bring this node back", cause + ".",
-                    half ? "The data directory is half rewound: \"replctl node rejoin --allow "
-                           "clone\" copies it afresh."
+    co_return error{half ? errc::needs_person : errc::failed_undone, "could not rejoin this node",
+                    cause + ".",
+                    half ? "The data directory is partially rewound; run \"replctl node rejoin "
+                           "--allow clone\" to re-clone it."
                          : "repld retries as far as the setting \"rejoin\" allows. If the cause is "
                            "permanent, run \"replctl standby clone\"."};
 }
 
 void report_rejoin(const rejoin_context& ctx, const request_context& call) {
     if (!ctx.server->busy())
-        call.report("waiting",
-                    "waits until it streams from " + ctx.cluster.quoted_name(ctx.cluster.leader()));
+        call.report("waiting", fmt::format("waiting for streaming from {} to start",
+                                           ctx.cluster.quoted_name(ctx.cluster.leader())));
     else if (ctx.copies->under_way())
         report_copy(*ctx.copies, call.progress);
     else
-        call.report(ctx.server->doing(), "its PostgreSQL");
+        call.report(ctx.server->doing(), "PostgreSQL");
 }
 
 error rejoin_refusal(const rejoin_command& command, const rejoin_outlook& found) {
     const char* hint = "See \"replctl cluster explain\".";
     if (found.branch.end.valid() && command.order.allow == rejoin_policy::follow)
-        hint = "\"replctl node rejoin --allow rewind --dry-run\" shows the cost.";
+        hint = "Run \"replctl node rejoin --allow rewind --dry-run\" to see what would be lost.";
     else if (found.branch.end.valid())
-        hint = "For this one time: --allow rewind, or --allow clone.";
+        hint = "Add --allow rewind or --allow clone to permit it this time.";
     return {errc::refused, fmt::format("cannot {} now", command.verb),
-            fmt::format("The reason: {}.", found.reason), hint};
+            fmt::format("Reason: {}.", found.reason), hint};
 }
 
 // `patience` counts while nothing is done to the server: a copy takes as long as it takes.
@@ -309,7 +319,7 @@ task<rejoin_reply> execute_rejoin(const rejoin_context& ctx, api::rejoin_respons
         }
         if (now >= deadline)
             co_return error{
-                errc::timed_out, "this node does not stream yet; it goes on",
+                errc::timed_out, "this node is not streaming yet; repld keeps trying",
                 ctx.server->busy() ? ctx.server->doing() : ctx.peers.own_status().reason,
                 "See \"replctl cluster show\"."};
         if (now - reported_at >= rejoin_report_interval) {
@@ -333,7 +343,7 @@ result<std::string> describe_source(const node_services& ctx, const rejoin_comma
     const auto clone = clone_options_of(*ctx.host.config.postgres, command.copy);
     if (!clone) return clone.error();
     if (!command.copy.from.empty()) return fmt::format("\"{}\"", command.copy.from);
-    if (!clone->command.empty()) return std::string("a backup, by the clone command,");
+    if (!clone->command.empty()) return std::string("a backup (clone command)");
     return ctx.cluster.quoted_name(leader);
 }
 
@@ -341,18 +351,19 @@ task<rejoin_reply> run_rejoin(const rejoin_context& ctx, rejoin_command command,
                               const api::rejoin_options& request, const request_context& call) {
     const std::chrono::seconds wait = request.wait.value_or(api::wait_default);
     if (wait.count() < 1 || wait > rejoin_wait_max)
-        co_return error{errc::usage, "--wait lies between 1s and 2d"};
+        co_return error{errc::usage, "--wait must be between 1s and 2d"};
     if (ctx.server == nullptr)
         co_return error{errc::refused, "this node is a witness", "",
-                        "A witness has no PostgreSQL that could rejoin."};
+                        "A witness has no PostgreSQL server."};
     if (ctx.joining.under_way())
         co_return error{errc::refused, "this node is joining", ctx.joining.step()};
     rejoin_now order = command.order;
     if (request.allow == "rewind") order.allow = rejoin_policy::rewind;
     if (request.allow == "clone") order.allow = rejoin_policy::clone;
     if (!request.allow.empty() && !order.allow)
-        co_return error{errc::usage, fmt::format("--allow is \"rewind\" or \"clone\", not \"{}\"",
-                                                 request.allow)};
+        co_return error{
+            errc::usage,
+            fmt::format("--allow must be \"rewind\" or \"clone\", not \"{}\"", request.allow)};
     const auto missing = co_await prepare_data_directory(ctx, order.afresh, request.dry_run);
     if (!missing) co_return missing.error();
     rejoin_outlook found = ctx.cluster.core().outlook(order);
@@ -368,7 +379,7 @@ task<rejoin_reply> run_rejoin(const rejoin_context& ctx, rejoin_command command,
     response.dry_run = request.dry_run;
     if (response.method == rejoin_method::refused)
         co_return error{errc::refused, "this node cannot be rewound",
-                        fmt::format("{}.", no_rewind_reason), "For this one time: --allow clone."};
+                        fmt::format("{}.", no_rewind_reason), "Add --allow clone to re-clone it."};
     const bool in_order = found.next == rejoin_method::none && streams_as_agreed(ctx);
     if (in_order) response.steps.reset();
     if (in_order || request.dry_run) {
@@ -377,11 +388,19 @@ task<rejoin_reply> run_rejoin(const rejoin_context& ctx, rejoin_command command,
         response.text = found.next == rejoin_method::none
                             ? streaming_text(ctx)
                             : fmt::format("would {}: {}", method, found.reason);
-        co_return response;
+        const auto failure = last_rejoin_failure(ctx.events.history);
+        if (response.method != rejoin_method::rewind || !failure) co_return response;
+        response.text = fmt::format("would retry a rewind that has already failed: {}", *failure);
+        rejoin_reply reply = std::move(response);
+        if (found.allowed != rejoin_policy::clone)
+            reply.notices.emplace_back(
+                "unless you have fixed the cause, re-clone this node with \"replctl node rejoin "
+                "--allow clone\"");
+        co_return reply;
     }
     ctx.events.record({severity::notice,
                        "",
-                       fmt::format("{} asks for \"{}\" of this node", call.by, command.name),
+                       fmt::format("{} requested \"{}\" on this node", call.by, command.name),
                        {}});
     if (order.afresh) {
         const auto copied = co_await copy_member(ctx, *ctx.copies, command.copy, call.progress);
@@ -402,7 +421,7 @@ task<api::reply<api::rejoin_response>> follow_chosen_upstream(const node_service
                                                               const request_context& call) {
     cluster_service& cluster = ctx.cluster;
     if (ctx.server == nullptr || !cluster.is_member())
-        co_return error{errc::refused, "this node has no standby that could follow anybody"};
+        co_return error{errc::refused, "this node is not a standby in a cluster"};
     const auto chosen = upstream_called(*cluster.state(), *request.upstream);
     if (!chosen) co_return chosen.error();
     if (const auto conflict = wish_conflict(*cluster.state(), cluster.id(), *chosen))
@@ -412,7 +431,7 @@ task<api::reply<api::rejoin_response>> follow_chosen_upstream(const node_service
     api::rejoin_response response{ctx.host.config.node.name, request.dry_run};
     response.upstream = *chosen == 0 ? "primary" : cluster.find(*chosen)->name;
     if (request.dry_run) {
-        response.text = fmt::format("would let {} stream from {}", own, name);
+        response.text = fmt::format("would make {} stream from {}", own, name);
         co_return response;
     }
     const api::upstream_request order{cluster.id(), *chosen, call.by};
@@ -429,14 +448,15 @@ task<api::reply<api::rejoin_response>> follow_chosen_upstream(const node_service
         const node_status status = ctx.peers.own_status();
         const node_id from = *chosen == 0 ? cluster.leader() : *chosen;
         if (status.streaming && status.upstream == from && from != 0) {
-            response.text = fmt::format("{} streams from {}", own, cluster.quoted_name(from));
+            response.text = fmt::format("{} is streaming from {}", own, cluster.quoted_name(from));
             co_return response;
         }
-        const std::string why = status.reason.empty() ? "it is being pointed there" : status.reason;
+        const std::string why =
+            status.reason.empty() ? "the upstream is being changed" : status.reason;
         if (platform::boot_now() >= deadline)
             co_return error{
                 errc::timed_out,
-                fmt::format("{} does not stream from {} yet; it will when it can", own, name),
+                fmt::format("{} is not streaming from {} yet; repld keeps trying", own, name),
                 why + ".", "See \"replctl cluster explain\"."};
         if (platform::boot_now() - reported_at >= rejoin_report_interval) {
             reported_at = platform::boot_now();
@@ -451,7 +471,7 @@ task<result<api::committed>> record_upstream(cluster_service& cluster, event_ser
                                              const api::upstream_request& request) {
     events.record({severity::notice,
                    "",
-                   fmt::format("{} chooses another upstream for {}", request.by,
+                   fmt::format("{} changed the upstream of {}", request.by,
                                cluster.quoted_name(request.node)),
                    {}});
     const choose_upstream_of order{request.node, request.upstream};
@@ -489,12 +509,11 @@ std::optional<error> commits_would_wait(const cluster_service& cluster, const pe
             ++others;
     }
     if (others >= s.settings.synchronous) return std::nullopt;
-    return error{
-        errc::refused, "cannot clone this node now",
-        fmt::format("Commits wait for {} synchronous standby(s), and without this one only "
-                    "{} would be left.",
-                    s.settings.synchronous, others),
-        "Use --force where that is meant, or lower \"synchronous\" first."};
+    return error{errc::refused, "cannot clone this node now",
+                 fmt::format("Commits wait for {} synchronous standby(s), and only {} would remain "
+                             "without this one.",
+                             s.settings.synchronous, others),
+                 "Lower \"synchronous\" first, or use --force."};
 }
 
 void add_rejoin_commands(command_table& table, const rejoin_context& ctx) {

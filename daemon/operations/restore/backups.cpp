@@ -67,7 +67,7 @@ struct listing {
             return one != 0 && other != 0 && one != other;
         };
         if (differ(system, wanted.system_identifier) || differ(major, wanted.major))
-            skipped = fmt::format("Backup \"{}\" is of PostgreSQL {}, system identifier {}.",
+            skipped = fmt::format("Backup \"{}\" is from PostgreSQL {}, system identifier {}.",
                                   b.label, major, system);
         else
             found.push_back(std::move(b));
@@ -161,10 +161,10 @@ result<void> add_line(std::string_view line, std::vector<backup>& found) {
     const bool whole = wrong == std::errc{} && (stop == end || *stop == '.');
     const auto label = blank == std::string_view::npos ? blank : line.find_first_not_of(' ', blank);
     if (!whole || label == std::string_view::npos)
-        return error{errc::io, "could not understand the list of backups",
-                     "There is a line \"" + std::string(line.substr(0, 200)) + "\".",
-                     "Each line has the end of a backup in seconds since 1970, a blank, and the "
-                     "label that %b stands for."};
+        return error{errc::io, "could not parse the list of backups",
+                     fmt::format("Invalid line: \"{}\".", std::string(line.substr(0, 200))),
+                     "Each line must contain the backup's end time in seconds since 1970, a space, "
+                     "and the label for %b."};
     backup b;
     b.label = std::string(line.substr(label));
     b.ended_us = end_of_second(seconds);
@@ -178,9 +178,12 @@ bool is_document(std::string_view line) {
 
 error none_fits(const std::vector<backup>& known, const restore_target& target) {
     const backup& oldest = known.front();
-    return {errc::refused, "no backup reaches back to " + describe(target),
-            "The oldest one, \"" + oldest.label + "\", ended at " + utc_text(oldest.ended_us) +
-                (oldest.stop.end.valid() ? ", at " + to_string(oldest.stop.end) : "") + "."};
+    return {
+        errc::refused, fmt::format("no backup is old enough to reach {}", describe(target)),
+        fmt::format(
+            "The oldest backup, \"{}\", ended at {}{}.", oldest.label, utc_text(oldest.ended_us),
+            (oldest.stop.end.valid() ? fmt::format(", WAL position {}", to_string(oldest.stop.end))
+                                     : ""))};
 }
 
 bool ends_after(const backup& b, const restore_target& target) {
@@ -198,11 +201,12 @@ result<std::vector<backup>> named_backup(const std::vector<backup>& known,
         if (!b.stop.end.valid() || !ends_after(b, target)) return std::vector<backup>{b};
         return error{errc::refused,
                      fmt::format("cannot reach {} from backup \"{}\"", describe(target), label),
-                     fmt::format("The backup ended later: at {}, WAL position {}.",
+                     fmt::format("The backup ended after the target, at {}, WAL position {}.",
                                  utc_text(b.ended_us), to_string(b.stop.end)),
-                     "Name an earlier backup, or leave out --backup."};
+                     "Specify an earlier backup, or omit --backup."};
     }
-    return error{errc::usage, "there is no backup \"" + label + "\"", "There are: " + there + "."};
+    return error{errc::usage, fmt::format("backup \"{}\" does not exist", label),
+                 fmt::format("Available backups: {}.", there)};
 }
 
 std::string tool_call(const config::backup_section& tool, const char* program) {
@@ -243,7 +247,7 @@ result<std::vector<backup>> parse_backups(std::string_view text, const wanted_da
             add_document(document, list);
         }
     } catch (const tool_json::exception& e) {
-        return error{errc::io, "could not understand the list of backups", e.what()};
+        return error{errc::io, "could not parse the list of backups", e.what()};
     }
     if (rest.empty()) {
         std::istringstream lines{std::string(text)};
@@ -256,10 +260,10 @@ result<std::vector<backup>> parse_backups(std::string_view text, const wanted_da
                      "Check that it is mounted and readable on this host, and that postgres.backup "
                      "in repld.yaml names the right stanza."};
     if (found.empty() && !list.skipped.empty())
-        return error{errc::refused, "all backups are of another cluster or major version",
+        return error{errc::refused, "all backups are from another cluster or major version",
                      list.skipped,
-                     "A backup from before a major upgrade needs a host that is in no cluster and "
-                     "has that version; see docs/restore.md."};
+                     "To restore a backup from before a major upgrade, use a host that has that "
+                     "version and is not in a cluster; see docs/restore.md."};
     std::stable_sort(found.begin(), found.end(),
                      [](const backup& a, const backup& b) { return a.ended_us < b.ended_us; });
     return found;
@@ -270,7 +274,7 @@ result<std::vector<backup>> choose_backups(const std::vector<backup>& known,
                                            const postgres::history_check& history) {
     if (known.empty())
         return error{errc::refused, "there is no backup to restore from", "",
-                     "Make one; see docs/backup.md."};
+                     "Take a backup first; see docs/backup.md."};
     if (!label.empty()) return named_backup(known, target, label);
     std::vector<backup> usable;
     const backup* elsewhere = nullptr;  // early enough, but on another branch
@@ -283,10 +287,10 @@ result<std::vector<backup>> choose_backups(const std::vector<backup>& known,
     }
     if (usable.empty() && elsewhere != nullptr)
         return error{
-            errc::refused, "no backup leads to " + describe(target),
-            fmt::format("Backup \"{}\" is on timeline {}, on a branch that the cluster left.",
+            errc::refused, fmt::format("no backup can reach {}", describe(target)),
+            fmt::format("Backup \"{}\" is on timeline {}, which the cluster has abandoned.",
                         elsewhere->label, elsewhere->stop.timeline),
-            fmt::format("To restore that branch, add --timeline {}.", elsewhere->stop.timeline)};
+            fmt::format("To restore that timeline, add --timeline {}.", elsewhere->stop.timeline)};
     if (usable.empty()) return none_fits(known, target);
     std::reverse(usable.begin(), usable.end());
     if (target.is != restore_target::kind::name && usable.front().stop.end.valid() && history)
@@ -324,13 +328,15 @@ std::string list_line(const config::backup_section& tool) {
     switch (tool.tool) {
         case backup_tool::none: break;
         case backup_tool::pgbackrest:
-            return tool_call(tool, "pgbackrest") + " --stanza=" + name + " info --output=json";
+            return fmt::format("{} --stanza={} info --output=json", tool_call(tool, "pgbackrest"),
+                               name);
         case backup_tool::barman: {
             const std::string barman = tool_call(tool, "barman");
             // Only show-backup has the position and the tablespaces of a backup.
-            return "all=$(" + barman + " list-backups --minimal " + name +
-                   ") || exit; for b in $all; do " + barman + " -f json show-backup " + name +
-                   " \"$b\" || exit; done";
+            return fmt::format(
+                "all=$({} list-backups --minimal {}) || exit; for b in $all; do {} -f json "
+                "show-backup {} \"$b\" || exit; done",
+                barman, name, barman, name);
         }
         case backup_tool::command: return tool.list;
     }
@@ -351,11 +357,12 @@ std::string restore_line(const config::backup_section& tool, const backup& chose
             const std::string lenient = chosen.bad_pages ? "PGBACKREST_CHECKSUM_PAGE_ERROR=n " : "";
             // Since 2.55 it refuses a backup that does not lead to the target timeline, by default
             // the latest. repld sets the recovery target afterwards.
-            return lenient + tool_call(tool, "pgbackrest") + " --stanza=" + name +
-                   " --pg1-path=" + to + " --set=" + label +
-                   " --tablespace-map-all=" + shell_word(spaces.string()) +
-                   " --target-timeline=" + (timeline != 0 ? std::to_string(timeline) : "current") +
-                   " --log-level-console=detail restore";
+            return fmt::format(
+                "{}{} --stanza={} --pg1-path={} --set={} --tablespace-map-all={} "
+                "--target-timeline={} --log-level-console=detail restore",
+                lenient, tool_call(tool, "pgbackrest"), name, to, label,
+                shell_word(spaces.string()),
+                (timeline != 0 ? std::to_string(timeline) : "current"));
         }
         case backup_tool::barman: {
             std::string line = tool_call(tool, "barman") + " recover --get-wal";
@@ -381,8 +388,8 @@ std::string wal_line(const config::backup_section& tool) {
         case backup_tool::pgbackrest: break;
         case backup_tool::barman:
             // -P: with streamed WAL the newest segment exists only as a partial file.
-            return tool_call(tool, "barman") + " get-wal -P " + shell_word(tool.name) +
-                   " %f > \"%p\"";
+            return fmt::format("{} get-wal -P {} %f > \"%p\"", tool_call(tool, "barman"),
+                               shell_word(tool.name));
         case backup_tool::command: return tool.wal;
     }
     return {};

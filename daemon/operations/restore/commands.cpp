@@ -20,21 +20,21 @@ void announce(restore_context& context, severity level, std::string text) {
 }
 
 result<restore_options> parse_options(const api::restore_arguments& request, std::string by) {
-    if (!request.to) return error{errc::usage, "there is no moment to restore to"};
+    if (!request.to) return error{errc::usage, "no recovery target was specified"};
     const auto target = parse_target(*request.to);
     if (!target) return target.error();
     const duration now = platform::realtime_since_epoch();
     if (target->is == restore_target::kind::time &&
         std::chrono::microseconds(target->time_us) > now)
-        return error{errc::usage, fmt::format("cannot restore \"{}\"", target->typed),
-                     fmt::format("{} lies in the future; it is {} now.", describe(*target),
+        return error{errc::usage, fmt::format("cannot restore to \"{}\"", target->typed),
+                     fmt::format("{} is in the future; the current time is {}.", describe(*target),
                                  utc_text(now / std::chrono::seconds(1) * 1'000'000))};
     const std::filesystem::path directory = request.directory;
     if (!directory.empty() && !directory.is_absolute())
-        return error{errc::usage, fmt::format("--directory needs an absolute path, not \"{}\"",
+        return error{errc::usage, fmt::format("--directory must be an absolute path, not \"{}\"",
                                               request.directory)};
     if (request.port < 0 || request.port > port_max)
-        return error{errc::usage, fmt::format("there is no port {}", request.port)};
+        return error{errc::usage, fmt::format("invalid port {}", request.port)};
     return restore_options{*target, request.backup, directory, static_cast<int>(request.port),
                            std::move(by)};
 }
@@ -43,7 +43,7 @@ result<restore_options> parse_options(const api::restore_arguments& request, std
 task<result<restore_plan>> plan_dry_run(restore_context& context, const restore_options& options,
                                         const request_context& call, bool reuse) {
     progress_reporter progress(context.host.loop.get_executor(), call.progress);
-    progress.at("plan", "looks for a backup");
+    progress.at("plan", "looking for a backup");
     auto plan = co_await context.stager.plan(options);
     if (!plan) co_return plan;
     const auto journal = co_await context.stager.read_journal();
@@ -66,12 +66,14 @@ task<restore_reply> show_staged(restore_context& context) {
     const auto journal = co_await context.stager.read_journal();
     if (!journal) co_return journal.error();
     if (context.stager.busy())
-        co_return api::restore_response{.node = context.host.config.node.name,
-                                        .text = "this node restores: " + context.stager.doing(),
-                                        .ready = false};
+        co_return api::restore_response{
+            .node = context.host.config.node.name,
+            .text =
+                fmt::format("a restore is in progress on this node: {}", context.stager.doing()),
+            .ready = false};
     if (!journal->has_value())
-        co_return error{errc::refused, "there are no restored data on this node", "",
-                        "Say which moment: --to \"2026-03-01 14:05\"."};
+        co_return error{errc::refused, "there is no restored data on this node", "",
+                        "Specify a recovery target, for example --to \"2026-03-01 14:05\"."};
     const auto seen = co_await context.stager.observe(**journal);
     co_return describe_staged(context, **journal, seen);
 }
@@ -92,11 +94,11 @@ task<restore_reply> remove_staged(restore_context& context, bool dry_run) {
     const std::string place = journal.place.string();
     api::restore_response response{
         .node = context.host.config.node.name,
-        .text = fmt::format("would end the restored server and remove \"{}\"", place),
+        .text = fmt::format("would stop the restored server and remove \"{}\"", place),
         .dry_run = dry_run,
         .directory = place};
     if (dry_run && place.empty())
-        co_return error{errc::refused, "there are no restored data on this node"};
+        co_return error{errc::refused, "there is no restored data on this node"};
     if (dry_run) co_return response;
     // No other command may take the data during its removal.
     const auto lock =
@@ -106,7 +108,7 @@ task<restore_reply> remove_staged(restore_context& context, bool dry_run) {
     if (cancels) context.operations.request_abort(operation::kind::restore);
     const auto removed = co_await context.stager.remove();
     if (!removed) co_return removed.error();
-    response.text = fmt::format("ended the restored server and removed \"{}\"", place);
+    response.text = fmt::format("stopped the restored server and removed \"{}\"", place);
     co_return response;
 }
 
@@ -122,8 +124,9 @@ task<restore_reply> inspect_backup(restore_context& context, const api::restore_
         if (!plan) co_return plan.error();
         co_return describe_inspect_plan(context.host, options->target, *plan);
     }
-    announce(context, severity::notice,
-             fmt::format("{} restores {} beside the cluster", call.by, describe(options->target)));
+    announce(
+        context, severity::notice,
+        fmt::format("{} is restoring {} to a separate server", call.by, describe(options->target)));
     const auto staged = co_await stage_backup(context, *options, call);
     if (!staged) co_return staged.error();
     co_return co_await show_staged(context);
@@ -134,8 +137,8 @@ task<restore_reply> restore_in_place(restore_context& context, const api::restor
     auto options = parse_options(request, call.by);
     if (!options) co_return options.error();
     if (!options->directory.empty())
-        co_return error{errc::usage, "--directory belongs to --inspect", "",
-                        "A restore in place needs the disk of the data directory."};
+        co_return error{errc::usage, "--directory can only be used with --inspect", "",
+                        "An in-place restore must use the file system of the data directory."};
     options->in_place = true;
     const auto may = co_await in_place_restore::check_possible(context);
     if (!may) co_return may.error();
@@ -145,7 +148,7 @@ task<restore_reply> restore_in_place(restore_context& context, const api::restor
         co_return describe_in_place_plan(context, options->target, *plan);
     }
     announce(context, severity::warning,
-             fmt::format("{} restores the cluster to {}", call.by, describe(options->target)));
+             fmt::format("{} is restoring the cluster to {}", call.by, describe(options->target)));
     const auto done = co_await in_place_restore::run(context, *options, call.progress);
     if (!done) co_return done.error();
     co_return describe_restored(context, *done);
@@ -154,7 +157,7 @@ task<restore_reply> restore_in_place(restore_context& context, const api::restor
 task<restore_reply> finish_interrupted(restore_context& context, const create_context& creation,
                                        const request_context& call) {
     api::restore_response response{context.host.config.node.name,
-                                   "no restore has to be finished here"};
+                                   "there is no interrupted restore on this node"};
     if (context.cluster.state() == nullptr) {
         const auto created = co_await new_cluster_restore::finish(context, creation, call.progress);
         if (!created) co_return created.error();
@@ -171,12 +174,13 @@ task<restore_reply> handle_restore(restore_context& context, const create_contex
                                    api::restore_request request, request_context call) {
     if (context.server == nullptr && (request.inspect || request.finish))
         co_return error{errc::refused, "this node is a witness", "",
-                        "Type it on a data node, which has the programs of PostgreSQL."};
+                        "Run the command on a data node."};
     if (request.inspect) co_return co_await inspect_backup(context, request, call);
     if (request.finish) co_return co_await finish_interrupted(context, creation, call);
     if (context.cluster.state() == nullptr)
-        co_return error{errc::refused, "this host is in no cluster that could be restored", "",
-                        "Begin a new one with --new-cluster NAME, or only look: --inspect."};
+        co_return error{errc::refused, "this host is not in a cluster", "",
+                        "Use --new-cluster NAME to create one from the backup, or --inspect to "
+                        "start a separate read-only server."};
     if (!context.cluster.leads())
         co_return co_await context.peers.forward_to_leader(request, call, in_place_limit);
     co_return co_await restore_in_place(context, request, call);
@@ -187,8 +191,8 @@ task<restore_reply> handle_restore_new(restore_context& context, const create_co
     const auto options = parse_options(request, call.by);
     if (!options) co_return options.error();
     if (!options->directory.empty())
-        co_return error{errc::usage, "--directory belongs to --inspect", "",
-                        "A new cluster needs the disk of the data directory."};
+        co_return error{errc::usage, "--directory can only be used with --inspect", "",
+                        "A new cluster must use the file system of the data directory."};
     const auto may = co_await new_cluster_restore::check_possible(creation, request);
     if (!may) co_return may.error();
     if (request.dry_run.value_or(false)) {
@@ -233,31 +237,31 @@ task<void> resume_restore_at_start(restore_context& context) {
         co_return;
     const auto found = co_await context.stager.read_journal();
     if (!found && cluster.state() != nullptr)
-        context.events.log.warning(fmt::format(
-            "could not see whether a restore was interrupted: {}", found.error().message));
+        context.events.log.warning(
+            fmt::format("could not check for an interrupted restore: {}", found.error().message));
     if (!found || !found->has_value()) co_return;
     const restore_journal& journal = **found;
     if (cluster.state() == nullptr) {
         if (!journal.cluster.empty())
             announce(context, severity::warning,
-                     fmt::format("new cluster \"{}\" was interrupted: \"replctl cluster restore "
-                                 "--finish\" goes on",
+                     fmt::format("the restore of new cluster \"{}\" was interrupted; run \"replctl "
+                                 "cluster restore --finish\" to complete it",
                                  journal.cluster));
         co_return;
     }
     if (is_midway(journal.at) && cluster.state()->paused &&
         !is_paused_for(journal, *cluster.state())) {
         announce(context, severity::notice,
-                 "an interrupted restore waits, since the cluster is paused for another reason: "
-                 "\"replctl cluster restore --finish\" ends it");
+                 "an interrupted restore is waiting because the cluster is paused for another "
+                 "reason; run \"replctl cluster restore --finish\" to complete it");
         co_return;
     }
     const net::progress_sink nobody;
     const auto done = co_await in_place_restore::finish(context, nobody);
     if (!done)
         announce(context, severity::error,
-                 fmt::format("an interrupted restore is not at its end: {}. {} \"replctl cluster "
-                             "restore --finish\" goes on.",
+                 fmt::format("could not complete an interrupted restore: {}. {} Run \"replctl "
+                             "cluster restore --finish\" to try again.",
                              done.error().message, done.error().detail));
     else if (done->has_value())
         announce(context, severity::notice, **done);

@@ -1,5 +1,7 @@
 #include "operations/restore/first_data.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <system_error>
 #include <vector>
 
@@ -49,11 +51,12 @@ result<void> check_first_tablespaces(const fs::path& restored) {
         const auto part = part_of_tablespaces(place, link);
         if (!part) return part.error();
         if (!part->empty() && *part != ".") continue;
-        return error{errc::refused,
-                     "tablespace " + link.filename().string() +
-                         " of the restored data has no folder of its own",
-                     "It has to lie in a folder below \"" + place.tablespaces().string() + "\".",
-                     "Let postgres.backup.restore in repld.yaml put it into %t/NAME."};
+        return error{
+            errc::refused,
+            fmt::format("tablespace {} of the restored data has no directory of its own",
+                        link.filename().string()),
+            fmt::format("It must be in a subdirectory of \"{}\".", place.tablespaces().string()),
+            "Make postgres.backup.restore in repld.yaml restore it to %t/NAME."};
     }
     return {};
 }
@@ -88,16 +91,18 @@ result<datadir_swap> plan_first(const fs::path& own, const fs::path& restored) {
     auto x = plan_swap(own, restored);
     if (!x || !postgres::has_tablespaces(restored)) return x;
     const fs::path home = home_of_tablespaces(own);
-    const std::string hint = "Restore by hand, as docs/restore.md tells.";
+    const std::string hint = "Restore manually; see docs/restore.md.";
     if (postgres::stays_in_place(own))
-        return error{errc::refused, "there is no place for the tablespaces of the restored data",
-                     "They would go to \"" + home.string() +
-                         "\", which is on another disk or closed to this user.",
-                     hint};
+        return error{
+            errc::refused, "cannot place the tablespaces of the restored data",
+            fmt::format(
+                "They would be moved to \"{}\", which is on another file system or not writable.",
+                home.string()),
+            hint};
     if (postgres::lies_there(home))
-        return error{errc::refused, "\"" + home.string() + "\" is there already",
-                     "The tablespaces of the restored data would go there.",
-                     "Move it away where nobody needs it."};
+        return error{errc::refused, fmt::format("\"{}\" already exists", home.string()),
+                     "The restored tablespaces would be moved there.",
+                     "Move it elsewhere if it is no longer needed."};
     if (auto own_folders = check_first_tablespaces(restored); !own_folders)
         return own_folders.error();
     return x;

@@ -2,7 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "operations/pause.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/refusal.hpp"
@@ -51,7 +51,7 @@ constexpr duration wal_archived_limit = std::chrono::seconds(60);
 constexpr duration wal_poll_interval = std::chrono::milliseconds(100);
 constexpr duration history_limit = std::chrono::seconds(5);
 constexpr const char* finish_hint =
-    R"(Type "replctl cluster restore --finish" on this node when that is mended.)";
+    R"(Fix the problem and run "replctl cluster restore --finish" on this node.)";
 
 task<finish_right> ask_right_to_finish(const node_services& node, phase at) {
     finish_view v;
@@ -80,7 +80,7 @@ task<void> cancel_staging(restore_stager& stager) {
 // Recovery to a time needs a commit after it, and the archive has whole segments only.
 task<result<api::archive_wal_response>> archive_current_wal(const node_services& node) {
     if (node.server == nullptr || node.server->last().core.state != server_state::primary)
-        co_return error{errc::refused, "the PostgreSQL of this node is no primary"};
+        co_return error{errc::refused, "PostgreSQL is not running as the primary on this node"};
     postgres::local_server& server = node.server->instance();
     const auto commit = co_await server.query_value("SELECT pg_catalog.pg_current_xact_id()::text",
                                                     wal_statement_limit);
@@ -98,12 +98,12 @@ task<result<api::archive_wal_response>> archive_current_wal(const node_services&
         if (*waiting == "0") break;
         if (platform::boot_now() >= deadline)
             co_return error{errc::timed_out,
-                            fmt::format("segment {} is not archived yet", *segment), "",
-                            "See archive_command in the log of the primary's PostgreSQL."};
-        co_await async::sleep(wal_poll_interval);
+                            fmt::format("WAL segment {} has not been archived yet", *segment), "",
+                            "Check the primary's PostgreSQL log for archive_command failures."};
+        co_await async::delay(wal_poll_interval);
     }
     const bool complete = co_await node.server->complete_archive(history_limit);
-    if (!complete) node.events.log.warning("the archive lacks history files of timelines");
+    if (!complete) node.events.log.warning("timeline history files are missing from the archive");
     co_return api::archive_wal_response{*segment};
 }
 
@@ -115,11 +115,12 @@ in_place_restore::in_place_restore(restore_context& context, net::progress_sink 
 task<result<void>> in_place_restore::check_possible(restore_context& context) {
     if (context.cluster.state()->paused)
         co_return error{errc::refused, "the cluster is paused", "",
-                        "\"replctl cluster resume\" first."};
+                        "Run \"replctl cluster resume\" first."};
     if (context.operations.find(operation::kind::upgrade) != nullptr)
         co_return context.operations.check(operation::kind::restore);
     if (context.cluster.state()->switchover)
-        co_return error{errc::refused, "a switchover is under way", "", "Try again after it."};
+        co_return error{errc::refused, "a switchover is in progress", "",
+                        "Try again when it has finished."};
     const auto plan = [own = context.host.config.postgres->data_directory] {
         return plan_swap(own);
     };
@@ -146,7 +147,7 @@ task<result<restore_journal>> in_place_restore::run(restore_context& context,
     const operation_result ended = co_await run_operation(restore, status);
     if (ended.end == operation::outcome::done) co_return restore.journal_;
     if (status.abort_requested && !restore.staging_stopped_)
-        co_return error{errc::failed_undone, "the restore was given up"};
+        co_return error{errc::failed_undone, "the restore was cancelled"};
     co_return restore.describe_failure(ended);
 }
 
@@ -155,26 +156,25 @@ error in_place_restore::describe_failure(const operation_result& ended) const {
     if (!replacing_recorded_) {
         // Without the journal the staged data may be removed, so nobody is sent there.
         if (staging_stopped_ && !ended.undo_error && why.hint.empty())
-            why.hint =
-                "The restored data stay beside the cluster: \"replctl cluster restore --inspect\".";
+            why.hint = "The restored data was kept; see \"replctl cluster restore --inspect\".";
         return why;
     }
     if (ended.end == operation::outcome::incomplete && !ended.undo_error)
         return {errc::needs_person,
-                "the restored data are in place, and the cluster does not go on with them yet",
+                "the restored data is in place, but the cluster is not running on it yet",
                 fmt::format("{}. {}", why.message, why.detail), finish_hint};
     why.detail = one_line(why);
     why.message = "could not restore the cluster";
     why.code = ended.undo_error ? errc::needs_person : errc::failed_undone;
     if (ended.undo_error) {
-        why.detail += fmt::format(" The old data could not be put back: {}. {}",
+        why.detail += fmt::format(" Could not put the old data back: {}. {}",
                                   ended.undo_error->message, ended.undo_error->detail);
         why.hint = finish_hint;
         return why;
     }
-    why.hint = "It goes on with the data that it had.";
+    why.hint = "The cluster continues with its previous data.";
     if (journal_.inspected)
-        why.hint += " The restored data stay beside it: \"replctl cluster restore --inspect\".";
+        why.hint += " The restored data was kept; see \"replctl cluster restore --inspect\".";
     return why;
 }
 
@@ -212,7 +212,7 @@ task<result<void>> in_place_restore::stage() {
     const auto found = co_await stager_.read_journal();
     if (!found) co_return found.error();
     if (!found->has_value() || !(*found)->ready)
-        co_return error{errc::refused, "there are no restored data on this node"};
+        co_return error{errc::refused, "there is no restored data on this node"};
     journal_ = **found;
     journal_.at = phase::preparing;
     journal_.inspected = *staged;
@@ -247,12 +247,11 @@ task<result<void>> in_place_restore::check_startable() {
             "Commit or roll them back on the restored server (replctl cluster restore --inspect), "
             "then repeat this command."};
     if (found->text(0, "roles") == "0")
-        co_return error{errc::refused,
-                        fmt::format("role \"{}\" does not exist in the restored data", role),
-                        "No standby could connect to it.",
-                        "Create the role with LOGIN REPLICATION and its present password on the "
-                        "restored server (replctl cluster restore --inspect), then repeat this "
-                        "command."};
+        co_return error{
+            errc::refused, fmt::format("role \"{}\" does not exist in the restored data", role),
+            "No standby could connect to it.",
+            "Create the role with LOGIN REPLICATION and its current password on the restored "
+            "server (replctl cluster restore --inspect), then repeat this command."};
     co_return result<void>();
 }
 
@@ -263,10 +262,12 @@ task<result<void>> in_place_restore::plan() {
     const auto highest = co_await stager_.highest_timeline();
     if (!highest) co_return highest.error();
     if (*highest >= journal_.timeline)
-        co_return error{errc::refused, "another node was promoted since these data were restored",
-                        fmt::format("They are on timeline {}, and the cluster has had {}.",
-                                    journal_.timeline, *highest),
-                        "Type \"replctl cluster restore --inspect --end\" and restore again."};
+        co_return error{
+            errc::refused, "another node was promoted after this data was restored",
+            fmt::format(
+                "The restored data is on timeline {}, but the cluster has reached timeline {}.",
+                journal_.timeline, *highest),
+            "Run \"replctl cluster restore --inspect --end\" and restore again."};
     const auto choose = [x = stager_.swap_of(journal_)] {
         return plan_swap(x.live, x.staged, x.linked);
     };
@@ -278,13 +279,13 @@ task<result<void>> in_place_restore::plan() {
     planned_.old_data = swap->old;
     planned_.linked = swap->linked;
     planned_.pause =
-        fmt::format("restore to {}; if it stands still: replctl cluster restore --finish on {}",
+        fmt::format("restore to {}; if it is stuck, run replctl cluster restore --finish on {}",
                     describe(journal_.target), context_.host.config.node.name);
     co_return result<void>();
 }
 
 task<result<void>> in_place_restore::stop_staging() {
-    progress_.at("stop", "stops the server beside the cluster");
+    progress_.at("stop", "stopping the restored server");
     staging_stopped_ = true;
     const auto done = co_await stager_.stop_server(journal_);
     if (!done) co_return done;
@@ -308,8 +309,8 @@ task<result<void>> in_place_restore::stop_staging() {
 
 task<result<void>> in_place_restore::pause() {
     if (context_.cluster.state()->paused)
-        co_return error{errc::refused, "the cluster was paused meanwhile", "",
-                        "\"replctl cluster resume\" first."};
+        co_return error{errc::refused, "the cluster was paused in the meantime", "",
+                        "Run \"replctl cluster resume\" first."};
     pause_note why{journal_.by, journal_.pause, {}, journal_.work};
     std::function<bool()> wanted = [this] {
         return !context_.operations.find(operation::kind::restore)->abort_requested;
@@ -323,7 +324,7 @@ task<result<void>> in_place_restore::copy_wal() {
 }
 
 task<result<void>> in_place_restore::checkpoint() {
-    progress_.at("stop", "writes a checkpoint and stops the primary");
+    progress_.at("stop", "running a checkpoint and stopping the primary");
     return context_.server->instance().checkpoint(own_checkpoint_limit);
 }
 
@@ -337,7 +338,7 @@ task<result<void>> in_place_restore::stop_primary() {
 }
 
 task<result<void>> in_place_restore::swap_data() {
-    progress_.at("replace", "puts the restored data in the place of the present ones");
+    progress_.at("replace", "replacing the data directory with the restored data");
     const takeover now{context_.cluster.state()->last_timeline(),
                        platform::realtime_since_epoch() / std::chrono::microseconds(1)};
     return stager_.on_disk([x = stager_.swap_of(journal_), stopped = stopped_, now] {
@@ -374,7 +375,7 @@ task<result<void>> in_place_restore::resume() {
     const boot_time deadline = platform::boot_now() + lead_again_limit;
     const bool led = co_await context_.cluster.changes.until(leads, deadline);
     if (!led)
-        co_return error{errc::timed_out, "this node does not lead again", "",
+        co_return error{errc::timed_out, "this node has not regained the primary role", "",
                         "See \"replctl cluster show\"."};
     if (!is_paused_for(journal_, *context_.cluster.state())) co_return result<void>();
     const auto resumed = co_await resume_as_leader(context_, journal_.by);
@@ -409,7 +410,8 @@ task<void> in_place_restore::take_wal_back() {
     const auto back = [x = stager_.swap_of(journal_)] { return return_wal(x); };
     const auto done = co_await stager_.on_disk(back);
     if (!done)
-        context_.events.log.warning(fmt::format("restored WAL is left: {}", done.error().message));
+        context_.events.log.warning(
+            fmt::format("could not remove the restored WAL: {}", done.error().message));
 }
 
 // The restored data and its WAL may have filled a disk that the old server needs.
@@ -423,8 +425,8 @@ task<result<void>> in_place_restore::restart_old() {
     if (done || !journal_.inspected) co_return done;
     error why = done.error();
     why.detail += fmt::format(
-        " Where a disk is full make room on it. The restored data in \"{}\" stay, since a person "
-        "may have written into them.",
+        " If a disk is full, free some space. The restored data in \"{}\" was kept because it may "
+        "have been modified during inspection.",
         journal_.place.string());
     co_return why;
 }
@@ -455,7 +457,7 @@ task<result<void>> in_place_restore::give_up() {
     const auto started = co_await stager_.restart_server(released);
     if (!started)
         context_.events.log.warning(
-            fmt::format("no server shows the restored data in \"{}\": {} {}",
+            fmt::format("could not start a server on the restored data in \"{}\": {} {}",
                         released.place.string(), started.error().message, started.error().detail));
     co_return result<void>();
 }
@@ -483,11 +485,11 @@ task<result<std::string>> in_place_restore::continue_interrupted(active_operatio
     const std::string target = describe(journal_.target);
     status.title = fmt::format("restore to {}", target);
     status.by = journal_.by;
-    progress_.at("finish", "brings an interrupted restore to its end");
+    progress_.at("finish", "completing an interrupted restore");
     const finish_right right = co_await ask_right_to_finish(context_, recorded);
     if (right == finish_right::nobody_leads)
-        co_return error{errc::refused, "this node does not lead any more",
-                        "No other one is known to lead.", "See \"replctl cluster show\"."};
+        co_return error{errc::refused, "this node is no longer the primary",
+                        "No other primary is known.", "See \"replctl cluster show\"."};
     const bool overtaken = right == finish_right::granted && is_midway(recorded) &&
                            is_overtaken(journal_, *context_.cluster.state());
     if (right == finish_right::another_leads || overtaken) co_return co_await abandon(overtaken);
@@ -499,11 +501,12 @@ task<result<std::string>> in_place_restore::continue_interrupted(active_operatio
     if (ended.undo_error) co_return *ended.undo_error;
     if (ended.cause) co_return *ended.cause;
     if (ended.end == operation::outcome::undone)
-        co_return fmt::format("the restore to {} was taken back: the old data serve again", target);
-    if (recorded == phase::serving) co_return fmt::format("the cluster goes on from {}", target);
+        co_return fmt::format(
+            "undid the restore to {}; the cluster is running on its previous data", target);
+    if (recorded == phase::serving) co_return fmt::format("restored the cluster to {}", target);
     if (journal_.cluster.empty())
-        co_return std::string("standbys are led back to the restored history");
-    co_return fmt::format("the files are removed that the restore for cluster \"{}\" has left",
+        co_return std::string("re-cloning the standbys from the restored data");
+    co_return fmt::format("removed the files left by the restore of cluster \"{}\"",
                           journal_.cluster);
 }
 
@@ -514,17 +517,18 @@ task<result<std::string>> in_place_restore::abandon(bool overtaken) {
     if (!begun) co_return begun.error();
     const std::string old_data = journal_.old_data.string();
     if (*begun && !overtaken)
-        co_return error{errc::refused, "this node does not lead any more",
-                        fmt::format("Another one was elected in the middle of a restore. The data "
-                                    "of before are in \"{}\".",
-                                    old_data),
-                        "\"replctl cluster restore --inspect --end\" forgets the restore."};
+        co_return error{
+            errc::refused, "this node is no longer the primary",
+            fmt::format(
+                "Another node was promoted during the restore. The previous data is in \"{}\".",
+                old_data),
+            "Run \"replctl cluster restore --inspect --end\" to discard the restore."};
     const auto done = co_await give_up();
     if (!done) co_return done.error();
-    std::string text =
-        fmt::format("the restore to {} was given up: {}", describe(journal_.target),
-                    overtaken ? "a node was elected since" : "another node leads now");
-    if (*begun) text += fmt::format("; older data are in \"{}\"", old_data);
+    std::string text = fmt::format(
+        "abandoned the restore to {}: {}", describe(journal_.target),
+        overtaken ? "a failover has happened since" : "another node is now the primary");
+    if (*begun) text += fmt::format("; the previous data is in \"{}\"", old_data);
     co_return text;
 }
 

@@ -1,5 +1,7 @@
 #include "operations/restore/journal.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <array>
 #include <nlohmann/json.hpp>
@@ -87,7 +89,8 @@ result<restore_journal> decode_restore_journal(std::string_view text) {
         const auto step = body.at("step").get<std::string>();
         const auto* const known = std::find(phase_names.begin(), phase_names.end(), step);
         if (known == phase_names.end())
-            return error{errc::corrupt, "the note of restored data has a step \"" + step + "\""};
+            return error{errc::corrupt,
+                         fmt::format("invalid step \"{}\" in the restore journal", step)};
         journal.at = static_cast<operation::phase>(known - phase_names.begin());
         auto target = decode_target(body.at("target"));
         if (target) {
@@ -98,7 +101,7 @@ result<restore_journal> decode_restore_journal(std::string_view text) {
     } catch (const nlohmann::json::exception& e) {
         wrong = e.what();
     }
-    return error{errc::corrupt, "the note of restored data cannot be read", wrong};
+    return error{errc::corrupt, "could not parse the restore journal", wrong};
 }
 
 bool is_midway(operation::phase at) {
@@ -107,11 +110,11 @@ bool is_midway(operation::phase at) {
 
 result<void> check_may_remove(operation::phase at, bool in_use, bool another_leads) {
     if (in_use)
-        return error{errc::refused, "a restore of the cluster is under way", "",
+        return error{errc::refused, "a restore of the cluster is in progress", "",
                      "See \"replctl cluster show\"."};
     if (another_leads || !is_midway(at)) return {};
-    return error{errc::refused, "these data are being put in the place of the cluster's", "",
-                 "\"replctl cluster restore --finish\" brings that to its end."};
+    return error{errc::refused, "the restored data is being swapped into place", "",
+                 "Run \"replctl cluster restore --finish\" to complete the restore."};
 }
 
 bool is_overtaken(const restore_journal& journal, const cluster_state& known) {

@@ -42,28 +42,30 @@ result<void> needs_finish(const char* message, const result<void>& done) {
     if (done) return done;
     return error{errc::needs_person, message,
                  fmt::format("{}. {}", done.error().message, done.error().detail),
-                 R"(Type "replctl cluster restore --finish" here when that is mended.)"};
+                 R"(Fix the problem and run "replctl cluster restore --finish" on this node.)"};
 }
 
 result<void> not_serving(const result<void>& done) {
-    return needs_finish("the restored data do not serve yet", done);
+    return needs_finish("could not start PostgreSQL on the restored data", done);
 }
 
 // The other cluster continues to archive there, with the same system identifier.
 result<void> check_archives(const config::postgres_section& own,
                             const std::string& archive_command) {
     if (names_archive(archive_command, own.backup))
-        return error{errc::refused, "the new cluster needs an archive of its own",
-                     "\"" + archive_command + "\" names the one that postgres.backup reads.",
-                     "Give it another folder, stanza or server. Without --archive-command it "
-                     "begins without an archive."};
+        return error{errc::refused, "the new cluster needs its own WAL archive",
+                     fmt::format("\"{}\" writes to the archive that postgres.backup reads from.",
+                                 archive_command),
+                     "Use another directory, stanza or server, or omit --archive-command to start "
+                     "without archiving."};
     for (const auto& [key, command] :
          {std::pair("restore_command", own.standby.restore_command),
           std::pair("archive_cleanup_command", own.standby.archive_cleanup_command)})
         if (names_archive(command, own.backup))
-            return error{errc::refused, "the new cluster must not use the archive of the other one",
-                         std::string("postgres.standby.") + key + " in repld.yaml names it.",
-                         "Take that line out and restart repld."};
+            return error{errc::refused,
+                         "the new cluster must not use the original cluster's WAL archive",
+                         fmt::format("postgres.standby.{} in repld.yaml refers to it.", key),
+                         "Remove that line and restart repld."};
     return {};
 }
 
@@ -72,20 +74,23 @@ task<result<void>> check_own_key(const create_context& node) {
     const auto loaded = co_await node.secrets.make(std::move(load));
     if (!loaded) co_return loaded;
     if (!node.proofs.secrets().key()) co_return result<void>();
-    co_return error{errc::refused, "this host has a cluster key already",
-                    "A new cluster gets one of its own.",
-                    "Move \"" + node.host.config.peer.key_file.string() +
-                        "\" away if no cluster needs it here."};
+    co_return error{errc::refused, "this host already has a cluster key",
+                    "A new cluster generates its own key.",
+                    fmt::format("Move \"{}\" elsewhere if no cluster on this host needs it.",
+                                node.host.config.peer.key_file.string())};
 }
 
 task<result<void>> check_present_data(const create_context& node, bool replace) {
     const auto seen = co_await node.server->observe();
     const std::filesystem::path own = node.host.config.postgres->data_directory;
     if (!seen.core.marked.empty())
-        co_return error{errc::refused, "the data directory bears the mark of " + seen.core.marked,
-                        "Its server may be a member that other hosts count on.",
-                        "Restore on another host. If nobody needs these data, move \"" +
-                            own.string() + "\" away first."};
+        co_return error{
+            errc::refused,
+            fmt::format("the data directory is marked as belonging to {}", seen.core.marked),
+            "The server may be a member that other hosts depend on.",
+            fmt::format("Restore on another host, or move \"{}\" elsewhere if its data is no "
+                        "longer needed.",
+                        own.string())};
     std::function<result<bool>()> check = [own]() -> result<bool> {
         if (const auto planned = plan_swap(own); !planned) return planned.error();
         return postgres::is_vacant(own);
@@ -93,8 +98,8 @@ task<result<void>> check_present_data(const create_context& node, bool replace) 
     const auto vacant = co_await node.server->instance().read_disk(std::move(check), look_limit);
     if (!vacant) co_return vacant.error();
     if (*vacant || replace) co_return result<void>();
-    co_return error{errc::refused, "there are data in \"" + own.string() + "\"", "",
-                    "Use --replace to set them aside; nothing in them is deleted."};
+    co_return error{errc::refused, fmt::format("data directory \"{}\" is not empty", own.string()),
+                    "", "Use --replace to move it aside; nothing is deleted."};
 }
 
 }  // namespace
@@ -112,8 +117,8 @@ task<result<void>> new_cluster_restore::check_possible(const create_context& nod
     if (!may) co_return may;
     if (const durable_state& d = node.cluster.durable(); d.in_cluster())
         co_return error{errc::refused, fmt::format("this host has left cluster \"{}\"", d.cluster),
-                        "It still knows that cluster's history.",
-                        "Let it forget that first, as docs/restore.md tells."};
+                        "Its state directory still has that cluster's history.",
+                        "Clear the state directory first; see docs/restore.md."};
     may = check_archives(*node.host.config.postgres, request.archive_command);
     if (may) may = co_await check_own_key(node);
     if (may) may = co_await check_present_data(node, request.replace);
@@ -130,7 +135,7 @@ task<result<created_cluster>> new_cluster_restore::run(restore_context& context,
     const auto found = co_await context.stager.read_journal();
     if (!found) co_return found.error();
     if (!found->has_value() || !(*found)->ready)
-        co_return error{errc::refused, "there are no restored data on this host"};
+        co_return error{errc::refused, "there is no restored data on this host"};
     new_cluster_restore restore(context, creation, std::move(progress));
     restore.request_ = std::move(request);
     restore.staged_ = **found;
@@ -156,7 +161,7 @@ task<result<std::optional<created_cluster>>> new_cluster_restore::finish(
 
 task<result<created_cluster>> new_cluster_restore::drive(std::optional<phase> recorded) {
     const auto lock = context_.operations.acquire(operation::kind::restore);
-    if (!lock) co_return error{errc::refused, "this host works with the restored data already"};
+    if (!lock) co_return error{errc::refused, "the restored data is in use by another command"};
     active_operation& status = **lock;
     status.title = fmt::format("restore to {}", describe(journal_.target));
     status.by = journal_.by;
@@ -168,12 +173,13 @@ task<result<created_cluster>> new_cluster_restore::drive(std::optional<phase> re
     if (ended.end == operation::outcome::done) {
         for (const std::string& name : disabled_subscriptions_)
             created_.remarks.push_back(fmt::format(
-                "subscription \"{}\" is disabled: its slot belongs to the other cluster", name));
+                "disabled subscription \"{}\" because its slot belongs to the original cluster",
+                name));
         co_return created_;
     }
     error why = ended.cause.value();
     if (ended.end == operation::outcome::undone && staging_stopped_ && why.hint.empty())
-        why.hint = "The restored data stay beside: \"replctl cluster restore --inspect\".";
+        why.hint = "The restored data was kept; see \"replctl cluster restore --inspect\".";
     co_return why;
 }
 
@@ -188,7 +194,9 @@ task<result<void>> new_cluster_restore::record(phase at) {
     if (at == phase::finishing) journal_.at = at;
     const auto written = co_await stager_.write_journal(journal_);
     if (at != phase::finishing) co_return written;
-    co_return needs_finish("the restored data serve here, and that is not noted", written);
+    co_return needs_finish(
+        "PostgreSQL is running on the restored data, but the restore journal could not be updated",
+        written);
 }
 
 task<result<void>> new_cluster_restore::withdraw(phase) {
@@ -199,7 +207,7 @@ task<result<void>> new_cluster_restore::withdraw(phase) {
 
 // Their slots belong to the original cluster, whose own subscriber would miss rows.
 task<result<void>> new_cluster_restore::disable_subscriptions() {
-    progress_.at("subscriptions", "disables the subscriptions of the restored data");
+    progress_.at("subscriptions", "disabling subscriptions in the restored data");
     const staging_server s = stager_.server_of(journal_);
     auto link = co_await postgres::connection::open(s.conninfo(), subscription_limit);
     if (!link) co_return link.error();
@@ -223,7 +231,7 @@ task<result<void>> new_cluster_restore::disable_subscriptions() {
 }
 
 task<result<void>> new_cluster_restore::stop_staging() {
-    progress_.at("stop", "stops the server beside the data directory");
+    progress_.at("stop", "stopping the restored server");
     staging_stopped_ = true;
     const staging_server s = stager_.server_of(journal_);
     const auto choose = [s] { return plan_first(s.own_data, s.place.data()); };
@@ -265,12 +273,12 @@ task<result<void>> new_cluster_restore::stop_previous() {
     if (stopped || resumed_) co_return not_serving(stopped);
     facts_.new_data_unused = true;
     error why = stopped.error();
-    why.detail += " It may stop later, and has its data.";
+    why.detail += " It may still stop later; its data is unchanged.";
     co_return why;
 }
 
 task<result<void>> new_cluster_restore::swap_data() {
-    progress_.at("replace", "puts the restored data into the data directory");
+    progress_.at("replace", "moving the restored data into the data directory");
     const auto swap = [x = stager_.swap_of(journal_),
                        place = staging_dir{journal_.place}]() -> result<bool> {
         auto done = postgres::is_staged(x) ? postgres::install(x) : result<void>();
@@ -288,14 +296,14 @@ task<result<void>> new_cluster_restore::swap_data() {
 
 task<result<void>> new_cluster_restore::start_server() {
     if (already_serving_) co_return result<void>();
-    progress_.at("start", "starts the server with the restored data");
+    progress_.at("start", "starting PostgreSQL on the restored data");
     const auto started = co_await context_.server->instance().start_as_primary(start_limit);
     if (started) co_await context_.server->observe();
     co_return not_serving(started);
 }
 
 task<result<void>> new_cluster_restore::create() {
-    progress_.at("create", fmt::format("creates cluster \"{}\"", journal_.cluster));
+    progress_.at("create", fmt::format("creating cluster \"{}\"", journal_.cluster));
     api::create_request request;
     request.name = journal_.cluster;
     request.restored = true;
@@ -304,10 +312,11 @@ task<result<void>> new_cluster_restore::create() {
     const error& why = created.error();
     co_return error{
         errc::needs_person,
-        fmt::format("the restored data serve here, and there is no cluster \"{}\" yet",
-                    journal_.cluster),
+        fmt::format(
+            "PostgreSQL is running on the restored data, but cluster \"{}\" could not be created",
+            journal_.cluster),
         fmt::format("{}. {}{}{}", why.message, why.detail, why.hint.empty() ? "" : " ", why.hint),
-        "Then type: replctl cluster restore --finish"};
+        "Fix the problem and run \"replctl cluster restore --finish\"."};
 }
 
 // The restored role has a password that only the original cluster knows.
@@ -325,7 +334,7 @@ task<result<void>> new_cluster_restore::renew_password() {
     const auto done = co_await context_.peers.forward_to_leader(request, call);
     if (!done)
         created_.remarks.push_back(
-            fmt::format("type \"replctl cluster password --generate\" before other hosts join: {}",
+            fmt::format("run \"replctl cluster password --generate\" before other hosts join: {}",
                         done.error().message));
     co_return result<void>();
 }
@@ -333,8 +342,8 @@ task<result<void>> new_cluster_restore::renew_password() {
 task<result<void>> new_cluster_restore::remove_staging() {
     const auto removed = co_await stager_.remove();
     if (!removed)
-        context_.events.log.warning(
-            fmt::format("files of the restore are left: {}", removed.error().message));
+        context_.events.log.warning(fmt::format("could not remove the restore's staging files: {}",
+                                                removed.error().message));
     co_return result<void>();
 }
 

@@ -42,14 +42,14 @@ const char* fate_word(standby_fate fate) {
 
 std::string fate_text(standby_fate fate) {
     switch (fate) {
-        case standby_fate::stays: return "has nothing from after that moment, and stays as it is";
+        case standby_fate::stays: return "has no WAL after the target and is left as it is";
         case standby_fate::cloned:
-            return "has more, and is cloned; its present data are kept beside the new ones";
+            return "has WAL after the target and is re-cloned; its current data is kept";
         case standby_fate::perhaps:
-            return "is cloned if it has more; its present data are kept beside the new ones then";
+            return "is re-cloned if it has WAL after the target; its current data is then kept";
         case standby_fate::left_to_operator:
-            return "is not cloned by itself, since \"rejoin\" is follow; if it has more, type "
-                   "\"replctl standby clone\" there";
+            return "is not re-cloned automatically because \"rejoin\" is follow; if it has WAL "
+                   "after the target, run \"replctl standby clone\" there";
     }
     return {};
 }
@@ -64,8 +64,8 @@ std::vector<std::string> slots_of_others(const postgres::observation& seen) {
 
 std::string bad_pages_warning(const std::string& label) {
     return fmt::format(
-        "WARNING: backup \"{}\" has pages with checksum errors, which are restored as they are; "
-        "--backup selects another one",
+        "WARNING: backup \"{}\" has pages with checksum errors, which are restored unchanged; use "
+        "--backup to select another backup",
         label);
 }
 
@@ -73,36 +73,36 @@ std::vector<std::string> staging_steps(const std::string& node, const restore_ta
                                        const restore_plan& plan) {
     if (plan.taken)
         return {fmt::format(
-            R"(the data that "--inspect" shows on "{}" are taken, with all changes made there)",
+            R"(use the data restored by --inspect on "{}", including all changes made there)",
             node)};
     std::vector<std::string> steps;
     if (!plan.blocking_target.empty())
         steps.push_back(
-            fmt::format("restored data of {} are on \"{}\" already: first type \"replctl cluster "
-                        "restore --inspect --end\" there",
+            fmt::format("data restored to {} already exists on \"{}\"; run \"replctl cluster "
+                        "restore --inspect --end\" there first",
                         plan.blocking_target, node));
     const backup& first = plan.backups.front();
-    steps.push_back(fmt::format(R"(backup "{}" of {}{} is restored to "{}", where {} are free)",
+    steps.push_back(fmt::format(R"(restore backup "{}" of {}{} to "{}", where {} is free)",
                                 first.label, utc_text(first.ended_us),
                                 first.bytes != 0 ? fmt::format(", {},", about(first.bytes)) : "",
                                 plan.place.root.string(), about(plan.free_bytes)));
     if (first.bad_pages) steps.push_back(bad_pages_warning(first.label));
     if (plan.backups.size() > 1)
-        steps.emplace_back("if it does not lead to the target, the backup before it is tried");
+        steps.emplace_back("fall back to the previous backup if this one cannot reach the target");
     if (target.is == restore_target::kind::name)
         steps.push_back(fmt::format(
-            "WARNING: only the replay can show whether restore point \"{}\" exists", target.name));
+            "WARNING: whether restore point \"{}\" exists is only known after replaying the WAL",
+            target.name));
     if (plan.timeline != 0)
         steps.push_back(fmt::format("recovery follows timeline {}", plan.timeline));
     steps.push_back(plan.replayed_bytes
-                        ? fmt::format("about {} of WAL are replayed", about(*plan.replayed_bytes))
-                        : "WAL is replayed; how much cannot be told");
+                        ? fmt::format("replay about {} of WAL", about(*plan.replayed_bytes))
+                        : "replay an unknown amount of WAL");
     if (plan.wal_room_bytes)
-        steps.back() +=
-            fmt::format("; it takes up to {} there at a time", about(*plan.wal_room_bytes));
+        steps.back() += fmt::format(", using up to {} of disk space", about(*plan.wal_room_bytes));
     if (first.seconds > 0)
         steps.push_back(
-            fmt::format("the backup took {}: expect as much for the restore, and the replay on top",
+            fmt::format("the backup took {}; expect the restore to take as long, plus WAL replay",
                         format_duration(std::chrono::seconds(first.seconds))));
     return steps;
 }
@@ -143,8 +143,8 @@ void add_reached(api::restore_response& response, const restore_journal& journal
 }
 
 std::string old_data_step(const std::vector<std::string>& directories) {
-    return fmt::format("the data of before are in \"{}\"; remove them when nobody needs them",
-                       fmt::join(directories, "\", and in \""));
+    return fmt::format("the previous data is in \"{}\"; remove it when it is no longer needed",
+                       fmt::join(directories, "\" and \""));
 }
 
 }  // namespace
@@ -152,9 +152,8 @@ std::string old_data_step(const std::vector<std::string>& directories) {
 api::restore_response describe_inspect_plan(const host_service& host, const restore_target& target,
                                             const restore_plan& plan) {
     api::restore_response response = describe_staging(host, target, plan);
-    response.steps.emplace_back(
-        "a read-only server of its own shows the data; nothing of the cluster is changed");
-    response.text = fmt::format("would show {} beside the cluster", describe(target));
+    response.steps.emplace_back("start a separate read-only server; the cluster is not changed");
+    response.text = fmt::format("would restore {} to a separate server", describe(target));
     return response;
 }
 
@@ -164,9 +163,8 @@ api::restore_response describe_in_place_plan(const node_services& node,
     api::restore_response response = describe_staging(node.host, target, plan);
     std::vector<std::string>& steps = response.steps;
     steps.emplace_back(
-        "the cluster serves meanwhile; then the primary is stopped, and started with the restored "
-        "data");
-    steps.emplace_back("writes after that moment are gone from the cluster");
+        "keep the cluster running until then; stop the primary and start it on the restored data");
+    steps.emplace_back("discard all writes after the target");
     if (target.is == restore_target::kind::time) {
         const duration since =
             platform::realtime_since_epoch() - std::chrono::microseconds(target.time_us);
@@ -176,10 +174,9 @@ api::restore_response describe_in_place_plan(const node_services& node,
     if (plan.later_bytes)
         steps.back() += fmt::format(", about {} of WAL", about(*plan.later_bytes));
     if (const auto slots = slots_of_others(node.server->last()); !slots.empty())
-        steps.push_back(
-            fmt::format("replication slots of other tools and of subscribers are gone: {}",
-                        fmt::join(slots, ", ")));
-    steps.emplace_back("the present data are set aside, and kept until you remove them");
+        steps.push_back(fmt::format("lose the replication slots of subscribers and other tools: {}",
+                                    fmt::join(slots, ", ")));
+    steps.emplace_back("move the current data aside and keep it until you remove it");
     response.standbys.emplace();
     const cluster_state& state = *node.cluster.state();
     for (const member& m : state.members) {
@@ -198,14 +195,15 @@ api::restore_response describe_new_cluster_plan(const host_service& host,
                                                 const std::string& cluster) {
     api::restore_response response = describe_staging(host, target, plan);
     response.steps.push_back(
-        fmt::format("data that are in \"{}\" now are set aside, and kept until you remove them",
+        fmt::format("move any existing data in \"{}\" aside and keep it until you remove it",
                     host.config.postgres->data_directory.string()));
     response.steps.push_back(
-        fmt::format("the restored data are the first node of cluster \"{}\"; the one that the "
-                    "backup was made of is not touched",
+        fmt::format("make the restored server the first node of cluster \"{}\"; the original "
+                    "cluster is not changed",
                     cluster));
     response.cluster = cluster;
-    response.text = fmt::format("would begin cluster \"{}\" with {}", cluster, describe(target));
+    response.text =
+        fmt::format("would create cluster \"{}\" restored to {}", cluster, describe(target));
     return response;
 }
 
@@ -229,16 +227,18 @@ api::restore_response describe_staged(const restore_context& context,
         add_reached(response, journal);
         const std::string options =
             fmt::format("-h {} -p {} -U {}", s.socket_directory.string(), s.port, s.user);
-        steps.push_back(fmt::format("look at it: psql {} DATABASE", options));
+        steps.push_back(fmt::format("to connect: psql {} DATABASE", options));
         steps.push_back(fmt::format(
-            "fetch a table: pg_dump {} -t TABLE DATABASE | psql -h PRIMARY DATABASE", options));
-        response.text = fmt::format("a read-only server beside the cluster shows {}", target);
+            "to copy a table: pg_dump {} -t TABLE DATABASE | psql -h PRIMARY DATABASE", options));
+        response.text =
+            fmt::format("a separate read-only server is running, restored to {}", target);
     } else {
         steps.push_back(one_line(seen.error()));
-        response.text = fmt::format("restored data of {} lie in \"{}\", and no server shows them",
-                                    target, journal.place.string());
+        response.text =
+            fmt::format("data restored to {} is in \"{}\", but its server is not running", target,
+                        journal.place.string());
     }
-    steps.emplace_back("end it and remove its files: replctl cluster restore --inspect --end");
+    steps.emplace_back("to stop it and remove its files: replctl cluster restore --inspect --end");
     return response;
 }
 
@@ -248,14 +248,14 @@ api::restore_response describe_restored(const node_services& node, const restore
     for (const linked_dir& f : journal.linked)
         if (!f.old.empty()) old_data.push_back(f.old.string());
     const char* const standbys = state.settings.rejoin == rejoin_policy::follow
-                                     ? "standbys that have more need \"replctl standby clone\" "
-                                       "there, since \"rejoin\" is follow"
-                                     : "standbys that have more are cloned, one after the other: "
-                                       "see \"replctl cluster show\"";
+                                     ? "\"rejoin\" is follow, so run \"replctl standby clone\" on "
+                                       "each standby that has WAL after the target"
+                                     : "standbys with WAL after the target are re-cloned one at a "
+                                       "time; see \"replctl cluster show\"";
     api::restore_response response{
         .node = node.host.config.node.name,
-        .text = fmt::format("the cluster goes on from {}", describe(journal.target)),
-        .steps = {standbys, old_data_step(old_data), "make a base backup now"},
+        .text = fmt::format("restored the cluster to {}", describe(journal.target)),
+        .steps = {standbys, old_data_step(old_data), "take a new base backup now"},
         .dry_run = false,
         .target = describe(journal.target),
         .timeline = state.last_timeline(),
@@ -267,16 +267,16 @@ api::restore_response describe_restored(const node_services& node, const restore
 api::restore_response describe_created(const host_service& host, const created_cluster& created) {
     api::restore_response response{
         .node = host.config.node.name,
-        .text = fmt::format("cluster \"{}\" begins with the restored data", created.name),
+        .text = fmt::format("created cluster \"{}\" from the restored data", created.name),
         .steps = created.remarks,
         .dry_run = false,
         .cluster = created.name,
         .old_data = created.old_data};
     if (!created.old_data.empty()) response.steps.push_back(old_data_step({created.old_data}));
     response.steps.emplace_back(
-        "postgres.backup in repld.yaml still names the backups of the other cluster: change it, "
-        "and make a base backup");
-    response.steps.emplace_back("to add a host, type here: replctl cluster token");
+        "postgres.backup in repld.yaml still refers to the original cluster's backups; change it "
+        "and take a base backup");
+    response.steps.emplace_back("to add a host, run \"replctl cluster token\" here");
     return response;
 }
 

@@ -8,7 +8,7 @@
 #include <system_error>
 
 #include "api/restore.hpp"
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "logging/redact.hpp"
 #include "operations/restore/backups.hpp"
 #include "operations/restore/first_data.hpp"
@@ -62,8 +62,9 @@ constexpr std::size_t list_bytes_max = 16 * 1024 * 1024;
 constexpr std::uint64_t unreported_wal_max = std::uint64_t{1} << 30U;
 
 error no_tool() {
-    return {errc::configuration, "repld does not know where this cluster's backups are", "",
-            "Set postgres.backup in repld.yaml, as in \"backup: {tool: pgbackrest, name: main}\"."};
+    return {errc::configuration, "no backup tool is configured", "",
+            "Set postgres.backup in repld.yaml, for example \"backup: {tool: pgbackrest, name: "
+            "main}\"."};
 }
 
 // The size of a backup's WAL may not be known. Then the restore is tried.
@@ -71,12 +72,13 @@ result<void> check_room(const restore_plan& plan) {
     const backup& first = plan.backups.front();
     const std::uint64_t wal = plan.replayed_bytes ? plan.wal_room_bytes.value_or(0) : 0;
     if (first.bytes + wal <= plan.free_bytes) return {};
-    return error{errc::refused, "there is no room to restore backup \"" + first.label + "\"",
-                 fmt::format("It has {}, its WAL takes up to {} more, and {} are free in \"{}\".",
-                             postgres::rounded_size(first.bytes), postgres::rounded_size(wal),
-                             postgres::rounded_size(plan.free_bytes),
-                             plan.place.root.parent_path().string()),
-                 "Take a later backup (--backup), or restore elsewhere: --directory FOLDER."};
+    return error{
+        errc::refused, fmt::format("not enough disk space to restore backup \"{}\"", first.label),
+        fmt::format("The backup needs {} and its WAL up to {} more, but only {} is free in \"{}\".",
+                    postgres::rounded_size(first.bytes), postgres::rounded_size(wal),
+                    postgres::rounded_size(plan.free_bytes),
+                    plan.place.root.parent_path().string()),
+        "Choose a later backup with --backup, or another file system with --directory."};
 }
 
 // Empty if the cluster does not know the history of that timeline.
@@ -89,7 +91,7 @@ postgres::history_check history_of_timeline(const cluster_state* known, timeline
         // The cluster knows nothing of earlier timelines; an attempt decides.
         const bool older = end.timeline < then.timelines.front().timeline;
         return older || locate(then, end).is == lineage::relation::on_branch ? ""
-                                                                             : "another branch";
+                                                                             : "another timeline";
     };
 }
 
@@ -155,7 +157,7 @@ void restore_stager::report(progress_reporter& progress, std::string step, std::
 // The newest WAL is not archived yet, and a recovery to a time ends only at a later commit.
 task<result<void>> restore_stager::archive_last_wal(progress_reporter& progress) {
     if (node_.cluster.leader() == 0) co_return result<void>();
-    report(progress, "archive", "waits until the primary's WAL is in the archive");
+    report(progress, "archive", "waiting for the primary's WAL to be archived");
     const api::archive_wal_request request;
     const auto archived = co_await node_.peers.call_leader(request);
     co_return as_refusal(archived);
@@ -164,7 +166,7 @@ task<result<void>> restore_stager::archive_last_wal(progress_reporter& progress)
 task<result<void>> restore_stager::run_tool(staging_server s, backup chosen,
                                             progress_reporter& progress) {
     const staging_dir& place = s.place;
-    report(progress, "restore", "restores backup \"" + chosen.label + "\"");
+    report(progress, "restore", fmt::format("restoring backup \"{}\"", chosen.label));
     const config::backup_section& tool = node_.host.config.postgres->backup;
     const std::string line =
         restore_line(tool, chosen, place.data(), place.tablespaces(), s.target.timeline);
@@ -183,8 +185,8 @@ task<result<void>> restore_stager::run_tool(staging_server s, backup chosen,
         return platform::write_file_durably(file, text, 0600);
     };
     static_cast<void>(co_await on_disk(log, restore_disk_limit));
-    const auto done =
-        process::require_success(std::move(outcome), "restore backup \"" + chosen.label + "\"");
+    const auto done = process::require_success(std::move(outcome),
+                                               fmt::format("restore backup \"{}\"", chosen.label));
     if (done) co_return result<void>();
     error e = done.error();
     e.detail = logging::redact(e.detail);
@@ -196,19 +198,20 @@ task<result<postgres::control_data>> restore_stager::verify_and_configure(stagin
     const auto restored =
         co_await postgres::read_control_data(s.bin_directory, s.place.data(), restore_disk_limit);
     if (!restored)
-        co_return error{errc::refused, "the backup tool has restored no data directory",
-                        restored.error().message + ". " + restored.error().detail,
-                        "It has to restore to the folder itself, not to one in it."};
+        co_return error{
+            errc::refused, "the backup tool did not produce a data directory",
+            restored.error().message + ". " + restored.error().detail,
+            "It must restore into the given directory itself, not into a subdirectory."};
     const cluster_state* const known = node_.cluster.state();
     if (known != nullptr && restored->system_identifier != known->data_identifier()) {
         std::string hint;
         if (known->upgraded)
             hint = fmt::format(
-                "If the backup is older than the upgrade to PostgreSQL {}, restore it on another "
-                "host, as docs/restore.md tells.",
+                "If the backup predates the upgrade to PostgreSQL {}, restore it on another host; "
+                "see docs/restore.md.",
                 known->upgraded->version);
-        co_return error{errc::refused, "the restored data are another cluster's",
-                        fmt::format("Their system identifier is {}, this cluster's is {}.",
+        co_return error{errc::refused, "the restored data belongs to another cluster",
+                        fmt::format("Its system identifier is {}, but this cluster's is {}.",
                                     restored->system_identifier, known->data_identifier()),
                         hint};
     }
@@ -243,10 +246,12 @@ task<result<staging_status>> restore_stager::wait_for_target(staging_server s,
         if (ended && (has_run || platform::boot_now() >= appears)) co_return seen.error();
         if (seen && seen->ready) co_return seen;
         report(progress, "replay",
-               "replays WAL" + (seen && !seen->recovers.empty() ? ": " + seen->recovers : ""));
-        co_await async::sleep(replay_poll_interval);
+               fmt::format("replaying WAL{}",
+                           (seen && !seen->recovers.empty() ? ": " + seen->recovers : "")));
+        co_await async::delay(replay_poll_interval);
     }
-    co_return error{errc::timed_out, "the restored server does not reach " + describe(s.target)};
+    co_return error{errc::timed_out, fmt::format("the restored server did not reach {} in time",
+                                                 describe(s.target))};
 }
 
 task<result<restore_stager::attempt>> restore_stager::restore_from(staging_server s, backup chosen,
@@ -289,7 +294,7 @@ task<result<timeline_id>> restore_stager::stage_planned(restore_options options,
     }
     std::optional<error> why;
     for (const backup& each : planned->backups) {
-        if (cancelled_) co_return error{errc::failed_undone, "the restore was given up"};
+        if (cancelled_) co_return error{errc::failed_undone, "the restore was cancelled"};
         own.backup = each.label;
         own.bad_pages = each.bad_pages;
         auto done = co_await write_journal(own);
@@ -320,10 +325,12 @@ task<result<timeline_id>> restore_stager::stage_planned(restore_options options,
         }
         // If no backup leads there, the newest one has the most useful reason.
         if (!why || made.error().kind != error_kind::missed_target) why = made.error();
-        report(progress, "remove", "removes the files that were restored in vain");
+        report(progress, "remove", "removing the files of the failed attempt");
         const auto removed = co_await remove_files(own);
-        if (!removed) why->detail += " Files are left: " + removed.error().message + ".";
-        if (cancelled_) co_return error{errc::failed_undone, "the restore was given up"};
+        if (!removed)
+            why->detail +=
+                fmt::format(" Could not remove the restored files: {}.", removed.error().message);
+        if (cancelled_) co_return error{errc::failed_undone, "the restore was cancelled"};
         if (!removed || made.error().kind != error_kind::missed_target) break;
     }
     if (why->hint.empty() && why->code == errc::refused)
@@ -335,41 +342,42 @@ task<result<timeline_id>> restore_stager::stage_planned(restore_options options,
 
 result<void> restore_stager::check_idle() const {
     if (!busy()) return {};
-    return error{errc::refused, "this node restores already", doing_ + ".",
-                 "\"replctl cluster restore --inspect --end\" gives it up."};
+    return error{errc::refused, "a restore is already in progress on this node", doing_ + ".",
+                 "Run \"replctl cluster restore --inspect --end\" to cancel it."};
 }
 
 task<result<void>> restore_stager::stage(restore_options options, progress_reporter& progress) {
     if (auto idle = check_idle(); !idle) co_return idle;
-    doing_ = "begins";
+    doing_ = "starting";
     const clear_on_exit mark{doing_};
     cancelled_ = false;
     const auto existing = co_await read_journal();
     if (!existing) co_return existing.error();
     if (existing->has_value())
-        co_return error{
-            errc::refused, "there are restored data already",
-            describe((*existing)->target) + ", in \"" + (*existing)->place.string() + "\".",
-            "\"replctl cluster restore --inspect --end\" removes them."};
+        co_return error{errc::refused, "restored data already exists on this node",
+                        fmt::format("It was restored to {} in \"{}\".",
+                                    describe((*existing)->target), (*existing)->place.string()),
+                        "Run \"replctl cluster restore --inspect --end\" to remove it."};
     const auto archived = co_await archive_last_wal(progress);
     // The data could not be put in place afterwards, which may be hours later.
     if (!archived && options.in_place) co_return archived;
     if (!archived)
         node_.events.log.warning(
-            fmt::format("the primary's last WAL may not be in the archive: {} {}",
+            fmt::format("the primary's latest WAL may not be in the archive: {} {}",
                         archived.error().message, archived.error().detail));
     for (;;) {
-        report(progress, "plan", "looks for a backup");
+        report(progress, "plan", "looking for a backup");
         const auto instead = co_await stage_planned(options, progress);
         if (!instead) co_return instead.error();
         if (*instead == 0) co_return result<void>();
         if (options.follow != 0 && *instead >= options.follow)
-            co_return error{errc::refused,
-                            "cannot determine the timeline of " + describe(options.target),
-                            "The history files in the archive contradict each other.",
-                            "Name the timeline with --timeline."};
+            co_return error{
+                errc::refused,
+                fmt::format("cannot determine the timeline of {}", describe(options.target)),
+                "The history files in the archive contradict each other.",
+                "Specify the timeline with --timeline."};
         node_.events.log.warning(
-            fmt::format("{} is in a history that an earlier restore replaced; restoring again "
+            fmt::format("{} is on a timeline that an earlier restore replaced; restoring again "
                         "along timeline {}",
                         describe(options.target), *instead));
         options.follow = *instead;
@@ -411,7 +419,7 @@ std::string restore_stager::other_histories_hint(const restore_target& target) c
     const std::vector<timeline_id> replaced = replaced_timelines(*node_.cluster.state());
     if (replaced.empty()) return {};
     return fmt::format(
-        "If the target is in a history that an earlier restore replaced, add --timeline {}.",
+        "If the target is on a timeline that an earlier restore replaced, add --timeline {}.",
         fmt::join(replaced, " or --timeline "));
 }
 
@@ -441,7 +449,7 @@ task<result<void>> restore_stager::check_target(restore_target target) {
         }
     }
     if (target.position.value <= end.value + unknown) co_return result<void>();
-    co_return error{errc::refused, "cannot restore to " + describe(target),
+    co_return error{errc::refused, fmt::format("cannot restore to {}", describe(target)),
                     fmt::format("The primary's WAL ends at {}.", to_string(end)),
                     other_histories_hint(target)};
 }
@@ -507,10 +515,9 @@ task<result<restore_plan>> restore_stager::plan(restore_options options) {
         restore_plan found = plan;
         found.place.root = directory.empty() ? staging_path_for(own) : directory / "repld-restore";
         if (postgres::has_tablespaces(own) && !places_tablespaces(tool))
-            return error{errc::configuration, "the PostgreSQL of this host has tablespaces",
-                         "postgres.backup.restore in repld.yaml would put them over the present "
-                         "ones.",
-                         "Let it put them into the folder %t."};
+            return error{errc::configuration, "PostgreSQL on this host has tablespaces",
+                         "postgres.backup.restore in repld.yaml would overwrite them.",
+                         "Make it restore tablespaces into the directory %t."};
         if (in_cluster && directory.empty() && places_tablespaces(tool)) {
             auto placed = place_tablespaces(own, names);
             if (!placed) return placed.error();
@@ -573,7 +580,8 @@ task<result<void>> write_making_room(const journal_file<restore_journal>& file,
 
 task<result<void>> restore_stager::free_space(restore_journal journal) {
     if (journal.inspected)
-        co_return error{errc::refused, "a person may have written into the restored data"};
+        co_return error{errc::refused,
+                        "the restored data may have been modified during inspection"};
     const staging_server s = server_of(journal);
     auto done = co_await stop_staging_server(disk_, s, "immediate");
     if (!done) co_return done;
@@ -581,7 +589,8 @@ task<result<void>> restore_stager::free_space(restore_journal journal) {
         const auto room = room_to_start(s.own_data);
         if (!room) return room.error();
         if (*room >= full_below)
-            return error{errc::refused, "no disk of \"" + s.own_data.string() + "\" is full"};
+            return error{errc::refused,
+                         fmt::format("no file system of \"{}\" is full", s.own_data.string())};
         return free_staged_space(s.place, s.linked);
     };
     co_return co_await on_disk(work, remove_limit);
@@ -628,11 +637,12 @@ task<result<void>> restore_stager::remove_files(restore_journal journal) {
     };
     const auto saved = co_await on_disk(save, journal_limit);
     if (!saved)
-        node_.events.log.warning("could not keep the log of the restore: " + saved.error().message);
+        node_.events.log.warning(
+            fmt::format("could not save the restore log: {}", saved.error().message));
     std::vector<std::string> words = staged_directories(server_of(journal).place, journal.linked);
     words.insert(words.begin(), {"rm", "-rf", "--"});
     process::command what(std::move(words));
-    std::string purpose = "remove \"" + journal.place.string() + "\"";
+    std::string purpose = fmt::format("remove \"{}\"", journal.place.string());
     done = co_await postgres::run_program(std::move(what), std::move(purpose), remove_limit);
     if (!done) co_return done;
     co_return co_await journal_.remove(journal_limit);
@@ -643,14 +653,14 @@ task<result<void>> restore_stager::cancel(duration limit) {
     cancelled_ = busy();
     while (busy()) {
         if (platform::boot_now() >= deadline)
-            co_return error{errc::timed_out, "the restore does not end", doing_ + "."};
+            co_return error{errc::timed_out, "could not cancel the restore in time", doing_ + "."};
         const auto found = co_await read_journal();
         if (!found) co_return found.error();
         if (found->has_value()) {
             const auto end_tool = [root = (*found)->place] { return terminate_children_in(root); };
             static_cast<void>(co_await on_disk(end_tool, journal_limit));
         }
-        co_await async::sleep(cancel_poll_interval);
+        co_await async::delay(cancel_poll_interval);
     }
     co_return result<void>();
 }
@@ -663,7 +673,7 @@ task<result<void>> restore_stager::remove() {
     if (!found) co_return found.error();
     if (found->has_value()) co_return co_await remove_files(**found);
     if (was_busy) co_return result<void>();
-    co_return error{errc::refused, "there are no restored data on this node"};
+    co_return error{errc::refused, "there is no restored data on this node"};
 }
 
 }  // namespace repld

@@ -1,5 +1,7 @@
 #include "operations/restore/staging_dir.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <signal.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -37,10 +39,10 @@ result<void> check_map(const fs::path& data) {
         const std::string oid = line.substr(0, line.find(' '));
         std::error_code failed;
         if (oid.empty() || fs::is_symlink(data / "pg_tblspc" / oid, failed)) continue;
-        return error{errc::refused, "the restored data have no tablespace " + oid + " of their own",
-                     "",
-                     "Let postgres.backup.restore in repld.yaml put it into the folder %t, and "
-                     "make the link in pg_tblspc."};
+        return error{errc::refused,
+                     fmt::format("tablespace {} is missing from the restored data", oid), "",
+                     "Make postgres.backup.restore in repld.yaml restore it into the directory %t "
+                     "and create the link in pg_tblspc."};
     }
     return {};
 }
@@ -58,8 +60,8 @@ fs::path version_directory(const fs::path& location) {
 
 error no_pair(const fs::path& link, const std::string& why) {
     return {errc::refused, "cannot restore in place",
-            "Tablespace " + link.filename().string() + " of the restored data " + why,
-            "Fetch the missing rows from the server beside the cluster."};
+            fmt::format("Tablespace {} of the restored data {}", link.filename().string(), why),
+            "Copy the rows you need from the restored server instead."};
 }
 
 result<void> create_staged_tablespace(const linked_dir& f, const fs::path& spaces) {
@@ -74,8 +76,8 @@ result<void> create_staged_tablespace(const linked_dir& f, const fs::path& space
 result<void> create_staging_dir(const staging_dir& place) {
     std::error_code failed;
     if (postgres::lies_there(place.root))
-        return error{errc::refused, "\"" + place.root.string() + "\" is there already", "",
-                     "Remove it where nobody needs it, or restore elsewhere: --directory FOLDER."};
+        return error{errc::refused, fmt::format("\"{}\" already exists", place.root.string()), "",
+                     "Remove it if it is no longer needed, or restore elsewhere with --directory."};
     for (const fs::path& directory : {place.root, place.data(), place.tablespaces()}) {
         fs::create_directory(directory, failed);
         if (!failed) fs::permissions(directory, fs::perms::owner_all, failed);
@@ -110,8 +112,9 @@ result<void> check_removable(const fs::path& root) {
     if (!fs::exists(root, failed) || fs::is_empty(root, failed) ||
         fs::exists(root / staging_marker, failed))
         return {};
-    return error{errc::refused, "\"" + root.string() + "\" is not a folder of repld's", "",
-                 "Look into it, and remove it by hand."};
+    return error{errc::refused,
+                 fmt::format("directory \"{}\" was not created by repld", root.string()), "",
+                 "Check its contents and remove it manually."};
 }
 
 std::vector<std::string> staged_directories(const staging_dir& place,
@@ -156,12 +159,14 @@ result<void> check_links(const staging_dir& place, const std::vector<linked_dir>
                 return platform::is_inside(target, allowed_directory);
             };
             if (std::none_of(allowed.begin(), allowed.end(), holds))
-                return error{errc::refused,
-                             "the restored data lead to \"" + target.string() + "\", by \"" +
-                                 fs::relative(it->path(), place.data(), failed).string() + "\"",
-                             "That folder may be the cluster's, or the backup's own.",
-                             "Let postgres.backup.restore in repld.yaml copy the files behind "
-                             "the link, and put tablespaces into the folder %t."};
+                return error{
+                    errc::refused,
+                    fmt::format("\"{}\" in the restored data is a link to \"{}\"",
+                                fs::relative(it->path(), place.data(), failed).string(),
+                                target.string()),
+                    "That directory may belong to the running cluster or to the backup itself.",
+                    "Make postgres.backup.restore in repld.yaml copy the linked files and restore "
+                    "tablespaces into the directory %t."};
         }
         if (failed) return platform::path_error("read directory", directory, failed);
     }
@@ -216,8 +221,8 @@ result<void> create_staging_dirs(const staging_dir& place, const std::vector<lin
     std::error_code failed;
     for (const linked_dir& f : linked)
         if (postgres::lies_there(f.staged))
-            return error{errc::refused, "\"" + f.staged.string() + "\" is there already", "",
-                         "Remove it where nobody needs it."};
+            return error{errc::refused, fmt::format("\"{}\" already exists", f.staged.string()), "",
+                         "Remove it if it is no longer needed."};
     if (auto made = create_staging_dir(place); !made) return made;
     for (const linked_dir& f : linked) {
         auto made = create_staged_tablespace(f, place.tablespaces());
@@ -235,13 +240,13 @@ result<void> check_later_tablespaces(const fs::path& own, const fs::path& restor
     for (const fs::path& link : *links) {
         std::error_code failed;
         if (postgres::lies_there(restored / links_to_tablespaces / link.filename())) continue;
-        return error{
-            errc::refused,
-            "tablespace " + link.filename().string() + " of this server is not in the backup",
-            "Where it was created before that moment, the replay of WAL would write into "
-            "the cluster's own files in \"" +
-                fs::read_symlink(link, failed).string() + "\".",
-            "Take a later backup (--backup), or restore on another machine."};
+        return error{errc::refused,
+                     fmt::format("tablespace {} of this server is not in the backup",
+                                 link.filename().string()),
+                     fmt::format("If it was created before the target, WAL replay would overwrite "
+                                 "the running cluster's files in \"{}\".",
+                                 fs::read_symlink(link, failed).string()),
+                     "Choose a later backup with --backup, or restore on another host."};
     }
     return {};
 }
@@ -254,13 +259,13 @@ result<std::vector<linked_dir>> pair_tablespaces(const fs::path& restored,
         const fs::path name = links_to_tablespaces / link.filename();
         const auto f = std::find_if(linked.begin(), linked.end(),
                                     [&name](const linked_dir& l) { return l.name == name; });
-        if (f == linked.end()) return no_pair(link, "is none of the cluster's present ones.");
+        if (f == linked.end()) return no_pair(link, "does not exist in the cluster.");
         std::error_code failed;
         if (!fs::equivalent(link, f->staged, failed) || failed)
-            return no_pair(link, "does not lie in \"" + f->staged.string() + "\".");
+            return no_pair(link, fmt::format("is not in \"{}\".", f->staged.string()));
         const fs::path part = version_directory(f->staged);
         if (part.empty() || !fs::exists(f->target / part, failed))
-            return no_pair(link, "has no counterpart in \"" + f->target.string() + "\".");
+            return no_pair(link, fmt::format("has no counterpart in \"{}\".", f->target.string()));
         f->old_parts = f->new_parts = {part};
         f->old = postgres::free_name_inside(f->target);
     }

@@ -1,5 +1,7 @@
 #include "operations/restore/staging_server.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <cstdlib>
 #include <cstring>
@@ -158,8 +160,8 @@ result<void> prepare_first_start(const staging_server& s) {
     const auto archive = postgres::read_auto_setting(data, "restore_command");
     if (!archive) return archive.error();
     if (!*archive && s.wal_command.empty())
-        return error{errc::refused, "the backup tool has written no restore_command", "",
-                     "Give postgres.backup.wal in repld.yaml, with the tool \"command\"."};
+        return error{errc::refused, "the backup tool did not set restore_command", "",
+                     "Use the tool \"command\" and set postgres.backup.wal in repld.yaml."};
     if (auto put = postgres::write_auto_settings(data, staging_settings(s, *major)); !put)
         return put;
     // R26: PostgreSQL takes the first number that has no history file.
@@ -180,10 +182,10 @@ result<void> check_backup_time(const staging_server& s) {
     if (control->size() >= time_at + sizeof seconds)
         std::memcpy(&seconds, control->data() + time_at, sizeof seconds);
     if (seconds < s.target.time_us / 1'000'000) return {};
-    return error{
-        errc::refused, "cannot reach " + describe(s.target) + " from this backup",
-        "The backup is too recent: it holds a checkpoint of " + utc_text(seconds * 1'000'000) + ".",
-        "Name an earlier backup with --backup.", error_kind::missed_target};
+    return error{errc::refused, fmt::format("cannot reach {} from this backup", describe(s.target)),
+                 fmt::format("The backup is too recent: it contains a checkpoint from {}.",
+                             utc_text(seconds * 1'000'000)),
+                 "Specify an earlier backup with --backup.", error_kind::missed_target};
 }
 
 result<void> save_staging_log(const staging_dir& place, const fs::path& kept) {
@@ -212,7 +214,7 @@ task<result<void>> start_staging_server(async::disk_worker& disk, staging_server
                            "-s", "-D", s.place.data().string(), "-l", s.place.log().string(), "-o",
                            *words});
     what.working_dir = s.place.root;
-    co_return co_await postgres::run_program(std::move(what), "start a server of the restored data",
+    co_return co_await postgres::run_program(std::move(what), "start the restored server",
                                              staging_start_limit);
 }
 
@@ -225,8 +227,8 @@ task<result<void>> keep_all_wal(async::disk_worker& disk, staging_server s) {
     if (!written) co_return written;
     process::command what(
         {(s.bin_directory / "pg_ctl").string(), "reload", "-s", "-D", s.place.data().string()});
-    co_return co_await postgres::run_program(
-        std::move(what), "reload the server of the restored data", staging_disk_limit);
+    co_return co_await postgres::run_program(std::move(what), "reload the restored server",
+                                             staging_disk_limit);
 }
 
 task<result<void>> stop_staging_server(async::disk_worker& disk, staging_server s,
@@ -236,8 +238,8 @@ task<result<void>> stop_staging_server(async::disk_worker& disk, staging_server 
     if (!signs->runs) co_return result<void>();
     process::command what({(s.bin_directory / "pg_ctl").string(), "stop", "-w", "-s", "-m",
                            std::move(mode), "-D", s.place.data().string()});
-    co_return co_await postgres::run_program(
-        std::move(what), "stop the server of the restored data", staging_stop_limit);
+    co_return co_await postgres::run_program(std::move(what), "stop the restored server",
+                                             staging_stop_limit);
 }
 
 task<result<staging_status>> observe_staging_server(async::disk_worker& disk, staging_server s) {
@@ -246,12 +248,12 @@ task<result<staging_status>> observe_staging_server(async::disk_worker& disk, st
     if (!signs->runs) {
         const recovery_failure end = explain_recovery_failure(signs->log, s.target);
         if (end.is == recovery_failure::reason::other)
-            co_return error{errc::refused, "the restored server has ended", end.text};
+            co_return error{errc::refused, "the restored server has exited", end.text};
         // An older backup replays the same WAL, but may start before a restore point.
         const bool futile = end.is == recovery_failure::reason::target_not_reached &&
                             s.target.is != restore_target::kind::name;
         co_return error{errc::refused,
-                        "this backup does not lead to that moment with the WAL of the archive",
+                        fmt::format("cannot reach {} from this backup", describe(s.target)),
                         end.text,
                         {},
                         futile ? error_kind::other : error_kind::missed_target};
@@ -281,21 +283,24 @@ recovery_failure explain_recovery_failure(std::string_view log, const restore_ta
         end.is = recovery_failure::reason::target_not_reached;
         const std::string missing =
             target.is == restore_target::kind::name
-                ? "The archive has no restore point \"" + target.name + "\" after this backup"
-                : "The archive ends before that moment";
-        end.text = missing +
-                   (last.empty() ? std::string(".") : "; its last transaction is of " + last + ".");
+                ? fmt::format("The archive has no restore point \"{}\" after this backup",
+                              target.name)
+                : "The archived WAL ends before the target";
+        end.text =
+            missing + (last.empty() ? std::string(".")
+                                    : fmt::format("; its last transaction is from {}.", last));
         return end;
     }
     if (log.find("requested recovery stop point is before consistent recovery point") !=
         std::string_view::npos) {
         end.is = recovery_failure::reason::target_before_backup;
-        end.text = "The backup was made after that moment.";
+        end.text = "The backup was taken after the target.";
         return end;
     }
     const std::string fatal = after(log, "FATAL:  ");
     if (fatal.starts_with("requested timeline")) end.is = recovery_failure::reason::other_branch;
-    end.text = fatal.empty() ? "Its log does not say why." : "It says: " + fatal + ".";
+    end.text =
+        fatal.empty() ? "Its log gives no reason." : fmt::format("PostgreSQL reported: {}.", fatal);
     return end;
 }
 

@@ -3,7 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/rejoin.hpp"
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "core/restored.hpp"
 #include "operations/restore/stager.hpp"
 
@@ -26,7 +26,7 @@ task<void> clone_standby(restore_context& context, node_id standby, std::string 
     request.by = std::move(by);
     const auto done = co_await context.peers.call(standby, request, reclone_limit);
     if (!done)
-        context.events.log.info(fmt::format("{} does not follow yet: {} {}",
+        context.events.log.info(fmt::format("could not re-clone {} yet: {} {}",
                                             context.cluster.quoted_name(standby),
                                             done.error().message, done.error().detail));
 }
@@ -80,7 +80,7 @@ task<void> reclone_standbys(restore_context& context, std::string by) {
         const standby_progress now{context.cluster.id(), context.cluster.leader(),
                                    context.cluster.leads(), settled};
         if (standbys_are_done(now)) break;
-        co_await async::sleep(reclone_retry_interval);
+        co_await async::delay(reclone_retry_interval);
     }
     context.recloning_standbys = false;
     // A later restore may have begun while a standby was away.
@@ -88,7 +88,8 @@ task<void> reclone_standbys(restore_context& context, std::string by) {
     if (!left || !left->has_value() || (*left)->at != operation::phase::finishing) co_return;
     const auto removed = co_await context.stager.remove();
     if (!removed)
-        context.events.log.warning("files of the restore are left: " + removed.error().message);
+        context.events.log.warning(fmt::format("could not remove the restore's staging files: {}",
+                                               removed.error().message));
 }
 
 }  // namespace repld

@@ -1,5 +1,7 @@
 #include "operations/restore/swap_preparation.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -29,7 +31,7 @@ namespace {
 
 error cannot_swap(const std::string& why) {
     return {errc::refused, "cannot restore in place", why,
-            "Restore by hand, as docs/restore.md tells; \"--inspect\" works all the same."};
+            "Restore manually as described in docs/restore.md, or use --inspect."};
 }
 
 // A standby from before the target asks for the history file of every later timeline.
@@ -104,8 +106,8 @@ result<void> check_complete(const fs::path& restored) {
         const bool moves_along =
             platform::is_inside(target, data) && fs::read_symlink(it->path(), unseen).is_relative();
         if (platform::is_inside(target, data.parent_path()) && !moves_along)
-            return cannot_swap("\"" + it->path().filename().string() +
-                               "\" of the restored data is a link to \"" + target.string() + "\".");
+            return cannot_swap(fmt::format("\"{}\" in the restored data is a link to \"{}\".",
+                                           it->path().filename().string(), target.string()));
     }
     if (failed) return platform::path_error("read directory", restored, failed);
     return {};
@@ -146,11 +148,10 @@ result<void> check_own_wal(const fs::path& data, const postgres::control_data& s
     const std::uint64_t size = stopped.wal_segment_size;
     const auto first = postgres::segment_of(stopped.timeline, *begin, size);
     if (lies_there(data / "pg_wal" / postgres::segment_name(first, size))) return {};
-    return error{
-        errc::refused, "the restored data have lost the beginning of their own WAL",
-        "The archive would have a gap.",
-        "Fetch the rows that were written there from the server beside the cluster. Then type "
-        "\"replctl cluster restore --inspect --end\" and restore again."};
+    return error{errc::refused, "the first WAL segments of the restored timeline have been removed",
+                 "The archive would have a gap.",
+                 "Copy any rows written on the restored server, then run \"replctl cluster restore "
+                 "--inspect --end\" and restore again."};
 }
 
 // The restored WAL does not lie on the disk of the cluster's.
@@ -173,10 +174,11 @@ result<needed_wal> find_wanted_wal(const datadir_swap& x, const postgres::contro
     if (failed) return platform::path_error("use directory", disk, failed);
     // The cluster writes its own WAL there meanwhile.
     if (wanted->bytes <= room.available / 2) return wanted;
-    return error{errc::refused,
-                 "there is no room for the restored WAL beside \"" + disk.string() + "\"",
-                 "It has " + postgres::rounded_size(wanted->bytes) + ", and " +
-                     postgres::rounded_size(room.available) + " are free."};
+    return error{
+        errc::refused,
+        fmt::format("not enough disk space for the restored WAL next to \"{}\"", disk.string()),
+        fmt::format("The WAL takes {}, and {} is free.", postgres::rounded_size(wanted->bytes),
+                    postgres::rounded_size(room.available))};
 }
 
 result<void> copy_wanted_wal(const needed_wal& wanted, const fs::path& from, const fs::path& to) {
@@ -215,8 +217,9 @@ result<datadir_swap> plan_swap(const fs::path& own) {
 result<datadir_swap> plan_swap(const fs::path& own, const fs::path& restored) {
     if (!on_one_disk(own, restored))
         return error{errc::refused, "cannot restore in place",
-                     "The restored data in \"" + restored.string() + "\" lie on another disk.",
-                     "Type \"replctl cluster restore --inspect --end\" and restore again."};
+                     fmt::format("The restored data in \"{}\" is on another file system.",
+                                 restored.string()),
+                     "Run \"replctl cluster restore --inspect --end\" and restore again."};
     auto x = plan_swap(own);
     if (!x) return x;
     if (auto complete = check_complete(restored); !complete) return complete.error();
@@ -235,7 +238,8 @@ result<datadir_swap> plan_swap(const fs::path& own, const fs::path& restored,
     if (!pairs) return pairs.error();
     for (const linked_dir& f : *pairs)
         if (!f.old.empty() && lies_in(f.target, own))
-            return cannot_swap("Tablespace \"" + f.label + "\" lies in the data directory.");
+            return cannot_swap(
+                fmt::format("Tablespace \"{}\" is inside the data directory.", f.label));
     x->linked.insert(x->linked.end(), pairs->begin(), pairs->end());
     return x;
 }

@@ -31,13 +31,13 @@ nlohmann::json encode(const restore_target& target) {
 
 result<restore_target> decode_target(const nlohmann::json& body) {
     const auto wire = api::decode<api::recovery_target>(body, api::strictness::strict);
-    if (!wire) return error{errc::usage, "there is no moment to restore to"};
+    if (!wire) return error{errc::usage, "no recovery target was specified"};
     return parse_target(*wire);
 }
 
 result<restore_target> parse_target(const api::recovery_target& wire) {
     if (wire.timeline < 0 || wire.timeline > std::numeric_limits<std::int32_t>::max())
-        return error{errc::usage, fmt::format("there is no timeline {}", wire.timeline)};
+        return error{errc::usage, fmt::format("invalid timeline {}", wire.timeline)};
     restore_target target{.typed = wire.typed,
                           .exclusive = wire.exclusive,
                           .timeline = static_cast<timeline_id>(wire.timeline)};
@@ -55,8 +55,9 @@ result<restore_target> parse_target(const api::recovery_target& wire) {
             target.name.find_first_of("\r\n") == std::string::npos)
             return target;
     }
-    return error{errc::usage, fmt::format("there is no moment \"{}\" to restore to", target.typed),
-                 "It is a time, a WAL position such as 0/3000148, or the name of a restore point."};
+    return error{
+        errc::usage, fmt::format("invalid recovery target \"{}\"", target.typed),
+        "A target is a time, a WAL position such as 0/3000148, or the name of a restore point."};
 }
 
 std::string utc_text(std::int64_t us_since_1970) {
@@ -71,12 +72,13 @@ std::string utc_text(std::int64_t us_since_1970) {
 }
 
 std::string describe(const restore_target& target) {
-    const std::string before = target.exclusive ? "right before " : "";
+    const std::string before = target.exclusive ? "just before " : "";
     switch (target.is) {
         case restore_target::kind::time: return before + utc_text(target.time_us);
         case restore_target::kind::position:
-            return before + "WAL position " + to_string(target.position);
-        case restore_target::kind::name: return before + "restore point \"" + target.name + "\"";
+            return fmt::format("{}WAL position {}", before, to_string(target.position));
+        case restore_target::kind::name:
+            return fmt::format("{}restore point \"{}\"", before, target.name);
     }
     return before + target.typed;
 }

@@ -35,7 +35,7 @@ struct recovered_path {
 result<recovered_path> read_recovered_path(const fs::path& data) {
     auto history = postgres::timeline_history(data, postgres::newest_history(data));
     if (!history) return history.error();
-    if (history->empty()) return error{errc::corrupt, "the restored timeline has no history"};
+    if (history->empty()) return error{errc::corrupt, "the restored timeline has no history file"};
     // PostgreSQL lists the whole history of the target timeline, even if it stopped earlier.
     while (history->size() > 1 && (history->end() - 2)->end == history->back().end)
         history->pop_back();

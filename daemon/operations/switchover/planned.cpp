@@ -28,18 +28,20 @@ task<std::string> begin_if_due(const node_services& ctx, planned_switchover plan
     const cluster_service& cluster = ctx.cluster;
     const auto moment = judge_planned(plan, cluster.id(), platform::realtime_since_epoch());
     if (moment == planned_moment::waits) co_return std::string();
-    const std::string what = fmt::format("the switchover to {} that {} planned for {}",
+    const std::string what = fmt::format("the switchover to {} scheduled by {} for {}",
                                          cluster.quoted_name(plan.to), plan.by, time_text(plan.at));
     if (moment == planned_moment::missed)
-        co_return what + " was dropped: nobody could begin it within five minutes of its time";
+        co_return fmt::format(
+            "{} was dropped because it could not start within five minutes of that time", what);
     if (moment == planned_moment::not_ours && plan.to == cluster.id())
-        co_return what + " was dropped: it is the primary already";
+        co_return fmt::format("{} was dropped because that node is already the primary", what);
     if (moment == planned_moment::not_ours)
-        co_return fmt::format("{} was dropped: {} is the primary now", what,
+        co_return fmt::format("{} was dropped because {} is now the primary", what,
                               cluster.quoted_name(cluster.id()));
     const member* target = cluster.find(plan.to);
-    if (target == nullptr) co_return what + " was dropped: it is no member any more";
-    ctx.events.log.info("begins " + what);
+    if (target == nullptr)
+        co_return fmt::format("{} was dropped because that node is no longer a member", what);
+    ctx.events.log.info(fmt::format("starting {}", what));
     const api::switchover_request request{
         .to = target->name,
         .force = plan.force,
@@ -65,10 +67,10 @@ task<result<api::switchover_response>> schedule_switchover(const node_services& 
     const duration now = platform::realtime_since_epoch();
     const duration at = request.in > none ? now + *request.in : request.at.value_or(none);
     if (at <= now)
-        co_return error{errc::usage, "the time of a planned switchover has passed",
-                        fmt::format("It is {} on {}, which would begin it.", time_text(now), own)};
+        co_return error{errc::usage, "cannot schedule a switchover in the past",
+                        fmt::format("The time on the primary {} is {}.", own, time_text(now))};
     if (at > now + planned_ahead_max)
-        co_return error{errc::usage, "a switchover can be planned for the next 31 days"};
+        co_return error{errc::usage, "cannot schedule a switchover more than 31 days ahead"};
     if (!request.dry_run) {
         plan_switchover order;
         order.plan.to = to;
@@ -81,14 +83,14 @@ task<result<api::switchover_response>> schedule_switchover(const node_services& 
         response.operation = api::encode(api::describe_switchover(*cluster.state()));
         ctx.events.record({severity::notice,
                            "switchover_planned",
-                           fmt::format("a switchover to {} is planned for {} by {}",
-                                       cluster.quoted_name(to), time_text(at), request.by),
+                           fmt::format("{} scheduled a switchover to {} for {}", request.by,
+                                       cluster.quoted_name(to), time_text(at)),
                            {}});
     }
     response.at = std::chrono::duration_cast<std::chrono::seconds>(at);
     response.text =
-        fmt::format("{} the switchover from {} to {}", request.dry_run ? "would plan" : "planned",
-                    own, cluster.quoted_name(to));
+        fmt::format("{} the switchover from {} to {}",
+                    request.dry_run ? "would schedule" : "scheduled", own, cluster.quoted_name(to));
     co_return response;
 }
 

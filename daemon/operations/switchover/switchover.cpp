@@ -63,8 +63,8 @@ task<node_set> wait_for_standbys(const node_services& ctx, node_id upstream, nod
         const boot_time now = platform::boot_now();
         if (awaited.empty() || now >= deadline) co_return missing;
         if (now - reported_at >= switchover_report_interval) {
-            call.report("standbys",
-                        fmt::format("waits until {} streams", quoted_names(state, awaited)));
+            call.report("standbys", fmt::format("waiting for {} to start streaming",
+                                                quoted_names(state, awaited)));
             reported_at = now;
         }
         co_await ctx.cluster.changes.next(deadline);
@@ -111,33 +111,36 @@ task<result<duration>> wait_for_handover(const switchover_context& ctx, node_id 
         const std::optional<switchover_plan>& plan = cluster.state()->switchover;
         const node_view view = cluster.view();
         if (view.leader != 0 && view.leader != cluster.id() && view.writable) {
-            steps.enter("writable", cluster.quoted_name(view.leader) + " is writable");
+            steps.enter("writable",
+                        fmt::format("{} is accepting writes", cluster.quoted_name(view.leader)));
             co_return now - stopping.value_or(steps.begun());
         }
         if (!cluster.leads()) {
             handed_over = true;
-            steps.enter("promotion", target + " is being elected and promoted");
+            steps.enter("promotion", fmt::format("promoting {}", target));
         } else if (!plan || plan->id != id) {
             // After the handover the target may not be elected; then this node leads again.
             std::string why = ctx.events.history.switchover_undone();
-            if (why.empty() && handed_over) why = target + " was not elected in time.";
+            if (why.empty() && handed_over)
+                why = fmt::format("{} was not elected in time.", target);
             co_return error{errc::failed_undone,
                             fmt::format("the switchover to {} was undone", target), why,
-                            own + " is the primary as before."};
+                            fmt::format("{} is still the primary.", own)};
         } else if (ctx.server_tasks->holds_clients()) {
-            if (ctx.poolers.in_switchover()) steps.enter("poolers", "pauses the poolers");
+            if (ctx.poolers.in_switchover()) steps.enter("poolers", "pausing the poolers");
         } else if (plan->at == phase::preparing) {
-            steps.enter("checkpoint", "writes a checkpoint on " + own);
+            steps.enter("checkpoint", fmt::format("running a checkpoint on {}", own));
         } else if (plan->at == phase::stopping) {
             if (!stopping) stopping = now;
-            steps.enter("stop", "stops PostgreSQL on " + own);
+            steps.enter("stop", fmt::format("stopping PostgreSQL on {}", own));
         } else {
-            steps.enter("handover", "hands the lease over to " + target);
+            steps.enter("handover", fmt::format("handing the primary role over to {}", target));
         }
         // The stop and the promotion end by themselves when they stall.
         if (cluster.leads() || view.leader == to) limit.note_progress();
         if (now >= limit.at())
-            co_return error{errc::timed_out, "the switchover takes longer; it goes on",
+            co_return error{errc::timed_out,
+                            "timed out waiting for the switchover, which is still in progress",
                             steps.current(), "See \"replctl cluster show\"."};
         co_await cluster.changes.next(limit.at());
     }
@@ -157,7 +160,8 @@ task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id t
         co_return error{errc::needs_person,
                         fmt::format("the switchover ended with {} as the primary",
                                     cluster.quoted_name(cluster.leader())),
-                        target + " was not elected.", "See \"replctl cluster explain\"."};
+                        fmt::format("{} was not elected.", target),
+                        "See \"replctl cluster explain\"."};
     const auto has_vote = [&cluster] { return !single_vote_is_moving(*cluster.state()); };
     bool vote_stays = false;  // a primary of an older release does not move it
     if (!has_vote()) {
@@ -167,8 +171,9 @@ task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id t
     bool moved = vote_stays;
     if (!moved) moved = co_await cluster.changes.until(has_vote, limit.at());
     if (!moved)
-        co_return error{errc::timed_out, target + " is the primary, but has no vote yet",
-                        "It depends on this host until the only vote has moved.",
+        co_return error{errc::timed_out,
+                        fmt::format("{} is the primary but has no vote yet", target),
+                        "It depends on this host until the cluster's only vote has moved.",
                         "See \"replctl cluster show\"."};
     const node_set missing =
         co_await wait_for_standbys(ctx, to, std::move(expected), limit.at(), call);
@@ -185,7 +190,7 @@ task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id t
                         target));
     for (const node_id standby : missing)
         reply.notices.push_back(
-            fmt::format("{} does not stream from {} yet", cluster.quoted_name(standby), target));
+            fmt::format("{} is not streaming from {} yet", cluster.quoted_name(standby), target));
     co_return reply;
 }
 
@@ -193,7 +198,7 @@ error no_such_standby(const cluster_service& cluster, const std::string& name) {
     std::vector<std::string> names;
     for (const member& m : cluster.state()->members)
         if (m.role == node_role::data && m.id != cluster.id()) names.push_back(m.name);
-    return {errc::usage, fmt::format("there is no node \"{}\"", name),
+    return {errc::usage, fmt::format("node \"{}\" does not exist", name),
             fmt::format("The standbys of this cluster are: {}.", fmt::join(names, ", "))};
 }
 
@@ -214,8 +219,8 @@ std::optional<api::switchover_response> switched_before(const cluster_service& c
 
 std::optional<error> complete_request(const node_services& ctx, api::switchover_request& request) {
     if (request.to.empty() && ctx.server == nullptr)
-        return error{errc::usage, "which node is to become the primary?", "",
-                     "Give --to NAME on a witness."};
+        return error{errc::usage, "no switchover target was specified", "",
+                     "On a witness, --to NAME is required."};
     if (request.to.empty()) request.to = ctx.host.config.node.name;
     if (!request.wait) {
         request.wait = api::wait_default;
@@ -224,7 +229,7 @@ std::optional<error> complete_request(const node_services& ctx, api::switchover_
     if (auto why = api::check_wait(request.wait)) return why;
     if (const auto& stop = request.stop_limit;
         stop && (stop->count() < 0 || *stop > stop_limit_max))
-        return error{errc::usage, "--timeout lies between 1s and 10min"};
+        return error{errc::usage, "--timeout must be between 1s and 10min"};
     return std::nullopt;
 }
 
@@ -280,7 +285,7 @@ task<switchover_reply> run_switchover(const switchover_context& ctx,
     ctx.events.record(
         {severity::notice,
          "",
-         fmt::format("{} asks for a switchover to {}", request.by, cluster.quoted_name(to)),
+         fmt::format("{} requested a switchover to {}", request.by, cluster.quoted_name(to)),
          {}});
     ctx.events.history.begin_switchover();
     const auto has_poolers = [](const auto& of_node) { return of_node.second.pooler_count > 0; };

@@ -91,8 +91,8 @@ private:
         if (facts.answered()) return &facts;
         const std::string why = facts.failure.value_or("");
         add(check, grade::refused,
-            fmt::format("the PostgreSQL of {} could not be asked about itself{}{}", name(id),
-                        why.empty() ? "" : ": ", why),
+            fmt::format("could not query PostgreSQL on {}{}{}", name(id), why.empty() ? "" : ": ",
+                        why),
             facts.hint);
         return nullptr;
     }
@@ -100,21 +100,21 @@ private:
     void cluster() {
         if (state_.paused)
             add("pause", grade::refused, "the cluster is paused",
-                "Type \"replctl cluster resume\" first.");
+                "Run \"replctl cluster resume\" first.");
         else
             add("pause", grade::good, "the cluster is not paused");
         if (state_.switchover)
             add("operation", grade::refused,
-                fmt::format("operation {} is running: a switchover to {}", state_.switchover->id,
-                            name(state_.switchover->to)),
-                "See \"replctl cluster show\"; try again when it has ended.");
+                fmt::format("a switchover to {} is in progress (operation {})",
+                            name(state_.switchover->to), state_.switchover->id),
+                "Try again when it has finished; see \"replctl cluster show\".");
         else
             add("operation", grade::good, "no other operation is running");
         add("primary", v_.from_writable ? grade::good : grade::refused,
             from_ + (v_.from_writable ? " is writable" : " is not writable"));
         const std::size_t voters = state_.voters.size();
         add("quorum", 2 * v_.voters_reached > voters ? grade::good : grade::refused,
-            fmt::format("{} of {} voters answer", v_.voters_reached, voters));
+            fmt::format("{} of {} voters are reachable", v_.voters_reached, voters));
     }
 
     // False: no further check makes sense.
@@ -125,34 +125,34 @@ private:
         };
         const member* m = state_.find(v_.to);
         if (m == nullptr) return refuse("it is not a member");
-        if (m->role != node_role::data) return refuse(to_ + " is a witness");
-        if (v_.to == v_.from) return refuse(to_ + " is the primary already");
-        if (m->leaving) return refuse(to_ + " is being removed");
+        if (m->role != node_role::data) return refuse(fmt::format("{} is a witness", to_));
+        if (v_.to == v_.from) return refuse(fmt::format("{} is already the primary", to_));
+        if (m->leaving) return refuse(fmt::format("{} is being removed", to_));
         if (!v_.to_reachable)
-            return refuse(to_ + " does not answer", "See \"replctl cluster show\".");
-        add("target", grade::good, to_ + " is a data node and answers");
+            return refuse(fmt::format("{} is unreachable", to_), "See \"replctl cluster show\".");
+        add("target", grade::good, fmt::format("{} is a reachable data node", to_));
         if (m->priority <= 0)
             add("priority", grade::refused, fmt::format("the priority of {} is 0", to_),
-                "Such a node becomes the primary only if the others are lost: \"replctl standby "
-                "promote --force\".");
+                "Such a node can only be promoted with \"replctl standby promote --force\" after "
+                "the others are lost.");
         else
             add("priority", grade::good, fmt::format("the priority of {} is {}", to_, m->priority));
         streaming();
         if (state_.sync && !state_.sync->members.contains(v_.to))
-            add("synchronous", grade::refused, to_ + " is not one of the synchronous standbys");
+            add("synchronous", grade::refused, fmt::format("{} is not a synchronous standby", to_));
         else if (state_.sync)
-            add("synchronous", grade::good, to_ + " is one of the synchronous standbys");
+            add("synchronous", grade::good, fmt::format("{} is a synchronous standby", to_));
         return true;
     }
 
     void streaming() {
         if (!v_.standbys_known)
             add("streaming", grade::refused,
-                fmt::format("the PostgreSQL of {} did not tell whether {} streams from it", from_,
-                            to_),
+                fmt::format("could not ask PostgreSQL on {} whether {} is streaming", from_, to_),
                 "See \"replctl doctor\".");
         else if (!v_.to_streaming)
-            add("streaming", grade::refused, to_ + " does not stream from the primary");
+            add("streaming", grade::refused,
+                fmt::format("{} is not streaming from the primary", to_));
         else if (v_.lag_bytes > state_.settings.max_lag_bytes)
             add("streaming", grade::refused,
                 fmt::format("{} is {} behind, more than max_lag ({})", to_, size_text(v_.lag_bytes),
@@ -160,7 +160,7 @@ private:
                 "Wait until it has caught up.");
         else
             add("streaming", grade::good,
-                fmt::format("{} streams and is {} behind", to_, size_text(v_.lag_bytes)));
+                fmt::format("{} is streaming and is {} behind", to_, size_text(v_.lag_bytes)));
     }
 
     void sessions(const api::server_facts& facts) {
@@ -173,14 +173,14 @@ private:
                     static_cast<long long>(facts.longest_seconds.value_or(0))));
         else
             add("transactions", grade::good,
-                fmt::format(
-                    "no transaction has been open for more than a minute; {} ended by the stop",
-                    count_text(facts.sessions, "session is", "sessions are")));
+                fmt::format("no transaction has been open for more than a minute; {} terminated by "
+                            "the shutdown",
+                            count_text(facts.sessions, "session will be", "sessions will be")));
         if (facts.prepared > 0)
             add("prepared transactions", grade::warning,
-                count_text(facts.prepared, "prepared transaction keeps its",
-                           "prepared transactions keep their") +
-                    " locks on the new primary until it is ended there");
+                fmt::format("{} locks on the new primary until committed or rolled back there",
+                            count_text(facts.prepared, "prepared transaction keeps its",
+                                       "prepared transactions keep their")));
         else
             add("prepared transactions", grade::good, "there are none");
     }
@@ -188,9 +188,9 @@ private:
     void backups(const api::server_facts& facts) {
         if (facts.backups > 0)
             add("backups", grade::blocked,
-                count_text(facts.backups, "base backup is", "base backups are") +
-                    " running on the primary and would be ended",
-                "Wait for it, or use --force.");
+                fmt::format("{} running on the primary and would be terminated",
+                            count_text(facts.backups, "base backup is", "base backups are")),
+                "Wait for it to finish, or use --force.");
         else
             add("backups", grade::good, "no base backup is running");
     }
@@ -200,7 +200,7 @@ private:
         const bool waits =
             found.is == archiver_remark::state::fails || found.is == archiver_remark::state::slow;
         add("archiver", waits ? grade::blocked : grade::good, found.text,
-            waits ? found.hint + " Or use --force." : "");
+            waits ? fmt::format("{} Or use --force.", found.hint) : "");
     }
 
     void slots(const api::server_facts& facts) {
@@ -216,35 +216,36 @@ private:
             add("slots", grade::blocked,
                 fmt::format("logical slots do not exist on the new primary: {}",
                             fmt::join(logical, ", ")),
-                "Their consumers lose their place. Stop them and make the slots anew, or use "
-                "--force.");
+                "Their consumers would lose their position. Stop them and recreate the slots "
+                "afterwards, or use --force.");
         else if (!foreign.empty())
             add("slots", grade::warning,
-                fmt::format("slots that repld does not keep will be missing on the new primary: {}",
-                            fmt::join(foreign, ", ")));
+                fmt::format(
+                    "slots that repld does not manage will be missing on the new primary: {}",
+                    fmt::join(foreign, ", ")));
         else
-            add("slots", grade::good, "all slots are kept by repld");
+            add("slots", grade::good, "all slots are managed by repld");
     }
 
     void connections() {
         if (v_.to_refuses.empty())
             add("connections", grade::good,
-                fmt::format("{} can connect to the PostgreSQL of {}", from_, to_));
+                fmt::format("{} can connect to PostgreSQL on {}", from_, to_));
         else
             add("connections", grade::blocked,
-                fmt::format(
-                    "{} cannot connect to the PostgreSQL of {}, and could not follow it: {}", from_,
-                    to_, v_.to_refuses),
-                "See listen_addresses, port and pg_hba.conf there, and \"replctl doctor\"; or use "
-                "--force.");
+                fmt::format("{} cannot connect to PostgreSQL on {} and could not follow it: {}",
+                            from_, to_, v_.to_refuses),
+                "Check listen_addresses, port and pg_hba.conf there and see \"replctl doctor\", or "
+                "use --force.");
     }
 
     void files() {
         for (const server_remark& e : v_.file_errors)
             add("files", grade::blocked, fmt::format("on {} {}", from_, e.text),
-                e.hint + " Or use --force.");
+                fmt::format("{} Or use --force.", e.hint));
         if (v_.file_errors.empty())
-            add("files", grade::good, from_ + " has no errors in its configuration files");
+            add("files", grade::good,
+                fmt::format("{} has no errors in its configuration files", from_));
     }
 
     void replay(const api::server_facts& facts) {
@@ -252,26 +253,26 @@ private:
             std::max<std::int64_t>(facts.replay_bytes_behind.value_or(0), 0));
         if (has_blocking_sessions(facts))
             add("sessions there", grade::warning,
-                fmt::format(
-                    "sessions on {} are in the way of its replay, and end if it still waits "
-                    "then: {}",
-                    to_, fmt::join(*facts.replay_held_by, ", ")));
+                fmt::format("sessions on {} are blocking replay and will be terminated if they "
+                            "still do at the promotion: {}",
+                            to_, fmt::join(*facts.replay_held_by, ", ")));
         const std::string backlog = fmt::format(
             "{} has {} of WAL to replay before it can be promoted", to_, size_text(behind));
         const bool large = behind > state_.settings.max_lag_bytes;
         if (facts.replay_paused)
-            add("replay", grade::refused, "replay is paused on " + to_,
-                "SELECT pg_wal_replay_resume() there.");
+            add("replay", grade::refused, fmt::format("replay is paused on {}", to_),
+                "Run \"replctl standby replay resume\" there.");
         else if (!v_.replay_obstacle.empty() || (large && replay_is_held(facts)))
             add("replay", grade::blocked,
-                fmt::format(
-                    "{}, and {}", backlog,
-                    v_.replay_obstacle.empty() ? "its replay is held back" : v_.replay_obstacle),
+                fmt::format("{}, and {}", backlog,
+                            v_.replay_obstacle.empty() ? "its replay is delayed or blocked"
+                                                       : v_.replay_obstacle),
                 "Writes would stop for the whole replay. Try again when it has caught up, or use "
                 "--force.");
         else if (large)
             add("replay", grade::warning,
-                backlog + "; the switchover waits for that while the primary accepts writes");
+                fmt::format("{}; the switchover waits for that while the primary accepts writes",
+                            backlog));
         else if (facts.apply_delay_ms > 0)
             add("replay", grade::warning, backlog);
         else
@@ -285,7 +286,7 @@ private:
             free < free_bytes_least    ? grade::refused
             : free < free_bytes_wanted ? grade::warning
                                        : grade::good,
-            fmt::format("{} are free in the data directory of {}", size_text(free), to_));
+            fmt::format("{} is free in the data directory of {}", size_text(free), to_));
     }
 
     // A server with lower values than the new primary does not start as its standby.
@@ -300,12 +301,13 @@ private:
             add("settings", grade::blocked,
                 fmt::format("would not start as a standby of {}: {}", to_,
                             fmt::join(too_low, "; ")),
-                "Raise them there (a restart), or use --force.");
+                "Raise those settings and restart, or use --force.");
         else if (!lowered.empty())
             add("settings", grade::warning,
                 fmt::format("{} has lower values than the primary: {}", to_, lowered));
         else
-            add("settings", grade::good, "every other node can be a standby of " + to_);
+            add("settings", grade::good,
+                fmt::format("every other node can be a standby of {}", to_));
     }
 
     void standby_capacity(const api::server_facts& target) {
@@ -315,11 +317,11 @@ private:
         const std::int64_t slots = target.limit("max_replication_slots");
         const std::int64_t capacity = std::min(target.limit("max_wal_senders"), slots);
         const std::string serves =
-            fmt::format("{} can serve {} standbys and slots, {} are needed", to_, capacity, needed);
+            fmt::format("{} can serve {} standbys, and {} are needed", to_, capacity, needed);
         // One more slot keeps the WAL for a rewind.
         if (capacity >= needed && slots == needed)
-            add("standbys", grade::warning, serves + ", and one more slot for a rewind",
-                "Raise max_replication_slots there (a restart).");
+            add("standbys", grade::warning, fmt::format("{}, plus one slot for a rewind", serves),
+                "Raise max_replication_slots there and restart.");
         else
             add("standbys", capacity >= needed ? grade::good : grade::refused, serves);
     }
@@ -333,9 +335,9 @@ private:
             for (const setting_finding& f : check_settings(facts_of(id).next_start, role))
                 add("new roles", f.fatal ? grade::blocked : grade::warning,
                     fmt::format("on {} {}", name(id), f.text),
-                    f.fatal ? f.hint + " Or use --force." : f.hint);
+                    f.fatal ? fmt::format("{} Or use --force.", f.hint) : f.hint);
         if (found_.size() == before)
-            add("new roles", grade::good, "no setting stands in the way of the new roles");
+            add("new roles", grade::good, "no setting conflicts with the new roles");
     }
 
     void rewind() {
@@ -346,7 +348,7 @@ private:
         if (why)
             add("rewind", grade::warning, fmt::format("{}: {}", from_, why->text), why->hint);
         else
-            add("rewind", grade::good, from_ + " can be rewound should that be needed");
+            add("rewind", grade::good, fmt::format("{} can be rewound if necessary", from_));
     }
 
     const switchover_view& v_;

@@ -5,7 +5,7 @@
 #include <limits>
 
 #include "api/status.hpp"
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "checks/reach.hpp"
 #include "checks/server_facts.hpp"
 #include "postgres/server/server_rule.hpp"
@@ -84,7 +84,7 @@ nonce boot_of(const peer_service& peers, node_id id) {
 // Reports to the caller, and to everybody who looks at the cluster.
 void report_wait(const node_services& ctx, asked_switchover& asked, const request_context& call,
                  const std::string& step, std::string until) {
-    call.report(step, "waits until " + until);
+    call.report(step, fmt::format("waiting until {}", until));
     asked.until = std::move(until);
     ctx.peers.publish_status();
 }
@@ -120,10 +120,10 @@ task<void> wait_for_target(const node_services& ctx, asked_switchover& asked, bo
         if (!answers_soon && !may_come_back(view, leading_for)) co_return;
         if (now - reported_at >= switchover_report_interval) {
             report_wait(ctx, asked, call, "standby",
-                        ctx.cluster.quoted_name(to) + " can take over");
+                        fmt::format("{} can take over", ctx.cluster.quoted_name(to)));
             reported_at = now;
         }
-        co_await async::sleep(target_poll_interval);
+        co_await async::delay(target_poll_interval);
     }
 }
 
@@ -131,17 +131,17 @@ error aborted_error(const cluster_service& cluster, const asked_switchover& aske
     return error{errc::failed_undone,
                  fmt::format("the switchover to {} was aborted{}", cluster.quoted_name(asked.to),
                              asked.aborted_by.empty() ? "" : " by " + asked.aborted_by),
-                 "It had not begun."};
+                 "It had not started."};
 }
 
 // Usually another switchover began at the same time and was quicker.
 std::string what_changed(const cluster_service& cluster) {
     if (const auto& other = cluster.state()->switchover)
-        return fmt::format("operation {} was begun: a switchover to \"{}\"", other->id,
-                           api::name_or_id(*cluster.state(), other->to));
+        return fmt::format("a switchover to \"{}\" was started (operation {})",
+                           api::name_or_id(*cluster.state(), other->to), other->id);
     if (cluster.leader() != 0 && !cluster.leads())
-        return cluster.quoted_name(cluster.leader()) + " has become the primary";
-    return "the cluster has changed";
+        return fmt::format("{} became the primary", cluster.quoted_name(cluster.leader()));
+    return "the cluster changed";
 }
 
 }  // namespace
@@ -166,7 +166,7 @@ task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
         co_await wait_for_target(ctx, asked, deadline, call);
         if (asked.is_aborted()) co_return aborted_error(cluster, asked);
         asked.until.clear();
-        call.report("checks", "looks at every node");
+        call.report("checks", "checking all nodes");
         examined = boot_of(ctx.peers, asked.to);
         facts = co_await facts_of_all(ctx);
         // Once more if its daemon was restarted meanwhile.
@@ -178,9 +178,8 @@ task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
     co_await ctx.foreign_slots.remember();
     if (asked.is_aborted()) co_return aborted_error(cluster, asked);
     if (!cluster.leads() || cluster.find(asked.to) == nullptr)
-        co_return error{errc::refused, "cannot switch over to " + name,
-                        fmt::format("While its nodes were looked at {}.", what_changed(cluster)),
-                        "Try again."};
+        co_return error{errc::refused, fmt::format("cannot switch over to {}", name),
+                        fmt::format("During the checks, {}.", what_changed(cluster)), "Try again."};
     switchover_view view = switchover_view_of(ctx, asked.to);
     view.facts = std::move(facts);
     if (!as_standby.ok) view.to_refuses = as_standby.failure;
@@ -205,7 +204,7 @@ task<std::string> wait_for_replay(const node_services& ctx, asked_switchover& as
     duration best_lap = duration::max();
     unsigned slow_laps = 0;
     for (;;) {
-        co_await async::sleep(replay_poll_interval);
+        co_await async::delay(replay_poll_interval);
         co_await ctx.server->observe();
         if (!ctx.cluster.leads() || asked.is_aborted()) co_return "";
         const boot_time now = platform::boot_now();
@@ -234,7 +233,7 @@ task<std::string> wait_for_replay(const node_services& ctx, asked_switchover& as
         const bool falls_behind = now - shrunk_at >= replay_stall_limit &&
                                   (slow_laps >= slow_laps_max || behind > least + max_lag);
         const bool stalled = now - advanced_at >= replay_stall_limit;
-        if (stalled) co_return "its replay makes no progress";
+        if (stalled) co_return "its replay is making no progress";
         if (falls_behind || now >= limit.at()) {
             if (std::max(last_lap, now - lap_begun) <= replay_lag_tolerated) co_return "";
             co_return falls_behind ? "it is not catching up" : "it has not caught up within --wait";

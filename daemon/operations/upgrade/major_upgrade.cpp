@@ -2,7 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "platform/boottime.hpp"
 #include "platform/host.hpp"
 #include "services/limits.hpp"
@@ -41,7 +41,7 @@ task<result<upgrade_summary>> major_upgrade::run(upgrade_journal journal, upgrad
         co_await running_->remove_leftovers();
         if (running_->leftovers()) {
             conclude();
-            co_return error{errc::refused, "an upgrade of PostgreSQL is under way already",
+            co_return error{errc::refused, "a PostgreSQL upgrade is already in progress",
                             leftovers()};
         }
     }
@@ -77,7 +77,7 @@ task<result<void>> major_upgrade::load_journal() {
     // Only the journal says which data may serve. A server that is running is left alone.
     lock_->owns_server = true;
     lock_->failure = found.error();
-    lock_->progress = "waits for the journal of an earlier upgrade";
+    lock_->progress = "waiting for the journal of an earlier upgrade";
     co_return found.error();
 }
 
@@ -92,21 +92,21 @@ task<void> major_upgrade::wait_for_journal() {
         node_.events.record(
             {severity::error,
              "upgrade_failed",
-             fmt::format("starts no PostgreSQL here: whether an upgrade was under way is not "
-                         "known, until \"{}\" can be read: {}",
+             fmt::format("not starting PostgreSQL because an upgrade may have been in progress; "
+                         "could not read \"{}\": {}",
                          journal_reader(node_.host).path().string(), to_string(*load_failure_)),
              {}});
     while (!node_.host.stopped()) {
         const auto loaded = co_await load_journal();
-        if (loaded) co_return node_.events.log.info("the journal of upgrades can be read again");
-        co_await async::sleep(journal_retry_interval);
+        if (loaded) co_return node_.events.log.info("the upgrade journal is readable again");
+        co_await async::delay(journal_retry_interval);
     }
 }
 
 task<void> major_upgrade::recover() {
     if (load_failure_) co_await wait_for_journal();
     if (!running_) co_return;
-    lock_->progress = "finishes the upgrade of an earlier daemon";
+    lock_->progress = "recovering an interrupted upgrade";
     // If only the statistics are missing, the core starts the server as usual.
     const bool finishing = lock_->at == operation::phase::finishing;
     const auto ready = [this, finishing] {
@@ -118,8 +118,7 @@ task<void> major_upgrade::recover() {
     co_await node_.cluster.changes.until(ready, platform::boot_now() + limit);
     if (node_.host.stopped()) co_return;
     if (!finishing)
-        node_.events.log.warning(
-            fmt::format("a daemon ended in the middle of the {}", lock_->title));
+        node_.events.log.warning(fmt::format("repld was interrupted during the {}", lock_->title));
     co_await running_->resume();
     conclude();
 }

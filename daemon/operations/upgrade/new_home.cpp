@@ -44,10 +44,10 @@ bool names_version(const std::string& value, int version) {
 
 error not_derived(const std::string& key, const std::string& value, int to) {
     return {errc::configuration,
-            fmt::format("cannot tell the value for PostgreSQL {} from \"{}\"", to, value),
-            "It does not name the version as packages do.",
-            fmt::format("Set postgres.upgrade.to: {} and postgres.upgrade.{} in repld.yaml of this "
-                        "host, and restart repld.",
+            fmt::format("cannot derive the value for PostgreSQL {} from \"{}\"", to, value),
+            "It does not contain the version number in a form that packages use.",
+            fmt::format("Set postgres.upgrade.to: {} and postgres.upgrade.{} in this host's "
+                        "repld.yaml, and restart repld.",
                         to, key)};
 }
 
@@ -107,15 +107,16 @@ result<void> check_unit(const config::host_config& c, const new_home& home) {
     if (next.is != version_form::meaning::known) return {};
     const api::unit_facts fresh = units_of(home.now.data, next.text);
     if (fresh.server.empty())
-        return error{errc::refused, "there is no unit " + next.text, "",
+        return error{errc::refused, fmt::format("unit {} does not exist", next.text), "",
                      fmt::format("Install the server package of PostgreSQL {}.", to)};
     if (old.start_check && !fresh.start_check)
-        return error{errc::refused, next.text + " does not ask repld before it starts PostgreSQL",
-                     unit + " does.", "Install the drop-in for it, too: see systemd/README.md."};
+        return error{errc::refused, fmt::format("{} does not run repld's start check", next.text),
+                     fmt::format("{} does.", unit),
+                     "Install the drop-in for that unit too; see systemd/README.md."};
     if (old.names_data && !fresh.names_data)
         return error{errc::refused,
                      fmt::format("{} does not start \"{}\"", next.text, home.now.data.string()),
-                     "The unit names another data directory.",
+                     "The unit uses another data directory.",
                      "Set PGDATA in a drop-in, or postgres.upgrade.data_directory in repld.yaml."};
     return {};
 }
@@ -191,7 +192,7 @@ result<new_home> derive_home(const config::postgres_section& p, const fs::path& 
     version_form folder = config::for_version(configuration.string(), from, to);
     if (folder.is != version_form::meaning::known)
         return error{errc::refused,
-                     fmt::format("its configuration lies in \"{}\", which is for both versions",
+                     fmt::format("configuration directory \"{}\" would be shared by both versions",
                                  configuration.string())};
     // Debian's tools delete the data that a configuration names, also when they remove the package
     // of its version. An interrupted attempt may have reached the new place.
@@ -200,12 +201,12 @@ result<new_home> derive_home(const config::postgres_section& p, const fs::path& 
     if (stays)
         return error{
             errc::refused,
-            fmt::format("the configurations of both versions would name \"{}\"",
+            fmt::format("the configurations of both versions would use data directory \"{}\"",
                         p.data_directory.string()),
-            "With the old one pg_dropcluster would delete the new data.",
+            "Running pg_dropcluster on the old version would then delete the new data.",
             fmt::format(
-                "Set postgres.upgrade.to: {} and another folder as postgres.upgrade.data_directory "
-                "in repld.yaml of this host, and restart repld.",
+                "Set postgres.upgrade.to: {} and a different postgres.upgrade.data_directory in "
+                "this host's repld.yaml, and restart repld.",
                 to)};
     home.now.configuration = std::move(folder.text);
     return home;
@@ -222,8 +223,9 @@ task<result<new_home>> find_home(host_service& host, int to) {
         if (!one.ok)
             co_return error{
                 errc::refused, fmt::format("\"{}\": {}", one.command, one.finding),
-                fmt::format("It takes the place of postgres.service.{} of today.", one.action),
-                fmt::format("Add a rule for it to /etc/sudoers.d/repld, or name another command in "
+                fmt::format("This command would replace the current postgres.service.{}.",
+                            one.action),
+                fmt::format("Add a rule for it to /etc/sudoers.d/repld, or set another command in "
                             "postgres.upgrade.{}.",
                             one.action)};
     co_return home;
@@ -248,9 +250,9 @@ task<result<void>> enter_home(const node_services& node, new_home home,
     if (!retired) node.events.log.warning(to_string(retired.error()));
     for (const config::upgraded_value& each : home.values.list)
         if (each.before != each.now)
-            node.events.log.info(fmt::format(
-                "\"{}\" counts from now on; write it into repld.yaml in place of \"{}\"", each.now,
-                each.before));
+            node.events.log.info(
+                fmt::format("using \"{}\" from now on; replace \"{}\" with it in repld.yaml",
+                            each.now, each.before));
     co_return done;
 }
 

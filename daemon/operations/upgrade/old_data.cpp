@@ -48,7 +48,7 @@ result<seed_part> read_seed_part(const config::host_config& c, const postgres::m
         if (!bytes) return bytes.error();
         return seed_part{*head, std::move(*bytes)};
     }
-    return error{errc::refused, "the primary has no copy of the files that pg_upgrade made"};
+    return error{errc::refused, "the primary has no copy of the files created by pg_upgrade"};
 }
 
 bool retains_wal_for(const server_service& server, node_id standby, lsn from) {
@@ -65,8 +65,8 @@ task<result<api::old_data_response>> handle_old_data(const upgrade_context& node
     if (node.server == nullptr) co_return api::old_data_response();
     const int version = node.server->last().server_version / 10000;
     if (version == 0 || node.operations.find(operation::kind::upgrade) != nullptr)
-        co_return error{errc::refused, "its PostgreSQL does not serve at present", "",
-                        "Try again when it does."};
+        co_return error{errc::refused, "PostgreSQL is not running there, or is being upgraded", "",
+                        "Try again when it is running."};
     std::function<result<api::old_data_response>()> job =
         [c = node.host.config, version, owner = own_mark(node.cluster),
          request]() -> result<api::old_data_response> {
@@ -87,12 +87,12 @@ task<result<api::old_data_response>> handle_old_data(const upgrade_context& node
 
 task<api::reply<api::upgrade_response>> drop_old_data(const upgrade_context& node, bool dry_run) {
     if (node.operations.find(operation::kind::upgrade) != nullptr)
-        co_return error{errc::refused, "an upgrade of PostgreSQL is under way",
-                        "It may have to go back to them.", "Wait for its end."};
+        co_return error{errc::refused, "a PostgreSQL upgrade is in progress",
+                        "The old data may be needed to undo it.", "Wait for it to finish."};
     const cluster_state state = *node.cluster.state();
     if (!state.upgraded)
         co_return error{errc::refused, "PostgreSQL was not upgraded by repld",
-                        "There are no data of an earlier version that it knows."};
+                        "repld knows of no data from an earlier version."};
     std::vector<task<old_data_reply>> calls;
     std::vector<std::string> names;
     for (const member& m : state.members) {
@@ -105,17 +105,15 @@ task<api::reply<api::upgrade_response>> drop_old_data(const upgrade_context& nod
     std::vector<std::string> failures;
     for (std::size_t i = 0; i < replies.size(); ++i) {
         if (!replies[i])
-            failures.push_back(fmt::format(R"(not everything was removed on "{}": {})", names[i],
+            failures.push_back(fmt::format(R"(could not remove all old data on "{}": {})", names[i],
                                            replies[i].error().message));
         else if (!replies[i]->directories.empty())
             steps.push_back(fmt::format(R"("{}": "{}")", names[i],
                                         fmt::join(replies[i]->directories, R"(", ")")));
     }
-    const char* verb = steps.empty() ? "there are no"
-                       : dry_run     ? "would remove the"
-                                     : "removed the";
+    const char* verb = steps.empty() ? "there is no" : dry_run ? "would remove the" : "removed the";
     api::upgrade_response response{
-        fmt::format("{} data of before PostgreSQL {}", verb, state.upgraded->version), dry_run,
+        fmt::format("{} data from before PostgreSQL {}", verb, state.upgraded->version), dry_run,
         std::move(steps), node.host.config.node.name};
     const int code = failures.empty() ? 0 : api::exit_code_of(errc::unreachable);
     co_return api::reply<api::upgrade_response>(std::move(response), std::move(failures), code);
@@ -126,7 +124,7 @@ task<result<api::upgrade_seed_response>> serve_seed(const upgrade_context& node,
                                                     request_context context) {
     const auto upgraded = node.cluster.state()->upgraded;
     if (node.server == nullptr || !node.cluster.leads() || !upgraded)
-        co_return error{errc::refused, "this node is not the primary that was upgraded"};
+        co_return error{errc::refused, "this node is not the upgraded primary"};
     const postgres::mark_owner owner = own_mark(node.cluster);
     const auto part = co_await node.host.disk.run(
         async::job(read_seed_part, node.host.config, owner, *upgraded, request.offset),
@@ -134,9 +132,9 @@ task<result<api::upgrade_seed_response>> serve_seed(const upgrade_context& node,
     if (!part) co_return part.error();
     if (request.offset == 0) co_await node.server->observe();
     if (part->head.timeline != node.cluster.state()->last_timeline())
-        co_return error{errc::refused, "the cluster has had another primary since the upgrade"};
+        co_return error{errc::refused, "the primary has changed since the upgrade"};
     if (request.offset == 0 && !retains_wal_for(*node.server, context.from, part->head.redo))
-        co_return error{errc::refused, "the primary has not kept all WAL since the upgrade"};
+        co_return error{errc::refused, "the primary no longer has all WAL since the upgrade"};
     co_return api::upgrade_seed_response{protocol::to_base64(part->bytes)};
 }
 

@@ -22,7 +22,7 @@ constexpr duration turn_limit = std::chrono::minutes(10);
 
 activity getting_upgraded_data() {
     return {"upgrade", "get the new data after the upgrade",
-            "Fix the cause; repld retries by itself.", true};
+            "Fix the cause; repld retries automatically.", true};
 }
 
 }  // namespace
@@ -46,7 +46,7 @@ task<bool> standby_upgrade::has_old_data() {
         // Another disk may be mounted there.
         const auto mark = postgres::read_mark(data);
         if (mark && *mark && (*mark)->owner.identity == own) return stored;
-        return error{errc::refused, "these are not the data of this node"};
+        return error{errc::refused, "the data directory does not belong to this node"};
     };
     const auto stored = co_await node_.host.disk.run(std::move(job), old_data_limit);
     if (stored && *stored == wanted) up_to_date_with_ = wanted;
@@ -86,7 +86,7 @@ task<void> standby_upgrade::clone() {
     const member* leader = node_.cluster.find(node_.cluster.leader());
     if (leader == nullptr) co_return;
     node_.events.log.info(fmt::format(
-        R"(its data are older than the upgrade of PostgreSQL: gets the new ones from "{}")",
+        R"(the local data predates the PostgreSQL upgrade; getting the upgraded data from "{}")",
         leader->name));
     // Not the clone command of repld.yaml: a backup would have the old version.
     api::clone_request request;

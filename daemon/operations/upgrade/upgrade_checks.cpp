@@ -26,8 +26,8 @@ public:
             old_server(*v_.old);
         else
             add("primary", check_verdict::refused,
-                fmt::format("its PostgreSQL could not be asked about itself: {} {}",
-                            v_.old.error().message, v_.old.error().detail));
+                fmt::format("could not query PostgreSQL: {} {}", v_.old.error().message,
+                            v_.old.error().detail));
         for (const member& m : state_.members)
             if (v_.hosts.contains(m.id)) host(m, v_.hosts.at(m.id));
         return std::move(found_);
@@ -55,31 +55,31 @@ private:
     void cluster() {
         if (state_.paused)
             add("pause", check_verdict::refused, "the cluster is paused",
-                R"(Type "replctl cluster resume" first.)");
+                R"(Run "replctl cluster resume" first.)");
         if (state_.switchover || state_.planned)
-            add("operation", check_verdict::refused, "a switchover is under way, or planned",
-                R"(Wait for its end, or type "replctl cluster abort".)");
+            add("operation", check_verdict::refused, "a switchover is in progress or scheduled",
+                R"(Wait for it to finish, or run "replctl cluster abort".)");
         add("primary", v_.writable ? check_verdict::good : check_verdict::refused,
             fmt::format("{} is {}", quoted_name(&state_, v_.primary),
                         v_.writable ? "writable" : "not writable"));
         const std::size_t voters = state_.voters.size();
         add("quorum", 2 * v_.voters_reached > voters ? check_verdict::good : check_verdict::refused,
-            fmt::format("{} of {} voters answer", v_.voters_reached, voters));
+            fmt::format("{} of {} voters are reachable", v_.voters_reached, voters));
         if (state_.settings.synchronous > 0 && state_.settings.strict)
             add("synchronous", check_verdict::blocked,
-                "commits wait for standbys, and none can follow before it is cloned: nothing is "
-                "written until then",
-                R"(Type "replctl cluster settings strict off" first, or use --force.)");
+                "strict mode blocks all commits until a standby has been upgraded",
+                R"(Run "replctl cluster settings strict off" first, or use --force.)");
         else if (state_.settings.synchronous > 0)
             add("synchronous", check_verdict::warning,
-                "commits wait for standbys, and none can follow before it is cloned; they go on "
-                "without after degrade_delay");
+                "commits wait for a standby to be upgraded, and become asynchronous after "
+                "degrade_delay");
     }
 
     void old_server(const old_server_facts& old) {
         const std::string step = fmt::format("from PostgreSQL {} to {}", old.version, v_.to);
         if (old.version >= v_.to || v_.to < version_first)
-            add("version", check_verdict::refused, step, "The new version has to be a later one.");
+            add("version", check_verdict::refused, step,
+                "The new version must be later than the current one.");
         else if (v_.to > version_last)
             add("version", check_verdict::blocked, step,
                 fmt::format("This release of repld supports PostgreSQL {} to {}. Upgrade repld, or "
@@ -95,28 +95,30 @@ private:
                        "subscriptions keep their tables and positions, and resume if enabled");
         if (old.prepared_transactions > 0)
             add("prepared_transactions", check_verdict::refused,
-                "there are prepared transactions, which pg_upgrade refuses",
-                "End them: COMMIT PREPARED or ROLLBACK PREPARED; see pg_prepared_xacts.");
+                "pg_upgrade does not allow prepared transactions",
+                "Finish those in pg_prepared_xacts with COMMIT PREPARED or ROLLBACK PREPARED.");
         const bool migrated = old.version >= slots_migrated_from;
         add_if_any(old.logical_slots, "logical_slots",
                    migrated ? check_verdict::refused : check_verdict::blocked,
-                   "logical replication slots are lost",
-                   fmt::format("Drop them, and let the subscribers start anew afterwards{}.",
-                               migrated ? "" : "; or use --force"));
+                   "logical replication slots will be lost",
+                   fmt::format("Drop them and re-initialize the subscribers afterwards{}.",
+                               migrated ? "" : ", or use --force"));
         add_if_any(old.physical_slots, "physical_slots", check_verdict::warning,
-                   "physical replication slots are lost", "Make them again after the upgrade.");
+                   "physical replication slots will be lost", "Recreate them after the upgrade.");
         if (old.archives)
-            add("archive", check_verdict::warning, "backups of the old version cannot be continued",
-                "Make a new one right after the upgrade; with pgBackRest after "
-                "\"stanza-upgrade\".");
+            add("archive", check_verdict::warning,
+                "existing backups cannot be recovered past the upgrade",
+                "Take a new backup right after the upgrade; with pgBackRest, run "
+                "\"stanza-upgrade\" first.");
     }
 
     void host(const member& m, const result<api::upgrade_host_facts>& answer) {
         const std::string name = quoted_name(&state_, m.id);
         if (!answer)
-            return add("hosts", check_verdict::refused,
-                       fmt::format("{} does not answer: {}", name, answer.error().message),
-                       "Every daemon has to run, in a version that knows this command.");
+            return add(
+                "hosts", check_verdict::refused,
+                fmt::format("{} is not responding: {}", name, answer.error().message),
+                "repld must be running on every member, in a version that supports this command.");
         if (m.role != node_role::data) return;
         programs(name, *answer);
         layout(name, *answer);
@@ -126,9 +128,9 @@ private:
         const auto& free = answer->free_bytes;
         if (m.id != v_.primary && v_.old && free && *free < v_.old->bytes)
             add("room", check_verdict::blocked,
-                fmt::format("{} has {} free, and its clone takes {}", name, format_size(*free),
+                fmt::format("{} has {} free, but a clone needs {}", name, format_size(*free),
                             format_size(v_.old->bytes)),
-                "Make room, or use --force and clone it by hand later.");
+                "Free some disk space, or use --force and clone it manually later.");
     }
 
     void programs(const std::string& name, const api::upgrade_host_facts& facts) {
@@ -136,14 +138,15 @@ private:
             return add("programs", check_verdict::refused,
                        fmt::format("{}: {}", name, facts.no_programs), facts.no_programs_hint);
         add("programs", check_verdict::good,
-            fmt::format(R"({} has those of PostgreSQL {} in "{}")", name, v_.to, facts.programs));
+            fmt::format(R"({} has the PostgreSQL {} binaries in "{}")", name, v_.to,
+                        facts.programs));
     }
 
     void layout(const std::string& name, const api::upgrade_host_facts& facts) {
         if (const std::string problem = facts.layout_problem.value_or(""); !problem.empty())
             add("layout", check_verdict::refused, fmt::format("{}: {}", name, problem),
                 facts.layout_hint.empty()
-                    ? R"(Upgrade by hand: see "Major version, by hand" in docs/upgrade.md.)"
+                    ? R"(Upgrade manually; see "Major version, by hand" in docs/upgrade.md.)"
                     : facts.layout_hint);
         else if (!facts.new_data.empty())
             add("layout", check_verdict::good,
@@ -154,35 +157,32 @@ private:
         add_if_any(facts.missing_extensions, "extensions", check_verdict::refused,
                    fmt::format("{} lacks extensions for the new version", name),
                    fmt::format("Install their packages for PostgreSQL {}.", v_.to));
-        add_if_any(
-            facts.missing_libraries, "extensions", check_verdict::blocked,
-            fmt::format("{} lacks libraries for the new version that its PostgreSQL loads at its "
-                        "start",
-                        name),
-            fmt::format("Install their packages for PostgreSQL {}, or take them out of "
-                        "shared_preload_libraries.",
-                        v_.to));
+        add_if_any(facts.missing_libraries, "extensions", check_verdict::blocked,
+                   fmt::format("{} lacks preloaded libraries for the new version", name),
+                   fmt::format("Install their packages for PostgreSQL {}, or remove them from "
+                               "shared_preload_libraries.",
+                               v_.to));
         if (primary)
-            add_if_any(
-                facts.older_extensions, "extensions", check_verdict::warning,
-                "extensions stay as they are, and the new version brings later ones",
-                "Afterwards type ALTER EXTENSION ... UPDATE in the databases that have them.");
+            add_if_any(facts.older_extensions, "extensions", check_verdict::warning,
+                       "the new version has newer releases of these extensions",
+                       "After the upgrade, run ALTER EXTENSION ... UPDATE in each database that "
+                       "has them.");
     }
 
     void settings(const std::string& name, const api::upgrade_host_facts& facts) {
         if (!facts.wrong_settings.empty())
             add("settings", check_verdict::refused,
-                fmt::format("{} has settings that the new version refuses: {}", name,
+                fmt::format("{} has settings that the new version rejects: {}", name,
                             facts.wrong_settings));
-        add_if_any(
-            facts.unknown_settings, "settings", check_verdict::warning,
-            fmt::format("{} has settings that the new version does not know, and that are left out",
-                        name));
+        add_if_any(facts.unknown_settings, "settings", check_verdict::warning,
+                   fmt::format("{} has settings that the new version does not recognize and that "
+                               "will be commented out",
+                               name));
         add_if_any(facts.owner_settings, "settings", check_verdict::refused,
-                   fmt::format("{} has settings that the new version does not know, in files that "
-                               "repld does not change",
+                   fmt::format("{} has settings that the new version does not recognize, in files "
+                               "that repld does not modify",
                                name),
-                   "Take these lines out, or make comments of them.");
+                   "Remove or comment out these lines.");
     }
 
     void rehearsal(const member& m, const result<api::upgrade_host_facts>& answer) {
@@ -190,17 +190,18 @@ private:
         if (!answer || !answer->rehearsed)
             return add(
                 "new_server", answer ? check_verdict::warning : check_verdict::blocked,
-                fmt::format("could not test whether PostgreSQL {} starts on {}: {}", v_.to, name,
-                            answer ? "its repld is of an earlier release" : answer.error().message),
+                fmt::format(
+                    "could not test whether PostgreSQL {} starts on {}: {}", v_.to, name,
+                    answer ? "it is running an older version of repld" : answer.error().message),
                 answer ? "" : "Fix that, or use --force to upgrade without the test.");
         if (!answer->start_failure.empty())
             return add("new_server", check_verdict::refused,
-                       fmt::format("PostgreSQL {} does not start with the files of {}: {}", v_.to,
-                                   name, answer->start_failure),
-                       "Change the files so that both versions accept them. Paths that lead out of "
-                       "the data directory must be absolute.");
+                       fmt::format("PostgreSQL {} does not start with the configuration of {}: {}",
+                                   v_.to, name, answer->start_failure),
+                       "Change the files so that both versions accept them. Paths outside the data "
+                       "directory must be absolute.");
         add("new_server", check_verdict::good,
-            fmt::format("PostgreSQL {} starts with the files of {}", v_.to, name));
+            fmt::format("PostgreSQL {} starts with the configuration of {}", v_.to, name));
         add_if_any(answer->left_behind, "files", check_verdict::warning,
                    fmt::format("large or unreadable files in the data directory of {} are not "
                                "copied to the new one",

@@ -39,7 +39,7 @@ task<facts_reply> own_upgrade_facts(upgrade_parts parts, api::upgrade_facts_requ
 task<facts_reply> handle_upgrade_facts(upgrade_parts parts, api::upgrade_facts_request request,
                                        request_context context) {
     if (context.from != parts.node.cluster.leader())
-        co_return error{errc::refused, "only the primary's node may prepare an upgrade here"};
+        co_return error{errc::refused, "only the primary can prepare an upgrade on this node"};
     co_return co_await own_upgrade_facts(parts, std::move(request));
 }
 
@@ -60,13 +60,13 @@ public:
 
     task<upgrade_reply> run() {
         if (const active_operation* other = node_.operations.find(operation::kind::upgrade))
-            co_return error{errc::refused, "an upgrade of PostgreSQL is under way already",
+            co_return error{errc::refused, "a PostgreSQL upgrade is already in progress",
                             other->progress, R"(See "replctl cluster show".)"};
         if (auto free = node_.operations.check(operation::kind::upgrade); !free)
             co_return free.error();
-        node_.events.log.info(fmt::format("{} asks for the checks of an upgrade to PostgreSQL {}",
+        node_.events.log.info(fmt::format("{} requested the checks for an upgrade to PostgreSQL {}",
                                           context_.by, request_.to));
-        context_.report("checks", "looks at every node");
+        context_.report("checks", "checking all nodes");
         co_await check_cluster();
         if (!is_refused()) co_await watch_upgrade();
         if (approved_ && !*outcome_) co_return outcome_->error();
@@ -153,7 +153,7 @@ private:
         std::vector<node_id> standbys;
         for (const member& m : node_.cluster.state()->members)
             if (m.role == node_role::data && m.id != node_.cluster.id()) standbys.push_back(m.id);
-        co_await rehearse_on(std::move(standbys), "tests the new version on the standbys");
+        co_await rehearse_on(std::move(standbys), "testing the new version on the standbys");
         upgrade_journal journal;
         journal.to = request_.to;
         journal.programs = view_.hosts.at(view_.primary)->programs;
@@ -175,14 +175,13 @@ private:
         reviewed_ = true;
         if (warnings.empty())
             findings_.push_back(
-                {"pg_upgrade", api::finding::verdict::good, "its own checks find nothing"});
+                {"pg_upgrade", api::finding::verdict::good, "pg_upgrade --check passed"});
         else
-            findings_.push_back(
-                {"pg_upgrade", api::finding::verdict::warning,
-                 fmt::format("its own checks find nothing that prevents the upgrade\n{}",
-                             fmt::join(warnings, "\n"))});
+            findings_.push_back({"pg_upgrade", api::finding::verdict::warning,
+                                 fmt::format("pg_upgrade --check passed with warnings\n{}",
+                                             fmt::join(warnings, "\n"))});
         std::vector<node_id> self{view_.primary};
-        co_await rehearse_on(std::move(self), "tests the new version on the primary");
+        co_await rehearse_on(std::move(self), "testing the new version on the primary");
         if (node_.operations.find(operation::kind::upgrade)->abort_requested)
             findings_.push_back(
                 {"operation", api::finding::verdict::refused, "the upgrade was aborted"});
@@ -201,7 +200,7 @@ private:
         node_.events.record(
             {severity::notice,
              "",
-             fmt::format("{} asks for an upgrade of PostgreSQL to {}", context_.by, request_.to),
+             fmt::format("{} requested an upgrade to PostgreSQL {}", context_.by, request_.to),
              {}});
         co_return result<void>();
     }
@@ -225,8 +224,8 @@ private:
             std::chrono::duration_cast<std::chrono::milliseconds>(summary.interrupted);
         upgrade_reply reply(response_so_far());
         reply->text = fmt::format(
-            "PostgreSQL {} serves; writes were interrupted for {} ms. The standbys follow one "
-            "after the other",
+            "upgraded to PostgreSQL {}; writes were interrupted for {} ms. The standbys are "
+            "upgraded one at a time",
             request_.to, interrupted.count());
         reply->interrupted = interrupted;
         reply->logs = upgrade_logs(node_.host, "upgrade").string();

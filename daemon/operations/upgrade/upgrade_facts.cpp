@@ -61,12 +61,12 @@ task<result<void>> add_from_disk(host_service& host, host_facts& facts,
 std::string layout_problem(const fs::path& data) {
     if (postgres::stays_in_place(data))
         return fmt::format(
-            R"("{}" cannot be renamed: it is a mount point, or its folder belongs to another user)",
+            R"("{}" cannot be renamed: it is a mount point, or its parent is not writable)",
             data.string());
     const auto wal = postgres::plan_upgrade_wal(data);
     if (wal) return {};
     return wal.error().code == errc::refused ? wal.error().message
-                                             : "pg_wal is a link that leads nowhere";
+                                             : "pg_wal is a broken symbolic link";
 }
 
 std::string path_problem(const new_home& home) {
@@ -78,7 +78,8 @@ std::string path_problem(const new_home& home) {
          {home.before.data, home.before.configuration, home.now.data, home.now.configuration}) {
         const std::string path = each.string();
         if (!std::all_of(path.begin(), path.end(), plain))
-            return fmt::format(R"("{}" has characters that pg_upgrade does not take)", path);
+            return fmt::format(R"("{}" contains characters that pg_upgrade does not support)",
+                               path);
     }
     return {};
 }
@@ -296,7 +297,7 @@ task<result<old_server_facts>> query_old_server(const host_service& host) {
     const auto rows = co_await (*opened)->query(old_server_sql, {}, upgrade_facts_limit);
     if (!rows) co_return rows.error();
     auto facts = api::decode<old_server_facts>(json::parse(rows->text(0, "facts"), nullptr, false));
-    if (!facts) co_return error{errc::protocol, "could not read what PostgreSQL says of itself"};
+    if (!facts) co_return error{errc::protocol, "could not parse the server's properties"};
     for (std::size_t i = 0; i < std::min(facts->databases.size(), databases_max); ++i) {
         conninfo->set("dbname", facts->databases[i]);
         const auto added = co_await add_database(conninfo->to_string(), *facts);

@@ -47,7 +47,7 @@ new_home decode_home(const nlohmann::json& body, int from) {
     home.before = {text_field(body, "data"), text_field(body, "configuration")};
     home.now = {text_field(body, "new_data"), text_field(body, "new_configuration")};
     auto values = config::decode_upgraded(text_field(body, "values"));
-    if (!values) throw bad_field{"field \"values\" cannot be read"};
+    if (!values) throw bad_field{"invalid field \"values\""};
     home.values = std::move(*values);
     return home;
 }
@@ -93,11 +93,12 @@ result<upgrade_journal> decode_journal(const std::string& text) {
         const auto body = nlohmann::json::parse(text);
         if (const int format = number_field<int>(body, "format"); format != journal_format)
             throw bad_field{
-                fmt::format("its format is {}, this version reads {}", format, journal_format)};
+                fmt::format("its format is {}, but this version of repld reads format {}", format,
+                            journal_format)};
         upgrade_journal journal;
         const std::string step = text_field(body, "step");
         const auto* const it = std::find(journal_steps.begin(), journal_steps.end(), step);
-        if (it == journal_steps.end()) throw bad_field{"field \"step\" names no step"};
+        if (it == journal_steps.end()) throw bad_field{"invalid field \"step\""};
         journal.phase = static_cast<operation::phase>(it - journal_steps.begin());
         if (bool_field(body, "served")) journal.phase = operation::phase::finishing;
         journal.from = number_field<int>(body, "from");
@@ -117,9 +118,9 @@ result<upgrade_journal> decode_journal(const std::string& text) {
         if (body.contains("work")) journal.pause = number_field<nonce>(body, "work");
         return journal;
     } catch (const bad_field& bad) {
-        return error{errc::corrupt, "the journal of the upgrade cannot be read", bad.text};
+        return error{errc::corrupt, "could not parse the upgrade journal", bad.text};
     } catch (const nlohmann::json::exception& e) {
-        return error{errc::corrupt, "the journal of the upgrade cannot be read", e.what()};
+        return error{errc::corrupt, "could not parse the upgrade journal", e.what()};
     }
 }
 

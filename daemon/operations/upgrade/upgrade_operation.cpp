@@ -6,7 +6,7 @@
 #include <thread>
 #include <utility>
 
-#include "async/sleep.hpp"
+#include "async/delay.hpp"
 #include "core/assert.hpp"
 #include "operations/paused_server.hpp"
 #include "platform/boottime.hpp"
@@ -97,7 +97,8 @@ constexpr int statistics_kept_from_version = 18;
 // For drop_new_data(). Until pg_upgrade has run, directories of the new version in a tablespace
 // belong to somebody else's server.
 constexpr int spare_tablespaces = 0;
-constexpr const char* restart_hint = "Mend that, and start repld again on this host: it goes on.";
+constexpr const char* restart_hint =
+    "Fix the problem and restart repld on this host; the operation will resume.";
 
 // Gives the new server the configuration of the old one. Blocks on the disk.
 result<void> copy_old_configuration(const upgrade_journal& journal,
@@ -149,16 +150,19 @@ task<result<upgrade_summary>> upgrade_operation::run(upgrade_options options) {
     if (!committed_) co_return why;
     if (ended.end == operation::outcome::undone)
         co_return error{errc::failed_undone, fmt::format("the upgrade was undone: {}", why.message),
-                        why.detail, why.hint.empty() ? "PostgreSQL serves as before." : why.hint};
+                        why.detail,
+                        why.hint.empty() ? "The old version is running as before." : why.hint};
     report_failure(ended);
     const error& last = ended.undo_error ? *ended.undo_error : why;
     if (ended.end == operation::outcome::incomplete)
-        co_return error{
-            errc::needs_person, fmt::format("the upgrade is not complete: {}", last.message),
-            fmt::format("{} The old data are never started again.", last.detail), restart_hint};
-    co_return error{errc::needs_person, "the upgrade failed, and could not be undone",
-                    fmt::format("{}. {} Then: {}", why.message, why.detail, to_string(last)),
-                    restart_hint};
+        co_return error{errc::needs_person,
+                        fmt::format("the upgrade is not complete: {}", last.message),
+                        fmt::format("{} The upgrade is past the point of no return.", last.detail),
+                        restart_hint};
+    co_return error{
+        errc::needs_person, "the upgrade failed and could not be undone",
+        fmt::format("{}. {} The undo then failed: {}", why.message, why.detail, to_string(last)),
+        restart_hint};
 }
 
 task<void> upgrade_operation::resume() {
@@ -175,10 +179,11 @@ task<void> upgrade_operation::remove_leftovers() {
 // The journal stays on disk, and the next daemon continues from it.
 void upgrade_operation::report_failure(const operation_result& ended) {
     const error& why = ended.undo_error ? *ended.undo_error : ended.cause.value();
-    node_.events.record({severity::error,
-                         "upgrade_failed",
-                         fmt::format("the {} needs a person: {}", journal_.title(), to_string(why)),
-                         {}});
+    node_.events.record(
+        {severity::error,
+         "upgrade_failed",
+         fmt::format("the {} needs your intervention: {}", journal_.title(), to_string(why)),
+         {}});
 }
 
 // Kills pg_upgrade at once. The step then fails, and the runner undoes the upgrade.
@@ -246,18 +251,18 @@ task<result<upgrade_operation::settings>> upgrade_operation::settings_to_omit() 
 
 void upgrade_operation::warn_of_omitted(const std::string& setting) const {
     node_.events.log.warning(fmt::format(
-        "PostgreSQL {} does not know setting {}, which is left out", journal_.to, setting));
+        "omitting setting {}, which PostgreSQL {} does not recognize", setting, journal_.to));
 }
 
 void upgrade_operation::warn_of_clones(const error& why) const {
-    node_.events.log.warning(
-        fmt::format("the standbys will be cloned, and not link their files: {}", to_string(why)));
+    node_.events.log.warning(fmt::format(
+        "the standbys will be re-cloned instead of reusing their files: {}", to_string(why)));
 }
 
 // --- preparing: the old server runs -------------------------------------------------------------
 
 task<result<void>> upgrade_operation::plan() {
-    status_.progress = "makes the new data directory";
+    status_.progress = "creating the new data directory";
     const auto home = co_await find_home(node_.host, journal_.to);
     if (!home) co_return home.error();
     journal_.home = *home;
@@ -316,16 +321,16 @@ task<result<void>> upgrade_operation::check_column_options() {
     if (unknown->empty()) co_return result<void>();
     co_return error{
         errc::refused,
-        fmt::format("pg_upgrade would fail: the installed release of PostgreSQL {} does not know "
-                    "the column option \"{}\"",
+        fmt::format("pg_upgrade would fail: the installed release of PostgreSQL {} does not "
+                    "recognize column option \"{}\"",
                     journal_.to, unknown->front()),
-        "The databases have columns with it.",
+        "Some columns use that option.",
         fmt::format("Install a later minor release of PostgreSQL {} on every data node.",
                     journal_.to)};
 }
 
 task<result<void>> upgrade_operation::run_checks() {
-    status_.progress = "asks pg_upgrade for its checks";
+    status_.progress = "running pg_upgrade --check";
     postgres::upgrade_request request = request_for("check");
     auto warnings = co_await postgres::check_upgrade(std::move(request));
     if (!warnings) co_return warnings.error();
@@ -345,8 +350,8 @@ task<result<void>> upgrade_operation::review() {
     const auto approved = co_await options_.review(summary_.warnings);
     if (!approved) co_return approved;
     if (node_.cluster.state()->paused)
-        co_return error{errc::refused, "the cluster was paused meanwhile", "",
-                        R"("replctl cluster resume" first.)"};
+        co_return error{errc::refused, "the cluster was paused in the meantime", "",
+                        R"(Run "replctl cluster resume" first.)"};
     committed_ = true;
     // The configuration may have changed. This starts a program, so it comes before the pause.
     auto omitted = co_await settings_to_omit();
@@ -357,12 +362,12 @@ task<result<void>> upgrade_operation::review() {
 
 // Shortens the checkpoint of the shutdown.
 task<result<void>> upgrade_operation::checkpoint() {
-    status_.progress = "writes a checkpoint";
+    status_.progress = "running a checkpoint";
     return server_.instance().checkpoint(first_checkpoint_limit);
 }
 
 task<result<void>> upgrade_operation::pause() {
-    status_.progress = "pauses the cluster";
+    status_.progress = "pausing the cluster";
     return pause_for_work(node_, {status_.by, journal_.title(), {}, journal_.pause},
                           [this] { return !status_.abort_requested; });
 }
@@ -386,7 +391,7 @@ task<result<void>> upgrade_operation::find_subscriptions() {
 
 task<result<void>> upgrade_operation::stop_old_server() {
     for (const postgres::unknown_setting& each : omitted_settings_) warn_of_omitted(each.name);
-    status_.progress = fmt::format("stops PostgreSQL {}", journal_.from);
+    status_.progress = fmt::format("stopping PostgreSQL {}", journal_.from);
     status_.owns_server = true;
     node_.new_programs = journal_.programs.string();
     stopped_at_ = platform::boot_now();
@@ -443,7 +448,7 @@ task<result<void>> upgrade_operation::find_old_wal_end() {
 // pg_upgrade loses their positions, which are final only now that the server has stopped.
 task<result<void>> upgrade_operation::save_subscriptions() {
     if (!has_subscriptions_) co_return result<void>();
-    status_.progress = "saves the state of the subscriptions";
+    status_.progress = "saving the state of the subscriptions";
     const postgres::private_server old =
         private_server(server_.instance().settings().bin_directory,
                        {journal_.old, journal_.home.before.configuration});
@@ -454,7 +459,7 @@ task<result<void>> upgrade_operation::save_subscriptions() {
 }
 
 task<result<void>> upgrade_operation::run_pg_upgrade() {
-    status_.progress = "runs pg_upgrade";
+    status_.progress = "running pg_upgrade";
     postgres::upgrade_request request = request_for("upgrade");
     request.old.data = journal_.old;
     request.on_step = [this](const std::string& text) {
@@ -470,13 +475,13 @@ task<result<void>> upgrade_operation::run_pg_upgrade() {
 
 task<result<void>> upgrade_operation::restore_subscriptions() {
     if (subscriptions_.empty()) co_return result<void>();
-    status_.progress = "restores the state of the subscriptions";
+    status_.progress = "restoring the state of the subscriptions";
     const postgres::private_server fresh = private_server(journal_.programs, staged_home());
     co_return co_await postgres::restore_subscriptions(fresh, std::move(subscriptions_));
 }
 
 task<result<void>> upgrade_operation::finalize_new_data() {
-    status_.progress = "makes the new data ready";
+    status_.progress = "finalizing the new data directory";
     // Above the cluster's timelines, and above one that a manual promotion may have taken (R26).
     journal_.timeline = node_.cluster.state()->last_timeline() + 2;
     const auto identifier = co_await postgres::put_on_timeline(journal_.programs, journal_.staged,
@@ -500,10 +505,10 @@ task<result<void>> upgrade_operation::finalize_new_data() {
 task<result<void>> upgrade_operation::write_standby_seed() {
     if (!old_end_) co_return result<void>();
     if (clock_was_set(old_end_->wall_clock_offset, wall_clock_offset())) {
-        warn_of_clones({errc::refused, "the clock of this host was set during the upgrade"});
+        warn_of_clones({errc::refused, "the system clock was changed during the upgrade"});
         co_return result<void>();
     }
-    status_.progress = "keeps a copy for the standbys";
+    status_.progress = "saving the new catalogs for the standbys";
     const std::vector<std::string> slots = standby_slots(node_.cluster);
     const postgres::server_home home = staged_home();
     const postgres::disk_runner worker = disk();
@@ -544,8 +549,8 @@ task<result<void>> upgrade_operation::kill_until_none_left() {
         if (!killed) co_return killed.error();
         quiet_rounds = *killed == 0 ? quiet_rounds + 1 : 0;
         if (platform::boot_now() >= deadline)
-            co_return error{errc::timed_out, "pg_upgrade cannot be ended"};
-        co_await async::sleep(kill_interval);
+            co_return error{errc::timed_out, "could not terminate pg_upgrade"};
+        co_await async::delay(kill_interval);
     }
     co_return result<void>();
 }
@@ -557,7 +562,7 @@ task<result<void>> upgrade_operation::kill_orphans() {
 
 // Retries until a majority answers: the next leader must know of the new data.
 task<result<void>> upgrade_operation::propose_new_data(duration limit) {
-    status_.progress = "has the members agree on the new data";
+    status_.progress = "recording the upgrade in the cluster state";
     adopt_upgrade order;
     order.data = {journal_.system_identifier, journal_.to, journal_.timeline,
                   journal_.named_programs};
@@ -570,7 +575,7 @@ task<result<void>> upgrade_operation::propose_new_data(duration limit) {
         if (done || (led && done.error().code == errc::refused)) co_return done;
         if (done.error().code != errc::refused) undecided = done.error();
         if (platform::boot_now() >= deadline) co_return undecided.value_or(done.error());
-        co_await async::sleep(agree_interval);
+        co_await async::delay(agree_interval);
     }
 }
 
@@ -591,7 +596,7 @@ task<result<void>> upgrade_operation::register_new_data() {
 }
 
 task<result<void>> upgrade_operation::install_new_data() {
-    status_.progress = fmt::format("starts PostgreSQL {}", journal_.to);
+    status_.progress = fmt::format("starting PostgreSQL {}", journal_.to);
     return enter_home(node_, journal_.home, [journal = journal_]() -> result<void> {
         if (const new_home& home = journal.home; home.is_another())
             if (auto made = postgres::make_parent(home.before, home.now); !made) return made;
@@ -602,7 +607,7 @@ task<result<void>> upgrade_operation::install_new_data() {
 task<result<void>> upgrade_operation::start_server(std::uint64_t system_identifier) {
     if (another_leads(node_.cluster))
         co_return error{errc::needs_person,
-                        fmt::format("{} is the primary now",
+                        fmt::format("{} is now the primary",
                                     node_.cluster.quoted_name(node_.cluster.leader()))};
     postgres::local_server& instance = server_.instance();
     auto seen = co_await instance.observe(look_limit);
@@ -611,8 +616,8 @@ task<result<void>> upgrade_operation::start_server(std::uint64_t system_identifi
     while (!stopped_at_ && (seen.core.state == server_state::unknown ||
                             seen.core.state == server_state::starting)) {
         if (platform::boot_now() >= deadline)
-            co_return error{errc::needs_person, "PostgreSQL does not answer"};
-        co_await async::sleep(agree_interval);
+            co_return error{errc::needs_person, "PostgreSQL is not responding"};
+        co_await async::delay(agree_interval);
         seen = co_await instance.observe(look_limit);
     }
     // A server that this daemon has told to stop may be about to.
@@ -624,7 +629,7 @@ task<result<void>> upgrade_operation::start_server(std::uint64_t system_identifi
         while (!done && !node_.host.stopped() && node_.cluster.state()->paused &&
                !another_leads(node_.cluster)) {
             node_.events.log.warning(
-                fmt::format("PostgreSQL still waits for its start: {}", to_string(done.error())));
+                fmt::format("still waiting to start PostgreSQL: {}", to_string(done.error())));
             done = co_await may_start_own(node_);
         }
         if (done) done = co_await instance.stop(postgres::stop_mode::immediate, kill_limit);
@@ -649,7 +654,7 @@ task<result<void>> upgrade_operation::register_after_start() {
 }
 
 task<result<void>> upgrade_operation::resume_cluster() {
-    status_.progress = "resumes the cluster";
+    status_.progress = "resuming the cluster";
     const auto paused_for_us = [this] {
         const auto& paused = node_.cluster.state()->paused;
         return paused && paused->is_for(journal_.pause, journal_.title());
@@ -660,7 +665,7 @@ task<result<void>> upgrade_operation::resume_cluster() {
         const repld::resume_cluster order;
         done = co_await node_.cluster.request(order, commit_limit);
         if (done || platform::boot_now() >= deadline) break;
-        co_await async::sleep(agree_interval);
+        co_await async::delay(agree_interval);
     }
     if (!paused_for_us()) done = result<void>();  // somebody else may have resumed it
     co_await node_.poolers.release_all();
@@ -671,7 +676,7 @@ task<result<void>> upgrade_operation::resume_cluster() {
 
 // Without statistics the server works, but with bad plans.
 task<result<void>> upgrade_operation::analyze() {
-    status_.progress = "gathers statistics";
+    status_.progress = "collecting optimizer statistics";
     auto connection = postgres::for_program(node_.host.conninfo.own_session());
     if (!connection) co_return result<void>();
     const unsigned jobs = std::clamp(std::thread::hardware_concurrency() / 2, 1U, analyze_jobs_max);
@@ -684,11 +689,11 @@ task<result<void>> upgrade_operation::analyze() {
     if (journal_.to >= statistics_kept_from_version) arguments.emplace_back("--missing-stats-only");
     process::command vacuumdb = postgres::c_locale_command(std::move(arguments));
     connection->hand_secrets_to(vacuumdb);
-    const auto done =
-        co_await postgres::run_program(std::move(vacuumdb), "gather statistics", analyze_limit);
+    const auto done = co_await postgres::run_program(std::move(vacuumdb),
+                                                     "collect optimizer statistics", analyze_limit);
     if (!done)
         node_.events.log.warning(
-            fmt::format("type ANALYZE in every database: {}", to_string(done.error())));
+            fmt::format("run ANALYZE in every database: {}", to_string(done.error())));
     co_return result<void>();
 }
 
@@ -702,7 +707,7 @@ task<result<void>> upgrade_operation::remove_journal() {
 // --- undoing. Until the upgrade is committed, no failure here needs an operator. ----------------
 
 task<result<void>> upgrade_operation::kill_programs() {
-    status_.progress = committed_ ? "takes the upgrade back" : "removes the new data";
+    status_.progress = committed_ ? "undoing the upgrade" : "removing the new data";
     if (journal_.staged.empty()) co_return result<void>();
     const auto killed = co_await kill_until_none_left();
     if (killed || committed_) co_return killed;
@@ -732,7 +737,7 @@ task<result<void>> upgrade_operation::keep_logs() {
     const auto kept = co_await on_disk(std::move(job));
     if (!kept)
         node_.events.log.warning(
-            fmt::format("could not keep the logs of pg_upgrade: {}", kept.error().message));
+            fmt::format("could not save the pg_upgrade logs: {}", kept.error().message));
     co_return result<void>();
 }
 
@@ -772,11 +777,11 @@ task<result<void>> upgrade_operation::resume_after_undo() {
     node_.new_programs.clear();
     const auto resumed = co_await resume_cluster();
     if (resumed)
-        node_.events.record(
-            {severity::warning,
-             "upgrade_undone",
-             fmt::format("the {} was undone; the old data serve as before", journal_.title()),
-             {}});
+        node_.events.record({severity::warning,
+                             "upgrade_undone",
+                             fmt::format("the {} was undone; the old version is running as before",
+                                         journal_.title()),
+                             {}});
     co_return resumed;
 }
 

@@ -25,7 +25,7 @@ constexpr duration trial_setup_limit = std::chrono::seconds(10);
 constexpr duration cancel_limit = std::chrono::seconds(20);
 constexpr duration cancel_interval = std::chrono::milliseconds(200);
 constexpr duration remote_cancel_limit = std::chrono::seconds(30);
-constexpr const char* already_busy = "an upgrade is tried on this node already";
+constexpr const char* already_busy = "a trial upgrade is already running on this node";
 
 class busy_scope {
 public:
@@ -44,7 +44,7 @@ std::string failure_text(const std::optional<error>& why) {
 
 // Shared with the call, which may outlive the coroutine that waits for it.
 struct remote_trial {
-    std::string step = "tries the upgrade on a copy";
+    std::string step = "running a trial upgrade on a copy";
     std::optional<api::reply<api::upgrade_trial>> reply{};
 };
 
@@ -61,7 +61,7 @@ task<void> call_for_trial(node_services node, node_id standby, api::upgrade_tria
 
 upgrade_trials::measurement not_measured(std::string_view why) {
     return {{"measure", api::finding::verdict::warning,
-             fmt::format("how long writes would stop was not measured: {}", why)}};
+             fmt::format("could not measure the downtime: {}", why)}};
 }
 
 upgrade_trials::measurement measured_on(const std::string& name,
@@ -155,21 +155,22 @@ task<result<api::upgrade_trial>> upgrade_trials::run(api::upgrade_trial_request 
         co_return api::upgrade_trial();
     }
     if (context.from != node_.cluster.leader())
-        co_return error{errc::refused, "only the primary's node may try an upgrade here"};
+        co_return error{errc::refused, "only the primary can start a trial upgrade on this node"};
     const auto admitted = co_await admit_named_programs(node_, request.target);
     if (!admitted) co_return admitted.error();
     if (node_.server == nullptr || node_.server->last().core.state != server_state::standby)
-        co_return error{errc::refused, "this node has no standby to copy"};
+        co_return error{errc::refused, "this node has no running standby to copy"};
     if (busy_) co_return error{errc::refused, already_busy};
     const busy_scope busy(busy_);
     cancelled_ = false;
     auto trial = co_await prepare(request.target);
     if (!trial) co_return trial.error();
     trial->on_step = [context](const std::string& step) { context.report("measure", step); };
-    node_.events.log.info(fmt::format(R"(tries the upgrade to PostgreSQL {} on a copy in "{}")",
-                                      trial->to, trial->place.root.string()));
+    node_.events.log.info(
+        fmt::format(R"(running a trial upgrade to PostgreSQL {} on a copy in "{}")", trial->to,
+                    trial->place.root.string()));
     const auto tried = co_await postgres::try_upgrade(std::move(*trial));
-    if (cancelled_) co_return error{errc::refused, "a person has called it off"};
+    if (cancelled_) co_return error{errc::refused, "cancelled by an operator"};
     if (!tried) co_return tried.error();
     if (tried->failed) co_return api::upgrade_trial{to_string(*tried->failed), tried->failed->hint};
     const auto ms = [](duration d) {
@@ -202,24 +203,23 @@ task<void> upgrade_trials::sweep() {
     if (!found) swept = found.error();
     if (found) swept = co_await postgres::end_trial(*found, disk());
     if (!swept)
-        node_.events.log.warning(
-            fmt::format("could not remove the copy on which an upgrade was tried: {}",
-                        to_string(swept.error())));
+        node_.events.log.warning(fmt::format(
+            "could not remove the copy used for a trial upgrade: {}", to_string(swept.error())));
 }
 
 task<upgrade_trials::measurement> upgrade_trials::measure(node_id standby,
                                                           api::upgrade_target target,
                                                           request_context context) {
     const member* host = node_.cluster.find(standby);
-    if (host == nullptr) co_return not_measured("no standby has room for a copy beside its data");
-    if (measuring_on_ != 0) co_return not_measured("that is done already for somebody else");
+    if (host == nullptr) co_return not_measured("no standby has enough disk space for a copy");
+    if (measuring_on_ != 0) co_return not_measured("another measurement is in progress");
     const std::string name = host->name;
     const auto trial = std::make_shared<remote_trial>();
     measuring_on_ = standby;
     node_.host.spawn(call_for_trial(node_, standby, {std::move(target)}, trial));
     const auto finished = [&trial] { return trial->reply.has_value(); };
     while (!finished()) {
-        context.report("measure", fmt::format(R"("{}" {})", name, trial->step));
+        context.report("measure", fmt::format(R"(on "{}": {})", name, trial->step));
         co_await node_.cluster.changes.until(finished,
                                              platform::boot_now() + measure_report_interval);
     }

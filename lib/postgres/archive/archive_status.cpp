@@ -1,5 +1,7 @@
 #include "postgres/archive/archive_status.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -39,12 +41,12 @@ result<void> put_status(const fs::path& path) {
     const platform::unique_fd fd(
         ::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, S_IRUSR | S_IWUSR));
     if (fd.valid()) return {};
-    return platform::os_error("could not create file \"" + path.string() + "\"", errno);
+    return platform::os_error(fmt::format("could not create file \"{}\"", path.string()), errno);
 }
 
 result<void> remove_status(const fs::path& path) {
     if (::unlink(path.c_str()) == 0 || errno == ENOENT) return {};
-    return platform::os_error("could not remove file \"" + path.string() + "\"", errno);
+    return platform::os_error(fmt::format("could not remove file \"{}\"", path.string()), errno);
 }
 
 // The archiver's order: history files first, then the older of two.

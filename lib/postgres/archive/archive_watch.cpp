@@ -1,5 +1,7 @@
 #include "postgres/archive/archive_watch.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "postgres/server/server_title.hpp"
 
 namespace repld::postgres {
@@ -38,7 +40,7 @@ task<std::optional<std::string>> archive_watch::look(async::disk_worker& looking
     }
     if (program_.pid == 0 || platform::boot_now() < since_ + archive_patience)
         co_return std::nullopt;
-    co_return "Process " + std::to_string(program_.pid) + " (" + program_.comm + ") has not ended.";
+    co_return fmt::format("Process {} ({}) is still running.", program_.pid, program_.comm);
 }
 
 }  // namespace repld::postgres

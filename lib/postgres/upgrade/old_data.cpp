@@ -76,8 +76,8 @@ result<void> remove_old_data(const old_data& old) {
     const auto working = all_server_processes(old.folder);
     if (!working) return working.error();
     if (!working->empty())
-        return error{errc::refused, fmt::format("a process works in \"{}\"", old.folder.string()),
-                     fmt::format("It is process {}.", working->front().pid)};
+        return error{errc::refused, fmt::format("directory \"{}\" is in use", old.folder.string()),
+                     fmt::format("Process {} is running in it.", working->front().pid)};
     std::error_code failed;
     const fs::path links = old.folder / "pg_tblspc";
     for (fs::directory_iterator it(links, failed), end; !failed && it != end;

@@ -11,8 +11,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "async/delay.hpp"
 #include "async/disk_worker.hpp"
-#include "async/sleep.hpp"
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
@@ -40,7 +40,7 @@ constexpr duration broken_link_pause = std::chrono::seconds(1);
 constexpr std::uint64_t spare_bytes_max = 64 * 1024 * 1024;
 
 error came_damaged(std::string why) {
-    return {errc::corrupt, "the files that pg_upgrade made at the primary came damaged",
+    return {errc::corrupt, "the pg_upgrade files received from the primary are corrupt",
             std::move(why)};
 }
 
@@ -52,7 +52,7 @@ bool may_differ(const std::string& file) {
 result<void> sync_all_of(const fs::path& folder) {
     const platform::unique_fd opened(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (opened.valid() && ::syncfs(opened.get()) == 0) return {};
-    return platform::os_error(fmt::format("could not sync \"{}\"", folder.string()), errno);
+    return platform::os_error(fmt::format("could not fsync \"{}\"", folder.string()), errno);
 }
 
 result<void> link_file(const file_to_link& file, const fs::path& data, const fs::path& place) {
@@ -61,11 +61,12 @@ result<void> link_file(const file_to_link& file, const fs::path& data, const fs:
     const std::uint64_t size = fs::file_size(from, failed);
     const bool differs = may_differ(file.old.filename().string());
     if (failed == std::errc::no_such_file_or_directory && differs) return {};
-    if (failed) return platform::path_error("examine file", from, failed);
+    if (failed) return platform::path_error("stat file", from, failed);
     const std::uint64_t apart = size > file.size ? size - file.size : file.size - size;
     if (apart > spare_bytes_max && !differs)
-        return error{errc::refused, fmt::format("\"{}\" has {} bytes, at the old primary it had {}",
-                                                from.string(), size, file.size)};
+        return error{errc::refused,
+                     fmt::format("\"{}\" has {} bytes, but had {} on the old primary",
+                                 from.string(), size, file.size)};
     fs::create_hard_link(from, place / file.fresh, failed);
     // An earlier attempt has come so far.
     std::error_code unlike;
@@ -97,7 +98,7 @@ task<result<std::string>> ask_for_bytes(seed_source source, std::uint64_t from) 
         const bool silent = !bytes && (bytes.error().code == errc::unreachable ||
                                        bytes.error().code == errc::timed_out);
         if (!silent || platform::boot_now() >= give_up) co_return bytes;
-        co_await async::sleep(broken_link_pause);
+        co_await async::delay(broken_link_pause);
     }
 }
 
@@ -125,7 +126,7 @@ result<void> seed_reader::take_line(const std::string& line) {
         piece_ = {entry.at("at").get<std::uint64_t>(), entry.at("bytes").get<std::uint64_t>(),
                   entry.at("sum").get<std::uint32_t>()};
         if (file_.empty() || piece_.bytes == 0 || piece_.bytes > piece_bytes_max)
-            return came_damaged("A piece belongs to no file.");
+            return came_damaged("A data block belongs to no file.");
         return {};
     }
     if (entry.contains("end")) {
@@ -136,13 +137,12 @@ result<void> seed_reader::take_line(const std::string& line) {
                              : entry.contains("link") ? "link"
                                                       : "file";
     const fs::path path = inside(entry.at(kind).get<std::string>());
-    if (path.empty()) return came_damaged("It names a file outside of the data directory.");
+    if (path.empty()) return came_damaged("A path is outside the data directory.");
     if (entry.contains("folder")) {
         fs::create_directory(path, place_, failed);  // with the same mode
     } else if (entry.contains("link")) {
         const std::string old = entry.at("old").get<std::string>();
-        if (inside(old).empty())
-            return came_damaged("It names a file outside of the data directory.");
+        if (inside(old).empty()) return came_damaged("A path is outside the data directory.");
         found_.links.push_back(
             {entry.at("link").get<std::string>(), old, entry.at("size").get<std::uint64_t>()});
     } else {
@@ -158,7 +158,7 @@ result<void> seed_reader::take_line(const std::string& line) {
 
 result<void> seed_reader::take_piece(std::string_view piece) {
     if (crc32c(piece) != piece_.sum)
-        return came_damaged(fmt::format("\"{}\" has a wrong sum.", file_.string()));
+        return came_damaged(fmt::format("Checksum mismatch in \"{}\".", file_.string()));
     std::fstream out(file_, std::ios::binary | std::ios::in | std::ios::out);
     out.seekp(static_cast<std::streamoff>(piece_.at));
     out.write(piece.data(), static_cast<std::streamsize>(piece.size()));
@@ -184,7 +184,7 @@ result<void> seed_reader::add(std::string_view bytes) {
             }
             const auto end = left.find('\n');
             if (end == std::string_view::npos && left.size() > line_bytes_max)
-                return came_damaged("A line does not end.");
+                return came_damaged("A line is too long.");
             if (end == std::string_view::npos) break;
             taken = take_line(std::string(left.substr(0, end)));
             done += end + 1;
@@ -205,20 +205,22 @@ task<result<std::shared_ptr<const seeded_copy>>> unpack_seed(clone_options optio
     std::uint64_t from = 0;
     while (done && !reader->complete()) {
         if (platform::boot_now() >= deadline)
-            co_return error{errc::timed_out, "could not fetch the files of pg_upgrade in time"};
+            co_return error{errc::timed_out,
+                            "timed out fetching the pg_upgrade files from the primary"};
         auto bytes = co_await ask_for_bytes(options.seed, from);
         if (!bytes) co_return std::move(bytes).error();
-        if (bytes->empty()) co_return came_damaged("It ends too early.");
+        if (bytes->empty()) co_return came_damaged("The data is truncated.");
         from += bytes->size();
         std::function<result<void>()> work = [reader, bytes = std::move(*bytes)] {
             return reader->add(bytes);
         };
         done = co_await options.disk(std::move(work), unpack_limit);
-        if (options.on_progress) options.on_progress(from, 0, "fetching the files of pg_upgrade");
+        if (options.on_progress) options.on_progress(from, 0, "fetching the pg_upgrade files");
     }
     if (!done) co_return std::move(done).error();
     if (reader->found().head.system_identifier != system_identifier)
-        co_return error{errc::refused, "the files of pg_upgrade there belong to other data"};
+        co_return error{errc::refused,
+                        "the primary's pg_upgrade files belong to a different upgrade"};
     co_return std::make_shared<const seeded_copy>(std::move(reader->found()));
 }
 
@@ -256,10 +258,9 @@ result<void> check_unchanged(const seeded_copy& copy, const fs::path& data_direc
                       (control->state == cluster_state_on_disk::shut_down_in_recovery ||
                        control->state == cluster_state_on_disk::shut_down);
     if (same) return {};
-    return error{
-        errc::refused,
-        fmt::format("somebody has started PostgreSQL on \"{}\" after its files were linked",
-                    data_directory.string())};
+    return error{errc::refused,
+                 fmt::format("PostgreSQL was started on \"{}\" after its files had been linked",
+                             data_directory.string())};
 }
 
 result<void> lock_old_data(const fs::path& old) {

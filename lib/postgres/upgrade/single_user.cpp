@@ -95,8 +95,8 @@ task<result<std::vector<std::string>>> unknown_column_options(fs::path programs,
     const auto written = co_await write_statements(fresh, statements_for_options(options), disk);
     if (!written) co_return written.error();
     process::command server = single_user_command(programs, fresh);
-    const auto output = co_await program_output(
-        std::move(server), "ask the new version for options of columns", limit);
+    const auto output = co_await program_output(std::move(server),
+                                                "check column options with the new version", limit);
     const auto removed = co_await remove_statements(fresh, disk);
     if (!output) co_return output.error();
     if (!removed) co_return removed.error();
@@ -116,11 +116,11 @@ task<result<lsn>> make_first_slots(fs::path programs, server_home fresh,
     process::command server = single_user_command(programs, fresh);
     auto ran = co_await process::run_command(std::move(server), limit);
     const std::string output = ran ? logging::redact(ran->output) : std::string();
-    const auto done = process::require_success(std::move(ran), "make replication slots");
+    const auto done = process::require_success(std::move(ran), "create replication slots");
     const auto control = co_await read_control_data(programs, fresh.data, statements_limit);
     if (!control) co_return control.error();
     if (control->state != cluster_state_on_disk::shut_down)
-        co_return error{errc::io, "the new server did not end in order",
+        co_return error{errc::io, "the new server did not shut down cleanly",
                         done ? output : done.error().detail};
     const auto removed = co_await remove_statements(fresh, disk);
     if (!removed) co_return removed.error();
@@ -129,7 +129,7 @@ task<result<lsn>> make_first_slots(fs::path programs, server_home fresh,
         for (const std::string& name : names)
             if (!fs::exists(fresh.data / "pg_replslot" / name / "state", failed))
                 return error{errc::refused,
-                             fmt::format("could not make replication slot \"{}\"", name), output};
+                             fmt::format("could not create replication slot \"{}\"", name), output};
         return {};
     };
     const auto created = co_await disk(std::move(verify), statements_limit);

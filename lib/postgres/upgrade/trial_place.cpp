@@ -31,9 +31,10 @@ trial_place trial_place_of(const fs::path& data_directory, const fs::path& socke
 
 result<void> make_trial_place(const trial_place& place, const fs::path& data_directory) {
     if (stays_in_place(data_directory))
-        return error{errc::refused, "there is no place for a copy beside the data directory",
-                     fmt::format("\"{}\" is a mount point, or its folder belongs to another user.",
-                                 data_directory.string())};
+        return error{
+            errc::refused, "cannot create a copy next to the data directory",
+            fmt::format("\"{}\" is a mount point, or its parent directory belongs to another user.",
+                        data_directory.string())};
     for (const fs::path& folder : {place.root, place.old()}) {
         std::error_code failed;
         fs::create_directory(folder, failed);

@@ -47,9 +47,9 @@ error has_to_go(const std::vector<unknown_setting>& unknown) {
     std::string places;
     for (const unknown_setting& each : unknown)
         places += (places.empty() ? "" : ", ") + place_of(each);
-    return {errc::refused, "there are settings that the new version of PostgreSQL does not know",
-            places + ". repld does not change files outside of the data directory.",
-            "Take these lines out, or make comments of them."};
+    return {errc::refused, "the new version of PostgreSQL does not recognize some settings",
+            fmt::format("{}. repld does not modify files outside the data directory.", places),
+            "Remove or comment out these lines."};
 }
 
 result<void> change_files(const fs::path& data, const std::vector<unknown_setting>& unknown) {
@@ -144,8 +144,8 @@ task<result<std::vector<unknown_setting>>> find_unknown_settings(fs::path bin_di
     if (!outcome) co_return outcome.error();
     auto unknown = parse_unknown(outcome->output);
     if (!unknown.empty()) co_return unknown;
-    const auto done = process::require_success(
-        std::move(outcome), "read the configuration with the programs of the new version");
+    const auto done =
+        process::require_success(std::move(outcome), "read the configuration with the new version");
     if (!done) co_return done.error();
     co_return unknown;
 }
@@ -162,7 +162,7 @@ task<result<std::vector<std::string>>> leave_unknown_out(fs::path bin_directory,
     const auto left = co_await find_unknown_settings(bin_directory, home, limit);
     if (!left) co_return left.error();
     if (!left->empty())
-        co_return error{errc::io, fmt::format("could not take setting \"{}\" out of \"{}\"",
+        co_return error{errc::io, fmt::format("could not remove setting \"{}\" from \"{}\"",
                                               left->front().name, left->front().file.string())};
     co_return names;
 }

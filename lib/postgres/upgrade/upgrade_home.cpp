@@ -37,9 +37,9 @@ bool goes_on(char next) {
 }
 
 error cannot_write(const fs::path& folder) {
-    return {errc::refused, "cannot write to \"" + folder.string() + "\"",
-            "The new version's files are to lie there.",
-            "Give that folder to the user that runs PostgreSQL."};
+    return {errc::refused, fmt::format("cannot write to \"{}\"", folder.string()),
+            "The new version's files will be stored there.",
+            "Make the directory writable for the user that runs PostgreSQL."};
 }
 
 // Files of other users, such as root's, can be copied too; the copy then belongs to this user.
@@ -79,18 +79,19 @@ result<void> check_prepared(const server_home& before, const server_home& now) {
     const bool names_present =
         named == before.data.string() || fs::equivalent(named, before.data, failed);
     const std::string remedy =
-        names_present
-            ? "Set data_directory = '" + now.data.string() +
-                  "' there, and the port of today. No pg_dropcluster: it would delete the present "
-                  "data, which that configuration names."
-            : "If nobody needs that server, remove it (Debian: pg_dropcluster --stop), and the "
-              "present configuration is copied; or set it right.";
+        names_present ? fmt::format(
+                            "Set data_directory = '{}' and the current port there. Do not run "
+                            "pg_dropcluster: it would delete the current data, which that "
+                            "configuration points to.",
+                            now.data.string())
+                      : "Correct it, or remove that server if it is not needed (Debian: "
+                        "pg_dropcluster --stop); the current configuration is then copied.";
     const auto differs = [&](const std::string& name, const std::string& has,
                              const std::string& wanted) -> result<void> {
         if (has == wanted) return {};
         return error{errc::refused,
-                     "\"" + now.configuration.string() + "\" is there already, and has " + name +
-                         " = " + has + " in place of " + wanted,
+                     fmt::format("\"{}\" already exists and has {} = {} instead of {}",
+                                 now.configuration.string(), name, has, wanted),
                      "", remedy};
     };
     auto same = differs("port", value(*is, "port", usual_port), value(*was, "port", usual_port));
@@ -110,14 +111,15 @@ result<void> check_configuration(const server_home& before, const server_home& n
 result<void> give_as(const fs::path& path, const struct stat& like) {
     struct stat now {};
     if (::lstat(path.c_str(), &now) != 0)
-        return platform::os_error("could not examine \"" + path.string() + "\"", errno);
+        return platform::os_error(fmt::format("could not stat \"{}\"", path.string()), errno);
     mode_t mode = like.st_mode & 07777;
     // The owner stays this user. Another group than the original's gets what all others get.
     if (now.st_gid != like.st_gid && ::lchown(path.c_str(), now.st_uid, like.st_gid) != 0)
         mode = (mode & ~mode_t{S_IRWXG}) | ((mode & S_IRWXO) << 3U);
     // A change of the group takes mode bits away.
     if (::chmod(path.c_str(), mode) != 0)
-        return platform::os_error("could not set permissions of \"" + path.string() + "\"", errno);
+        return platform::os_error(fmt::format("could not set permissions of \"{}\"", path.string()),
+                                  errno);
     return {};
 }
 
@@ -138,7 +140,7 @@ std::string changed_text(const fs::path& from, const std::string& text,
 result<void> copy_entry(const fs::path& from, const fs::path& to, const copy_changes& wanted) {
     struct stat like {};
     if (::lstat(from.c_str(), &like) != 0)
-        return platform::os_error("could not examine \"" + from.string() + "\"", errno);
+        return platform::os_error(fmt::format("could not stat \"{}\"", from.string()), errno);
     std::error_code failed;
     if (S_ISLNK(like.st_mode)) {
         const fs::path target = fs::read_symlink(from, failed);
@@ -175,12 +177,12 @@ result<void> make_folders(const fs::path& folder, const fs::path& like) {
     if (auto above = make_folders(folder.parent_path(), like.parent_path()); !above) return above;
     struct stat seen {};
     if (::stat(like.c_str(), &seen) != 0)
-        return platform::os_error("could not examine \"" + like.string() + "\"", errno);
+        return platform::os_error(fmt::format("could not stat \"{}\"", like.string()), errno);
     fs::create_directory(folder, failed);
     if (failed) return platform::path_error("create directory", folder, failed);
     if (::chmod(folder.c_str(), seen.st_mode & 07777) != 0)
-        return platform::os_error("could not set permissions of \"" + folder.string() + "\"",
-                                  errno);
+        return platform::os_error(
+            fmt::format("could not set permissions of \"{}\"", folder.string()), errno);
     return platform::sync_directory(folder.parent_path());
 }
 
@@ -229,16 +231,16 @@ result<void> check_home(const server_home& before, const server_home& now) {
     if (now.data == before.data) return {};
     std::error_code failed;
     if (fs::is_symlink(before.data, failed))
-        return error{errc::refused, "\"" + before.data.string() + "\" is a link",
-                     "Where the new version's data are to lie, it does not tell.",
-                     "Name the folder itself in postgres.data_directory."};
+        return error{errc::refused, fmt::format("\"{}\" is a symbolic link", before.data.string()),
+                     "The location of the new version's data cannot be derived from it.",
+                     "Set postgres.data_directory to the link's target."};
     if (fs::exists(fs::symlink_status(now.data, failed)) &&
         (!fs::is_directory(now.data, failed) || !fs::is_empty(now.data, failed)))
         return error{errc::refused,
-                     "\"" + now.data.string() + "\", where the new data are to lie, is not empty",
+                     fmt::format("the new data directory \"{}\" is not empty", now.data.string()),
                      "",
-                     "If nobody needs those files, remove them; a server that Debian's package has "
-                     "made, by \"pg_dropcluster --stop\"."};
+                     "Remove its files if they are not needed; for a server created by Debian's "
+                     "package, use \"pg_dropcluster --stop\"."};
     const fs::path parent = nearest_there(now.data.parent_path());
     if (::access(parent.c_str(), W_OK) != 0) return cannot_write(parent);
     struct stat old {
@@ -247,10 +249,10 @@ result<void> check_home(const server_home& before, const server_home& now) {
         ::stat(before.data.c_str(), &old) == 0 && ::stat(parent.c_str(), &fresh) == 0;
     if (known && old.st_dev == fresh.st_dev) return {};
     return error{errc::refused,
-                 "\"" + now.data.string() + "\" would lie on another file system than \"" +
-                     before.data.string() + "\"",
-                 "pg_upgrade links files.",
-                 "Name a place on the same one in postgres.upgrade.data_directory."};
+                 fmt::format("\"{}\" would be on a different file system than \"{}\"",
+                             now.data.string(), before.data.string()),
+                 "pg_upgrade uses hard links.",
+                 "Set postgres.upgrade.data_directory to a directory on the same file system."};
 }
 
 result<void> copy_configuration(const server_home& before, const server_home& now,

@@ -53,11 +53,11 @@ task<result<upgrade_notices>> report_pg_upgrade(const upgrade_request& r,
         return {};
     };
     const auto kept = co_await r.disk(std::move(keep), small_program_limit);
-    std::string logs = fmt::format("The logs of pg_upgrade are in \"{}\".", r.logs.string());
+    std::string logs = fmt::format("The pg_upgrade logs are in \"{}\".", r.logs.string());
     if (kept)
         outcome->output = report->output;
     else
-        logs = fmt::format("The logs of pg_upgrade could not be kept: {}.", kept.error().message);
+        logs = fmt::format("Could not save the pg_upgrade logs: {}.", kept.error().message);
     upgrade_notices warnings = upgrade_warnings(outcome->output);
     if (!kept) warnings.push_back(logs);
     const auto done = process::require_success(std::move(outcome), purpose);
@@ -82,7 +82,7 @@ task<result<std::string>> transaction_counters(fs::path programs, fs::path data)
             if (line.starts_with(fmt::format("Latest checkpoint's {}:", name)))
                 counters += (counters.empty() ? "" : ", ") + name + line.substr(line.rfind(' '));
     if (counters.empty())
-        co_return error{errc::protocol, "output of pg_controldata is not understood",
+        co_return error{errc::protocol, "could not parse the output of pg_controldata",
                         "The line \"Latest checkpoint's NextXID\" is missing."};
     co_return counters;
 }
@@ -152,7 +152,7 @@ task<result<old_properties>> ask_properties(std::string conninfo, duration limit
     old.wal_segment_size = static_cast<std::uint64_t>(rows->number(0, "segment").value_or(0));
     old.group_access = rows->flag(0, "by_group");
     if (old.owner.empty() || !valid_segment_size(old.wal_segment_size))
-        co_return error{errc::protocol, "could not read how PostgreSQL was made by initdb"};
+        co_return error{errc::protocol, "could not determine the old server's initdb options"};
     co_return old;
 }
 
@@ -188,12 +188,11 @@ task<result<void>> make_new_data(fs::path new_programs, std::vector<std::string>
                                  duration limit) {
     arguments.insert(arguments.begin(), (new_programs / "initdb").string());
     process::command what = c_locale_command(std::move(arguments));
-    co_return co_await run_program(std::move(what), "make the new data directory", limit);
+    co_return co_await run_program(std::move(what), "create the new data directory", limit);
 }
 
 task<result<upgrade_notices>> check_upgrade(upgrade_request request) {
-    co_return co_await run_pg_upgrade(request, "--check",
-                                      "upgrade PostgreSQL: pg_upgrade --check refuses");
+    co_return co_await run_pg_upgrade(request, "--check", "pass pg_upgrade --check");
 }
 
 // pg_upgrade reads the counters before it starts the old server, and gives them to the new one.
@@ -206,8 +205,8 @@ task<result<upgrade_notices>> run_upgrade(upgrade_request request) {
     if (!after) co_return after.error();
     if (*before == *after) co_return notices;
     co_return error{
-        errc::corrupt, "the old server was written to while pg_upgrade ran",
-        "The new data would be corrupt. Before: " + *before + ". After: " + *after + ".",
+        errc::corrupt, "the old server was written to while pg_upgrade was running",
+        fmt::format("The new data would be corrupt. Before: {}. After: {}.", *before, *after),
         fmt::format("Stop whatever connects to the socket in \"{}\", then run the upgrade again.",
                     request.sockets.string())};
 }
@@ -231,15 +230,16 @@ task<result<std::uint64_t>> put_on_timeline(fs::path new_programs, fs::path plac
         process::command reset = c_locale_command({(new_programs / "pg_resetwal").string(), "-l",
                                                    segment_name(first, control->wal_segment_size),
                                                    "-D", place.string()});
-        auto done = co_await run_program(std::move(reset),
-                                         "put the new data on a timeline of their own", limit);
+        auto done =
+            co_await run_program(std::move(reset), "move the new data to a new timeline", limit);
         if (!done) co_return done.error();
     }
     const auto now = co_await read_control_data(new_programs, place, small_program_limit);
     if (!now) co_return now.error();
     if (now->timeline != timeline || now->state != cluster_state_on_disk::shut_down)
-        co_return error{errc::io, fmt::format("the new data are not on timeline {}", timeline),
-                        fmt::format("They are on {}, {}.", now->timeline, to_string(now->state))};
+        co_return error{errc::io, fmt::format("the new data is not on timeline {}", timeline),
+                        fmt::format("It is on timeline {}, in state \"{}\".", now->timeline,
+                                    to_string(now->state))};
     co_return now->system_identifier;
 }
 

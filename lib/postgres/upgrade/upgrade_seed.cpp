@@ -95,7 +95,7 @@ result<std::vector<fs::path>> folders_in_tablespace(const fs::path& location, in
 
 result<void> still_in_time(boot_time until) {
     if (platform::boot_now() < until) return {};
-    return error{errc::refused, "the copy for the standbys takes too long"};
+    return error{errc::refused, "saving the catalogs for the standbys is taking too long"};
 }
 
 // The files of the old data that pg_upgrade has linked, by their inode.
@@ -134,7 +134,7 @@ private:
             const std::string own = name_below(name, path.filename().string());
             struct stat seen {};
             if (::lstat(path.c_str(), &seen) != 0)
-                return platform::os_error(fmt::format("could not examine \"{}\"", path.string()),
+                return platform::os_error(fmt::format("could not stat \"{}\"", path.string()),
                                           errno);
             if (S_ISDIR(seen.st_mode))
                 if (auto done = look(path, own); !done) return done;
@@ -193,8 +193,7 @@ private:
         if (auto goes_on = still_in_time(until_); !goes_on) return goes_on;
         struct stat seen {};
         if (::lstat(path.c_str(), &seen) != 0)
-            return platform::os_error(fmt::format("could not examine \"{}\"", path.string()),
-                                      errno);
+            return platform::os_error(fmt::format("could not stat \"{}\"", path.string()), errno);
         if (S_ISLNK(seen.st_mode) && name.starts_with("pg_tblspc/")) return tablespace(path, name);
         // Other links are no part of a server, as for pg_basebackup.
         if (S_ISDIR(seen.st_mode) || (S_ISLNK(seen.st_mode) && name == "pg_wal"))
@@ -203,7 +202,7 @@ private:
         if (const std::string* old = linked_.name_of(seen)) {
             if (written_at(seen) > stopped_)
                 return error{errc::refused,
-                             fmt::format("\"{}\" was written after the old server had stopped",
+                             fmt::format("\"{}\" was modified after the old server had stopped",
                                          path.string())};
             line(line_of({{"link", name}, {"old", *old}, {"size", seen.st_size}}));
             return {};
@@ -234,7 +233,8 @@ private:
             if (piece.find_first_not_of('\0') == std::string::npos) continue;
             written_ += piece.size();
             if (written_ > seed_bytes_max)
-                return error{errc::refused, "the catalogues are too large to be copied now"};
+                return error{errc::refused,
+                             "the catalogs are too large to copy during the downtime"};
             line(line_of({{"at", at}, {"bytes", piece.size()}, {"sum", crc32c(piece)}}));
             out_ << piece;
         }
@@ -286,7 +286,7 @@ result<seed_head> decode_seed_head(std::string_view line) {
     try {
         const json body = json::parse(line);
         if (body.at("format").get<int>() != seed_format)
-            return error{errc::corrupt, "the new data's first files are of a later format"};
+            return error{errc::corrupt, "the upgrade seed file has a newer format"};
         seed_head head;
         body.at("system_identifier").get_to(head.system_identifier);
         body.at("timeline").get_to(head.timeline);
@@ -294,7 +294,7 @@ result<seed_head> decode_seed_head(std::string_view line) {
         head.old = decode_stopped(body.at("old"));
         return head;
     } catch (const json::exception& e) {
-        return error{errc::corrupt, "the new data's first files cannot be read", e.what()};
+        return error{errc::corrupt, "could not parse the upgrade seed file", e.what()};
     }
 }
 
@@ -303,7 +303,7 @@ result<file_moment> stopped_at(const fs::path& data_directory) {
     const fs::path control = data_directory / "global" / "pg_control";
     struct stat seen {};
     if (::stat(control.c_str(), &seen) == 0) return written_at(seen);
-    return platform::os_error(fmt::format("could not examine \"{}\"", control.string()), errno);
+    return platform::os_error(fmt::format("could not stat \"{}\"", control.string()), errno);
 }
 
 result<void> write_seed(const fs::path& place, const fs::path& old, file_moment stopped,
@@ -333,7 +333,8 @@ result<void> drop_seed(const fs::path& old) {
 result<seed_head> read_seed_head(const fs::path& old) {
     std::error_code failed;
     if (!fs::exists(old / seed_name, failed) && !failed)
-        return error{errc::refused, fmt::format("there is no \"{}\"", (old / seed_name).string())};
+        return error{errc::refused,
+                     fmt::format("file \"{}\" does not exist", (old / seed_name).string())};
     std::ifstream in(old / seed_name, std::ios::binary);
     std::string begin(head_bytes_max, '\0');
     in.read(begin.data(), static_cast<std::streamsize>(begin.size()));
@@ -350,7 +351,8 @@ result<std::string> read_seed(const fs::path& old, std::uint64_t from) {
     std::string bytes(answer_bytes, '\0');
     in.read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
     if (in.bad())
-        return error{errc::io, fmt::format("could not read \"{}\"", (old / seed_name).string())};
+        return error{errc::io,
+                     fmt::format("could not read file \"{}\"", (old / seed_name).string())};
     bytes.resize(static_cast<std::size_t>(in.gcount()));
     return bytes;
 }

@@ -6,8 +6,8 @@
 #include <system_error>
 #include <utility>
 
+#include "async/delay.hpp"
 #include "async/disk_worker.hpp"
-#include "async/sleep.hpp"
 #include "async/spawn.hpp"
 #include "core/upgrade.hpp"
 #include "platform/boottime.hpp"
@@ -63,11 +63,11 @@ result<void> make_trial_room(const trial_request& r, const clone_source& source)
     const auto room = fs::space(r.place.root.parent_path(), failed);
     if (failed) return platform::path_error("use directory", r.place.root.parent_path(), failed);
     if (source.bytes == 0)
-        return error{errc::refused, "the size of the server is not known in time"};
+        return error{errc::refused, "could not determine the size of the server in time"};
     if (room.available < room_for_trial(bytes))
         return error{
-            errc::refused, "there is no room for a copy beside the data directory",
-            fmt::format("It needs {}, and {} are free.", rounded_size(room_for_trial(bytes)),
+            errc::refused, "not enough disk space for a copy next to the data directory",
+            fmt::format("The copy needs {}, and {} is free.", rounded_size(room_for_trial(bytes)),
                         rounded_size(room.available))};
     return make_trial_place(r.place, r.data_directory);
 }
@@ -78,7 +78,7 @@ struct room_watch {
 };
 
 error trial_fills_disk() {
-    return {errc::refused, "the disk was nearly full, so the copy was removed"};
+    return {errc::refused, "removed the copy because the disk was nearly full"};
 }
 
 // Errors: refused (the disk is nearly full).
@@ -91,7 +91,7 @@ result<void> look_for_room(const trial_place& place) {
 
 task<void> watch_room(trial_place place, disk_runner disk, std::shared_ptr<room_watch> watch) {
     for (;;) {
-        co_await async::sleep(trial_room_again);
+        co_await async::delay(trial_room_again);
         if (watch->over) co_return;
         const auto room = co_await disk(async::job(look_for_room, place), trial_question_limit);
         if (watch->over) co_return;
@@ -117,7 +117,7 @@ task<result<void>> order_trial_server(fs::path programs, trial_place place, fs::
                                    "-l",
                                    place.log().string()};
     words.insert(words.end(), more.begin(), more.end());
-    const std::string purpose = more.front() + " the server of the copy";
+    const std::string purpose = fmt::format("{} the trial server", more.front());
     process::command what = c_locale_command(std::move(words));
     what.working_dir = place.root;
     co_return co_await run_program(std::move(what), purpose,
@@ -130,7 +130,7 @@ task<result<void>> copy_for_trial(const trial_request& r, clone_source source, b
     options.rate_max = trial_rate_max;
     options.on_progress = [say = r.on_step](std::uint64_t done, std::uint64_t total,
                                             const std::string&) {
-        if (say && total > 0) say(fmt::format("copies the server: {} %", 100 * done / total));
+        if (say && total > 0) say(fmt::format("copying the server: {} %", 100 * done / total));
     };
     copy_target to;
     to.place = r.place.old();
@@ -150,10 +150,10 @@ task<result<void>> make_both(const trial_request& r, old_properties properties,
     if (!carried) co_return carried.error();
     auto done = co_await r.disk(async::job(make_trial_room, r, *source), trial_files_limit);
     if (!done) co_return done;
-    tell_step(r, "copies the server");
+    tell_step(r, "copying the server");
     done = co_await copy_for_trial(r, std::move(*source), deadline);
     if (!done) co_return done;
-    tell_step(r, "starts the copy");
+    tell_step(r, "starting the copy");
     const setting_changes settings = trial_settings(*carried, r.place.sockets);
     done = co_await r.disk(async::job(isolate_trial, r.place.old(), settings), trial_files_limit);
     std::vector<std::string> start{"start"};
@@ -179,7 +179,7 @@ task<result<void>> run_trial(const trial_request& r, trial_outcome& out) {
         const boot_time now = platform::boot_now();
         return now - std::exchange(begun, now);
     };
-    tell_step(r, "stops the copy");
+    tell_step(r, "stopping the copy");
     std::vector<std::string> stop{"stop", "-m", "fast"};
     const auto stopped =
         co_await order_trial_server(r.old_programs, r.place, r.place.old(), std::move(stop));
@@ -193,7 +193,7 @@ task<result<void>> run_trial(const trial_request& r, trial_outcome& out) {
     request.sockets = r.place.sockets;
     request.owner = properties->owner;
     request.on_step = [say = r.on_step](const std::string& step) {
-        if (say) say("pg_upgrade on the copy: " + step);
+        if (say) say(fmt::format("pg_upgrade on the copy: {}", step));
     };
     request.limit = deadline - platform::boot_now();
     request.old_version = r.from;
@@ -233,8 +233,9 @@ task<result<void>> end_trial(trial_place place, disk_runner disk) {
         if (!looked) co_return looked;
         quiet = *found == 0 ? quiet + 1 : 0;
         if (platform::boot_now() >= deadline)
-            co_return error{errc::timed_out, "the programs of the trial cannot be ended"};
-        co_await async::sleep(trial_kill_again);
+            co_return error{errc::timed_out,
+                            "could not terminate the processes of the trial upgrade"};
+        co_await async::delay(trial_kill_again);
     }
     co_return co_await disk(async::job(clear_trial, place), trial_files_limit);
 }
@@ -259,10 +260,10 @@ task<result<void>> in_trial_place(trial_request request, task<result<void>> work
     if (ended && watch->full) co_return trial_fills_disk();
     if (ended) co_return tried;
     error left = ended.error();
-    left.detail = fmt::format("The copy is left in \"{}\": {}. {}", request.place.root.string(),
+    left.detail = fmt::format("The copy remains in \"{}\": {}. {}", request.place.root.string(),
                               left.message, left.detail);
-    left.message = "could not remove the copy on which the upgrade was tried";
-    left.hint = "repld removes it when it starts again.";
+    left.message = "could not remove the copy used for the trial upgrade";
+    left.hint = "repld will remove it at its next start.";
     co_return left;
 }
 

@@ -145,7 +145,7 @@ def two_switchovers(trial):
     for outcome in outcomes:
         trial.check(outcome.code in (0, 2), f"exit code {outcome.code}: {outcome.err.strip()[:200]}")
         if outcome.code == 2:   # it may be over when the other one would begin
-            trial.check(any(word in outcome.err for word in ("operation", f'"{done[0]}" has become the primary')),
+            trial.check(any(word in outcome.err for word in ("operation", f'"{done[0]}" became the primary')),
                         f"it names the operation: {outcome.err.strip()[:300]}")
     trial.await_writes()
 

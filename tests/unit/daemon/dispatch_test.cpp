@@ -88,7 +88,7 @@ TEST_CASE("dispatch: an argument of the wrong type is a usage error, and changes
                                     json{{"node", 2}, {"votes", "off"}}, json::array({1}));
     const json reply = f.ask("node voter", arguments);
     CHECK(reply["exit_code"] == 1);
-    CHECK(reply["error"]["message"] == "invalid arguments of \"node voter\"");
+    CHECK(reply["error"]["message"] == "invalid arguments for \"node voter\"");
     CHECK(f.cluster.requests.empty());
 }
 

@@ -33,10 +33,10 @@ TEST_CASE("join: only data on the way to the primary's timeline can follow it") 
     CHECK(where_left(history, goes_to(2, 0x5000), one).where.empty());
     CHECK(where_left(history, goes_to(2, 0x5000), {}).where.empty());
     CHECK(where_left(history, goes_to(1, 0x800), {}).where.empty());
-    CHECK(where_left(history, goes_to(2, 0x5028), one).where.find("left that timeline at 0/5000") !=
-          std::string::npos);
+    CHECK(where_left(history, goes_to(2, 0x5028), one)
+              .where.find("forked from that timeline at 0/5000") != std::string::npos);
     CHECK_FALSE(where_left(history, goes_to(2, 0x5028), {}).where.empty());
-    CHECK(where_left(history, goes_to(3, 0x6000), one).where.find("left the primary's history") !=
+    CHECK(where_left(history, goes_to(3, 0x6000), one).where.find("forked from the primary's") !=
           std::string::npos);
     CHECK(where_left(history_of({1, {}}, {}), goes_to(1, 0x9000), {}).where.empty());
 }

@@ -219,7 +219,7 @@ TEST_CASE("restore: data that are not complete in their folder take nobody's pla
     fs::create_symlink(x.staged.parent_path() / "pg_wal", wal);
     const auto planned = plan_swap(x.live, x.staged, {});
     REQUIRE_FALSE(planned);
-    CHECK(planned.error().detail.find("\"pg_wal\" of the restored data") == 0);
+    CHECK(planned.error().detail.find("\"pg_wal\" in the restored data") == 0);
 }
 
 TEST_CASE("restore: a tablespace in the data directory cannot change places") {
@@ -236,7 +236,7 @@ TEST_CASE("restore: a tablespace in the data directory cannot change places") {
     fs::create_symlink(inner.staged, x.staged / "pg_tblspc/16384");
     const auto planned = plan_swap(x.live, x.staged, {inner});
     REQUIRE_FALSE(planned);
-    CHECK(planned.error().detail == "Tablespace \"inner\" lies in the data directory.");
+    CHECK(planned.error().detail == "Tablespace \"inner\" is inside the data directory.");
 }
 
 TEST_CASE("restore: a tool finds the disk of each tablespace under its name") {

@@ -129,7 +129,8 @@ TEST_CASE("restore: the last backup that ended before the moment") {
     CHECK(labels(choose_backups(known, name, "", {})) == label_list{"c", "b", "a"});
 
     CHECK(labels(choose_backups(known, moment(250), "a", {})) == label_list{"a"});
-    CHECK(choose_backups(known, moment(250), "x", {}).error().detail == "There are: a, b, c.");
+    CHECK(choose_backups(known, moment(250), "x", {}).error().detail ==
+          "Available backups: a, b, c.");
 }
 
 TEST_CASE("restore: no backup of a branch that the cluster has left") {
@@ -238,7 +239,7 @@ TEST_CASE("restore: why the recovery ended") {
     CHECK(explain_recovery_failure(
               "FATAL:  requested recovery stop point is before consistent recovery point")
               .is == recovery_failure::reason::target_before_backup);
-    CHECK(explain_recovery_failure("FATAL:  no room\n").text == "It says: no room.");
+    CHECK(explain_recovery_failure("FATAL:  no room\n").text == "PostgreSQL reported: no room.");
     restore_target point;
     point.is = restore_target::kind::name;
     point.name = "release 7";

@@ -110,7 +110,7 @@ TEST_CASE("a primary that could not be asked for its standbys does not call the 
     for (const finding& one : f.all())
         if (one.check == "streaming") {
             CHECK(one.is == check_verdict::refused);
-            CHECK(one.text.find("did not tell") != std::string::npos);
+            CHECK(one.text.find("could not ask") != std::string::npos);
         }
 }
 

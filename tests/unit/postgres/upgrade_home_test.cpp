@@ -119,7 +119,7 @@ TEST_CASE("upgrade home: nobody is told to drop a configuration that names the p
                  "data_directory = '" + h.before.data.string() + "'\nport = " + port + "\n");
         const auto fits = check_home(h.before, h.now);
         REQUIRE_FALSE(fits.has_value());
-        CHECK(fits.error().hint.find("No pg_dropcluster") != std::string::npos);
+        CHECK(fits.error().hint.find("Do not run pg_dropcluster") != std::string::npos);
         CHECK(fits.error().hint.find(h.now.data.string()) != std::string::npos);
     }
 }

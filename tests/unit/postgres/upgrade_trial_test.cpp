@@ -66,6 +66,6 @@ TEST_CASE("trial: it ends, and its copy goes, before the disk of the copied serv
     const trial_place place = trial_place_of(root.path() / "data", root.path() / "run");
     const auto tried = testing::run_task(try_on_full_disk(place));
     REQUIRE_FALSE(tried.has_value());
-    CHECK(tried.error().message == "the disk was nearly full, so the copy was removed");
+    CHECK(tried.error().message == "removed the copy because the disk was nearly full");
     CHECK_FALSE(fs::exists(place.root));
 }

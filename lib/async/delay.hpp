@@ -6,7 +6,7 @@
 
 namespace repld::async {
 
-inline task<void> sleep(duration time) {
+inline task<void> delay(duration time) {
     asio::steady_timer timer(co_await asio::this_coro::executor, time);
     co_await timer.async_wait(as_result);
 }
