@@ -31,11 +31,6 @@ struct settings_options {
     bool dry_run = false;
 };
 
-exit_code usage_error(session& s, std::string message, std::string hint) {
-    s.out.fail({errc::usage, std::move(message), {}, std::move(hint)});
-    return exit_code::usage;
-}
-
 void show_created(const session& s, const api::create_response& created, bool dry_run) {
     if (created.already_done) return s.out.print(printable(created.text) + "\n");
     std::string text = fmt::format("{} cluster \"{}\" of PostgreSQL system {}\n",
@@ -54,14 +49,17 @@ exit_code run_create(session& s, const create_options& options) {
     if (!options.cluster_name.empty()) question.name = options.cluster_name;
     for (const auto& pair : options.assignments) {
         const std::size_t equals = pair.find('=');
-        if (equals == 0 || equals == std::string::npos) {
-            return usage_error(s, fmt::format("invalid value \"{}\" of --set", pair),
-                               "It has the form KEY=VALUE, as in --set lease_duration=4s.");
-        }
+        if (equals == 0 || equals == std::string::npos)
+            return fail(s, {errc::usage,
+                            fmt::format("invalid value \"{}\" of --set", pair),
+                            {},
+                            "It has the form KEY=VALUE, as in --set lease_duration=4s."});
         const std::string key = pair.substr(0, equals);
         if (!question.settings.emplace(key, pair.substr(equals + 1)).second)
-            return usage_error(s, fmt::format("setting \"{}\" is given twice", key),
-                               "Give it once.");
+            return fail(s, {errc::usage,
+                            fmt::format("setting \"{}\" is given twice", key),
+                            {},
+                            "Give it once."});
     }
     progress_display display(isatty(STDERR_FILENO) == 1);
     const auto [code, answer, result] =
@@ -96,13 +94,13 @@ exit_code run_token(session& s, const token_options& options) {
         auto e = expires.error();
         e.message = "invalid value \"" + options.expires + "\" of --expires";
         if (e.hint.empty()) e.hint = "Give a number with a unit, such as 30min or 1h.";
-        s.out.fail(e);
-        return exit_code::usage;
+        return usage_error(s, e);
     }
     const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(*expires).count();
-    if (seconds < 1) {
-        return usage_error(s, "--expires is shorter than one second", "Give 10min, for instance.");
-    }
+    if (seconds < 1)
+        return fail(
+            s,
+            {errc::usage, "--expires is shorter than one second", {}, "Give 10min, for instance."});
     request question{"cluster token", effect::changes};
     question.args = {{"expires_seconds", seconds}};
     auto [code, answer] = ask(s, question, {changing_limit});
@@ -200,8 +198,7 @@ void add_create(CLI::App* group, command& chosen) {
         ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
     add_if_needed(app, options->if_needed, "this node is a member of that cluster");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
-    app->callback(
-        [options, &chosen] { chosen = [options](session& s) { return run_create(s, *options); }; });
+    on_parsed(app, chosen, options, run_create);
 }
 
 void add_settings(CLI::App* group, command& chosen) {
@@ -229,9 +226,7 @@ void add_cluster_commands(CLI::App& root, command& chosen) {
     auto token_values = std::make_shared<token_options>();
     token->add_option("--expires", token_values->expires, "how long it may be used (default 1h)")
         ->type_name("TIME");
-    token->callback([token_values, &chosen] {
-        chosen = [token_values](session& s) { return run_token(s, *token_values); };
-    });
+    on_parsed(token, chosen, token_values, run_token);
 
     auto* show = add_command(group, "show", "Show every node, the quorum and all problems.",
                              "replctl cluster show --format json");

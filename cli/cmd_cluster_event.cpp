@@ -104,10 +104,7 @@ std::int64_t id_of(const json& event) {
 // Oldest first, as they come; JSON: one object per line.
 exit_code follow_events(session& s, api::events_request question, std::uint32_t looks_max) {
     const auto host = load_host_settings(s.config_file);
-    if (!host) {
-        s.out.fail(host.error());
-        return exit_code::usage;
-    }
+    if (!host) return usage_error(s, host.error());
     interruption stop;
     follower daemon(s, *host);
     bool heard = false;
@@ -169,10 +166,9 @@ bool add_pages(session& s, api::events_request question, const event_options& op
 }
 
 exit_code run_event(session& s, const event_options& options) {
-    if (auto wrong = objection(options); !wrong.empty()) {
-        s.out.fail({errc::usage, std::move(wrong), {}, "Try \"replctl cluster event --help\"."});
-        return exit_code::usage;
-    }
+    if (auto wrong = objection(options); !wrong.empty())
+        return fail(s,
+                    {errc::usage, std::move(wrong), {}, "Try \"replctl cluster event --help\"."});
     const api::events_request question = question_of(options);
     if (options.follow) return follow_events(s, question, options.count);
     auto [code, answer] = ask(s, to_request(question), {reading_limit});

@@ -77,8 +77,7 @@ void add_cluster_operation(CLI::App* group, command& chosen) {
                     "replctl cluster status --operation");
     auto only = std::make_shared<bool>(false);
     status->add_flag("--operation", *only, "only the operation under way");
-    status->callback(
-        [only, &chosen] { chosen = [only](session& s) { return run_status(s, *only); }; });
+    on_parsed(status, chosen, only, run_status);
 
     auto* abort = add_command(group, "abort",
                               "Undo the switchover, restore or major upgrade under way, if it can "
@@ -87,8 +86,7 @@ void add_cluster_operation(CLI::App* group, command& chosen) {
     auto dry_run = std::make_shared<bool>(false);
     abort->add_flag("--dry-run", *dry_run,
                     "show the operation that would be undone, change nothing");
-    abort->callback(
-        [dry_run, &chosen] { chosen = [dry_run](session& s) { return run_abort(s, *dry_run); }; });
+    on_parsed(abort, chosen, dry_run, run_abort);
 }
 
 }  // namespace repld::cli

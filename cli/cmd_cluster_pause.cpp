@@ -8,6 +8,7 @@
 #include "confirm.hpp"
 #include "core/units.hpp"
 #include "outcome_view.hpp"
+#include "shared_options.hpp"
 #include "text.hpp"
 
 namespace repld::cli {
@@ -28,16 +29,9 @@ struct resume_options {
 
 exit_code run_pause(session& s, const pause_options& options) {
     api::pause_request question{.reason = options.reason, .dry_run = options.dry_run};
-    if (!options.span.empty()) {
-        const auto span = parse_duration(options.span);
-        if (span) question.limit = std::chrono::duration_cast<std::chrono::seconds>(*span);
-        if (question.limit < std::chrono::seconds(1)) {
-            s.out.fail({errc::usage, "invalid value \"" + printable(options.span) + "\" of --for",
-                        span ? "It is shorter than one second." : span.error().message,
-                        "Give a number with a unit, such as 30min or 2h."});
-            return exit_code::usage;
-        }
-    }
+    std::optional<std::chrono::seconds> limit;
+    if (!read_seconds(s, "--for", options.span, limit)) return exit_code::usage;
+    question.limit = limit.value_or(std::chrono::seconds::zero());
     return ask_and_show(s, to_request(question, effect::changes), {changing_limit});
 }
 
@@ -57,13 +51,7 @@ exit_code confirm_force(session& s, std::string& primary) {
     if (!plan.answer) return plan.code;
     primary = printable(plan.answer->primary);
     if (primary.empty()) return exit_code::done;  // there is nothing to confirm
-    std::string text = "Resuming by force means:";
-    for (const std::string& line : plan.answer->consequences) text += "\n - " + printable(line);
-    if (const auto sure = confirm(s, text, primary); !sure) {
-        s.out.fail(sure.error());
-        return exit_code_of(sure.error().code);
-    }
-    return exit_code::done;
+    return confirm_lines(s, "Resuming by force means:", plan.answer->consequences, primary);
 }
 
 exit_code run_resume(session& s, const resume_options& options) {
@@ -94,8 +82,7 @@ void add_cluster_pause(CLI::App* group, command& chosen) {
     pause->add_option("--for", pausing->span, "resume by itself after this time")
         ->type_name("TIME");
     pause->add_flag("--dry-run", pausing->dry_run, "only check and report, change nothing");
-    pause->callback(
-        [pausing, &chosen] { chosen = [pausing](session& s) { return run_pause(s, *pausing); }; });
+    on_parsed(pause, chosen, pausing, run_pause);
 
     auto* resume = add_command(group, "resume", "Switch automatic failover on again.",
                                "replctl cluster resume");
@@ -107,9 +94,7 @@ void add_cluster_pause(CLI::App* group, command& chosen) {
                      "the failovers so far have been seen: failover_limit counts anew");
     resume->add_flag("--yes", resuming->yes, "do not ask; for scripts");
     resume->add_flag("--dry-run", resuming->dry_run, "only check and report, change nothing");
-    resume->callback([resuming, &chosen] {
-        chosen = [resuming](session& s) { return run_resume(s, *resuming); };
-    });
+    on_parsed(resume, chosen, resuming, run_resume);
 }
 
 }  // namespace repld::cli

@@ -81,12 +81,8 @@ exit_code confirm_restore(session& s, api::restore_request question) {
     progress_display display(isatty(STDERR_FILENO) == 1);
     const auto plan = ask(s, question, effect::changes, {changing_limit, silence_limit}, &display);
     if (!plan.answer) return plan.code;
-    std::string text = fmt::format("This {}:", printable(plan.answer->text));
-    for (const std::string& step : plan.answer->steps) text += "\n - " + printable(step);
-    const auto sure = confirm(s, text, printable(plan.answer->node));
-    if (sure) return exit_code::done;
-    s.out.fail(sure.error());
-    return exit_code_of(sure.error().code);
+    return confirm_lines(s, fmt::format("This {}:", printable(plan.answer->text)),
+                         plan.answer->steps, plan.answer->node);
 }
 
 exit_code run_restore(session& s, const restore_options& options) {
@@ -100,8 +96,7 @@ exit_code run_restore(session& s, const restore_options& options) {
         if (!point) {
             error why = point.error();
             why.message = fmt::format("invalid value \"{}\" of --to", printable(options.to));
-            s.out.fail(why);
-            return exit_code::usage;
+            return usage_error(s, why);
         }
         common.to = target_of(options, *point);
     }

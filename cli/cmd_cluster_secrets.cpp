@@ -98,10 +98,7 @@ exit_code run_password(session& s, const password_options& options) {
     api::password_request question{options.dry_run};
     if (!options.generate && !options.dry_run) {
         auto password = read_password(options);
-        if (!password) {
-            s.out.fail(password.error());
-            return exit_code::usage;
-        }
+        if (!password) return usage_error(s, password.error());
         question.password = std::move(*password);
     }
     return ask_and_show(s, to_request(question, effect::changes), {rotation_limit});
@@ -125,16 +122,13 @@ void add_cluster_secrets(CLI::App* group, command& chosen) {
     file->type_name("FILE");
     password->add_flag("--generate", changing->generate, "generate a random one")->excludes(file);
     password->add_flag("--dry-run", changing->dry_run, "only check and report, change nothing");
-    password->callback([changing, &chosen] {
-        chosen = [changing](session& s) { return run_password(s, *changing); };
-    });
+    on_parsed(password, chosen, changing, run_password);
 
     auto* key = add_command(group, "key", "Change the cluster key on every node, while all runs.",
                             "replctl cluster key --dry-run");
     auto dry_run = std::make_shared<bool>(false);
     key->add_flag("--dry-run", *dry_run, "only check and report, change nothing");
-    key->callback(
-        [dry_run, &chosen] { chosen = [dry_run](session& s) { return run_key(s, *dry_run); }; });
+    on_parsed(key, chosen, dry_run, run_key);
 }
 
 }  // namespace repld::cli

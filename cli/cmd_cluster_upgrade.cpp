@@ -30,13 +30,9 @@ exit_code run_drop_old(session& s, const upgrade_options& options) {
             show_outcome(s, result);
             return code;
         }
-        std::string text = fmt::format("This {}:", printable(answer->text));
-        for (const std::string& step : *answer->steps)
-            text += fmt::format("\n - {}", printable(step));
-        if (const auto sure = confirm(s, text, printable(answer->node)); !sure) {
-            s.out.fail(sure.error());
-            return exit_code_of(sure.error().code);
-        }
+        const exit_code sure = confirm_lines(s, fmt::format("This {}:", printable(answer->text)),
+                                             *answer->steps, answer->node);
+        if (sure != exit_code::done) return sure;
     }
     return ask_and_show(s, to_request(options, effect::changes), {changing_limit, silence_limit},
                         &display);

@@ -58,20 +58,15 @@ exit_code run_watch(session& s, const watch_options& options) {
     duration interval = follow_interval;
     if (!options.interval.empty()) {
         const auto given = parse_duration(options.interval);
-        if (!given || *given < std::chrono::milliseconds(100)) {
-            s.out.fail({errc::usage,
-                        "invalid value \"" + printable(options.interval) + "\" of --interval",
-                        given ? "It is shorter than 100ms." : given.error().message,
-                        "Give a number with a unit, such as 500ms or 5s."});
-            return exit_code::usage;
-        }
+        if (!given || *given < std::chrono::milliseconds(100))
+            return fail(s, {errc::usage,
+                            "invalid value \"" + printable(options.interval) + "\" of --interval",
+                            given ? "It is shorter than 100ms." : given.error().message,
+                            "Give a number with a unit, such as 500ms or 5s."});
         interval = *given;
     }
     const auto host = load_host_settings(s.config_file);
-    if (!host) {
-        s.out.fail(host.error());
-        return exit_code::usage;
-    }
+    if (!host) return usage_error(s, host.error());
     interruption stop;
     follower daemon(s, *host);
     std::optional<json> before;
@@ -103,9 +98,7 @@ void add_cluster_watch(CLI::App* group, command& chosen) {
         ->type_name("TIME");
     watch->add_option("--count", watching->count, "look so many times, then end; for scripts")
         ->type_name("N");
-    watch->callback([watching, &chosen] {
-        chosen = [watching](session& s) { return run_watch(s, *watching); };
-    });
+    on_parsed(watch, chosen, watching, run_watch);
 
     auto* cleanup =
         add_command(group, "cleanup", "Remove old rows of monitoring_history, and of events.",

@@ -75,15 +75,9 @@ void show(const session& s, const config::host_config& c) {
 
 exit_code run_check(session& s) {
     const auto loaded = config::load(s.config_file, postgres::check_conninfo);
-    if (!loaded) {
-        s.out.fail(loaded.error());
-        return exit_code::usage;
-    }
+    if (!loaded) return usage_error(s, loaded.error());
     for (const std::string& warning : loaded->warnings) s.out.warning(warning);
-    if (const auto files = check_files(s, *loaded); !files) {
-        s.out.fail(files.error());
-        return exit_code::usage;
-    }
+    if (const auto files = check_files(s, *loaded); !files) return usage_error(s, files.error());
     show(s, *loaded);
     return exit_code::done;
 }

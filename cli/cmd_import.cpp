@@ -1,14 +1,18 @@
 // `replctl import repmgr`: the settings for a cluster of repmgr under repld, and the steps of the
 // move.
 #include <fcntl.h>
+#include <pwd.h>
+#include <sys/stat.h>
+#include <sys/types.h>
 #include <unistd.h>
 
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <memory>
+#include <string>
 
-#include "as_owner.hpp"
 #include "async/asio.hpp"
 #include "async/spawn.hpp"
 #include "commands.hpp"
@@ -21,6 +25,53 @@
 
 namespace repld::cli {
 namespace {
+
+// Lets root act for a while as the operating system user that owns the server's data directory.
+// Passwords and peer authentication are that user's.
+class as_owner {
+public:
+    // Acts as the owner of this data directory. Only root changes its user, and not if the
+    // directory is root's.
+    explicit as_owner(const std::filesystem::path& data_directory);
+    ~as_owner();
+    as_owner(const as_owner&) = delete;
+    as_owner& operator=(const as_owner&) = delete;
+
+    // The user it stands in for, if any.
+    [[nodiscard]] const std::string& user() const noexcept { return user_; }
+
+private:
+    std::string user_{};
+    std::string home_{};  // of root
+    gid_t group_ = 0;
+};
+
+as_owner::as_owner(const std::filesystem::path& data_directory) : group_(::getegid()) {
+    struct stat folder {};
+    if (::geteuid() != 0 || ::stat(data_directory.c_str(), &folder) != 0 || folder.st_uid == 0)
+        return;
+    const passwd* owner = ::getpwuid(folder.st_uid);
+    if (owner == nullptr) return;
+    const char* home = std::getenv("HOME");
+    home_ = home != nullptr ? home : "";
+    if (::setegid(owner->pw_gid) != 0) return;
+    if (::seteuid(owner->pw_uid) != 0) {
+        if (::setegid(group_) != 0) std::abort();
+        return;
+    }
+    user_ = owner->pw_name;
+    // libpq looks there for .pgpass and certificates.
+    ::setenv("HOME", owner->pw_dir, 1);
+}
+
+as_owner::~as_owner() {
+    if (user_.empty()) return;
+    if (::seteuid(0) != 0 || ::setegid(group_) != 0) std::abort();
+    if (home_.empty())
+        ::unsetenv("HOME");
+    else
+        ::setenv("HOME", home_.c_str(), 1);
+}
 
 namespace fs = std::filesystem;
 
@@ -252,8 +303,7 @@ void add_import_commands(CLI::App& root, command& chosen) {
     app->add_option("--output", options->output,
                     "write one file per node into this folder; nothing is overwritten")
         ->type_name("DIRECTORY");
-    app->callback(
-        [options, &chosen] { chosen = [options](session& s) { return run_import(s, *options); }; });
+    on_parsed(app, chosen, options, run_import);
 }
 
 }  // namespace repld::cli

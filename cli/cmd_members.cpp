@@ -70,8 +70,7 @@ void add_node_members(CLI::App* group, command& chosen) {
     voter->add_option("NODE", voting->node, "name or id")->required();
     voter->add_option("VOTES", voting->votes, "on, off or auto")->required();
     voter->add_flag("--dry-run", voting->dry_run, "only check and report, change nothing");
-    voter->callback(
-        [voting, &chosen] { chosen = [voting](session& s) { return run_voter(s, *voting); }; });
+    on_parsed(voter, chosen, voting, run_voter);
 
     auto* adopt =
         add_command(group, "adopt", "Make this machine the node that its state directory names.",
@@ -79,9 +78,7 @@ void add_node_members(CLI::App* group, command& chosen) {
     auto adopting = std::make_shared<adopt_options>();
     adopt->add_flag("--yes", adopting->yes, "do not ask; for scripts");
     adopt->add_flag("--dry-run", adopting->dry_run, "only check and report, change nothing");
-    adopt->callback([adopting, &chosen] {
-        chosen = [adopting](session& s) { return run_adopt(s, *adopting); };
-    });
+    on_parsed(adopt, chosen, adopting, run_adopt);
 }
 
 void add_unregister(CLI::App* group, command& chosen, const char* role) {

@@ -73,16 +73,10 @@ result<std::string> read_token(const join_options& options) {
 template <class Request>
 exit_code run_join(session& s, const join_options& options) {
     const auto address = parse_address(config::trimmed_text(options.address));
-    if (!address) {
-        s.out.fail(address.error());
-        return exit_code::usage;
-    }
+    if (!address) return usage_error(s, address.error());
     const auto token = read_token(options);
     // A member needs no token, and its token file may be gone.
-    if (!token && !options.if_needed) {
-        s.out.fail(token.error());
-        return exit_code::usage;
-    }
+    if (!token && !options.if_needed) return usage_error(s, token.error());
     const bool v6 = address->host.find(':') != std::string::npos;
     Request question{static_cast<const api::join_options&>(options)};
     question.address =

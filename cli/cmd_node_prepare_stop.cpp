@@ -55,9 +55,7 @@ void add_node_prepare_stop(CLI::App* group, command& chosen) {
                     "the output of \"systemctl is-system-running\"; after \"stopping\" this daemon "
                     "does not start PostgreSQL again")
         ->type_name("STATE");
-    app->callback([options, &chosen] {
-        chosen = [options](session& s) { return run_prepare_stop(s, *options); };
-    });
+    on_parsed(app, chosen, options, run_prepare_stop);
 }
 
 }  // namespace repld::cli

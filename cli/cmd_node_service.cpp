@@ -28,14 +28,12 @@ exit_code list_actions(session& s, const api::service_request& question) {
 }
 
 exit_code run_service(session& s, const api::service_request& options) {
-    if (options.list == !options.action.empty()) {
-        s.out.fail(
-            {errc::usage,
-             options.list ? "--list-actions and --action exclude each other" : "no action is given",
-             {},
-             "Give --action start, stop, restart or reload."});
-        return exit_code::usage;
-    }
+    if (options.list == !options.action.empty())
+        return fail(s, {errc::usage,
+                        options.list ? "--list-actions and --action exclude each other"
+                                     : "no action is given",
+                        {},
+                        "Give --action start, stop, restart or reload."});
     if (options.list) return list_actions(s, options);
     progress_display display(isatty(STDERR_FILENO) == 1);
     // The daemon reports while a stop or a start makes progress, and not during a checkpoint.
@@ -62,9 +60,7 @@ void add_node_service(CLI::App* group, command& chosen) {
                   "also if commits will wait for this node, or errors in its files keep it "
                   "from starting again; ends a shutdown that is stuck, by an immediate one");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
-    app->callback([options, &chosen] {
-        chosen = [options](session& s) { return run_service(s, *options); };
-    });
+    on_parsed(app, chosen, options, run_service);
 }
 
 }  // namespace repld::cli

@@ -65,32 +65,24 @@ exit_code check_and_show(session& s, const start_check_options& options, duratio
     question.data_directory = options.data_directory;
     if (!options.debian_cluster.empty()) {
         auto where = postgres::debian_data_directory(options.debian_cluster);
-        if (!where) {
-            s.out.fail(where.error());
-            return exit_code_of(where.error().code);
-        }
+        if (!where) return fail(s, where.error());
         question.data_directory = *where;
     }
     question.for_unit = s.config_file == default_config_file;
     if (question.for_unit) s.config_file = config_file_for(question.data_directory, s.config_file);
     const auto found = check_start(s, question);
-    if (!found) {
-        s.out.fail(found.error());
-        return exit_code_of(found.error().code);
-    }
+    if (!found) return fail(s, found.error());
     show(s, *found, options.dry_run);
     return exit_code::done;
 }
 
 exit_code run_start_check(session& s, const start_check_options& options) {
     const auto timeout = parse_duration(options.timeout);
-    if (!timeout || *timeout <= duration::zero() || *timeout > timeout_max) {
-        s.out.fail(
-            {errc::usage, "invalid value of --timeout: \"" + options.timeout + "\"",
-             timeout ? "It must be more than 0 and at most 1min." : timeout.error().message + ".",
-             timeout ? "" : timeout.error().hint});
-        return exit_code::usage;
-    }
+    if (!timeout || *timeout <= duration::zero() || *timeout > timeout_max)
+        return fail(s, {errc::usage, "invalid value of --timeout: \"" + options.timeout + "\"",
+                        timeout ? "It must be more than 0 and at most 1min."
+                                : timeout.error().message + ".",
+                        timeout ? "" : timeout.error().hint});
     const auto code =
         run_bounded(*timeout + disk_limit, [&] { return check_and_show(s, options, *timeout); });
     if (code) return *code;
@@ -127,9 +119,7 @@ void add_node_start_check(CLI::App* group, command& chosen) {
                     "how long to wait for the daemon's answer (default 3s)")
         ->type_name("TIME");
     app->add_flag("--dry-run", options->dry_run, "tell, write nothing");
-    app->callback([options, &chosen] {
-        chosen = [options](session& s) { return run_start_check(s, *options); };
-    });
+    on_parsed(app, chosen, options, run_start_check);
 }
 
 }  // namespace repld::cli

@@ -66,8 +66,7 @@ void add_standby_replay(CLI::App* group, command& chosen) {
     auto options = std::make_shared<api::replay_request>();
     app->add_option("ACTION", options->action, "pause, resume or status (default: status)");
     app->add_flag("--dry-run", options->dry_run, "show the steps, change nothing");
-    app->callback(
-        [options, &chosen] { chosen = [options](session& s) { return run_replay(s, *options); }; });
+    on_parsed(app, chosen, options, run_replay);
 }
 
 void add_node_rejoin(CLI::App* group, command& chosen) {
@@ -81,8 +80,7 @@ void add_node_rejoin(CLI::App* group, command& chosen) {
                     "rejoin)")
         ->type_name("RUNG");
     add_wait_option(app, *options);
-    app->callback(
-        [options, &chosen] { chosen = [options](session& s) { return run_rejoin(s, *options); }; });
+    on_parsed(app, chosen, options, run_rejoin<api::rejoin_request>);
 }
 
 void add_standby_rejoin(CLI::App* group, command& chosen) {
@@ -110,8 +108,7 @@ void add_standby_rejoin(CLI::App* group, command& chosen) {
     clone->add_flag("-F,--force", cloning->force, "also if commits will wait for this node");
     clone->add_flag("--yes", cloning->yes, "do not ask; for scripts");
     add_wait_option(clone, *cloning);
-    clone->callback(
-        [cloning, &chosen] { chosen = [cloning](session& s) { return run_clone(s, *cloning); }; });
+    on_parsed(clone, chosen, cloning, run_clone);
 }
 
 void add_register(CLI::App* group, command& chosen, const char* role) {

@@ -174,8 +174,7 @@ void add_setup(CLI::App& root, command& chosen) {
         ->type_name("NAME");
     app->add_flag("--restart", given->restart, "restart PostgreSQL if its new settings need that");
     app->add_flag("--dry-run", given->dry_run, "only list the changes");
-    app->callback(
-        [given, &chosen] { chosen = [given](session& s) { return run_setup(s, *given); }; });
+    on_parsed(app, chosen, given, run_setup);
 }
 
 }  // namespace repld::cli

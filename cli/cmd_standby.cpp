@@ -48,8 +48,7 @@ exit_code run_switchover(session& s, const switchover_options& options) {
         if (!moment) {
             error why = moment.error();
             why.message = fmt::format("invalid value \"{}\" of --at", printable(options.at_text));
-            s.out.fail(why);
-            return exit_code::usage;
+            return usage_error(s, why);
         }
         if (moment->in) question.in = std::chrono::duration_cast<std::chrono::seconds>(*moment->in);
         if (moment->at) question.at = std::chrono::duration_cast<std::chrono::seconds>(*moment->at);
@@ -89,9 +88,7 @@ void add_switchover(CLI::App* group, command& chosen) {
                   "override checks that say \"blocked\"; \"refused\" cannot be overridden");
     add_if_needed(app, options->if_needed, "that node is the primary");
     app->add_flag("--dry-run", options->dry_run, "only make the checks, change nothing");
-    app->callback([options, &chosen] {
-        chosen = [options](session& s) { return run_switchover(s, *options); };
-    });
+    on_parsed(app, chosen, options, run_switchover);
 }
 
 struct promote_options : api::promote_request {
@@ -133,9 +130,7 @@ void add_promote(CLI::App* group, command& chosen) {
                   "also if acknowledged commits may be missing here; shows the risk and asks");
     app->add_flag("--yes", options->yes, "do not ask; for scripts");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
-    app->callback([options, &chosen] {
-        chosen = [options](session& s) { return run_promote(s, *options); };
-    });
+    on_parsed(app, chosen, options, run_promote);
 }
 
 }  // namespace

@@ -2,6 +2,9 @@
 // `chosen` by parsing, and run afterwards.
 #pragma once
 
+#include <memory>
+#include <utility>
+
 #include <CLI/CLI.hpp>
 
 #include "session.hpp"
@@ -49,5 +52,13 @@ void add_cluster_upgrade(CLI::App* group, command& chosen);
 [[nodiscard]] CLI::App* add_group(CLI::App& root, const char* name, const char* meaning);
 [[nodiscard]] CLI::App* add_command(CLI::App* group, const char* name, const char* meaning,
                                     const char* example);
+
+// If `app` is the command that was typed, `chosen` becomes run(session, *options).
+template <class App, class Options, class Run>
+void on_parsed(App* app, command& chosen, std::shared_ptr<Options> options, Run run) {
+    app->callback([options = std::move(options), run, &chosen] {
+        chosen = [options, run](session& s) { return run(s, *options); };
+    });
+}
 
 }  // namespace repld::cli

@@ -33,8 +33,7 @@ exit_code confirm_lines(session& s, const std::string& heading,
     for (const std::string& line : lines) text += "\n - " + printable(line);
     const auto sure = confirm(s, text, printable(node));
     if (sure) return exit_code::done;
-    s.out.fail(sure.error());
-    return exit_code_of(sure.error().code);
+    return fail(s, sure.error());
 }
 
 exit_code confirm_consequences(session& s, const request& question, const std::string& heading) {

@@ -1,5 +1,7 @@
 #include "parser.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <cctype>
 
@@ -44,9 +46,7 @@ std::vector<std::string> names_of(const std::vector<CLI::App*>& apps) {
 }
 
 std::string listed(const std::vector<std::string>& names) {
-    std::string text;
-    for (const auto& name : names) text += (text.empty() ? "" : ", ") + name;
-    return text;
+    return fmt::format("{}", fmt::join(names, ", "));
 }
 
 CLI::App* find(const std::vector<CLI::App*>& apps, const std::string& name) {

@@ -4,6 +4,16 @@
 
 namespace repld::cli {
 
+exit_code fail(const session& s, const error& why) {
+    s.out.fail(why);
+    return exit_code_of(why.code);
+}
+
+exit_code usage_error(const session& s, const error& why) {
+    s.out.fail(why);
+    return exit_code::usage;
+}
+
 bool report(session& s, const response& answer) {
     for (const auto& text : answer.notices) s.out.notice(text);
     if (!answer.failure) return true;

@@ -58,6 +58,11 @@ template <class Request>
     return {code, read_result<typename Request::response>(*answer), std::move(answer->result)};
 }
 
+// Prints the error and returns the exit code that belongs to it.
+[[nodiscard]] exit_code fail(const session& s, const error& why);
+// The same for an invalid command line or configuration, whatever the error's own code.
+[[nodiscard]] exit_code usage_error(const session& s, const error& why);
+
 // Prints notices and the failure of an answer. True when there is a result to show.
 [[nodiscard]] bool report(session& s, const response& answer);
 

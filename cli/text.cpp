@@ -3,24 +3,18 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
-#include <cstdio>
+
+#include <spdlog/fmt/fmt.h>
 
 #include "core/edit_distance.hpp"
 
 namespace repld::cli {
 namespace {
 
-std::string formatted(const char* format, double value, const char* unit) {
-    std::array<char, 64> buffer{};
-    std::snprintf(buffer.data(), buffer.size(), format, value, unit);
-    return buffer.data();
-}
-
 std::string two_units(std::uint64_t large, const char* large_unit, std::uint64_t small,
                       const char* small_unit) {
-    std::string text = std::to_string(large) + " " + large_unit;
-    if (small != 0) text += " " + std::to_string(small) + " " + small_unit;
-    return text;
+    if (small == 0) return fmt::format("{} {}", large, large_unit);
+    return fmt::format("{} {} {} {}", large, large_unit, small, small_unit);
 }
 
 // Length of the well-formed UTF-8 sequence at the front of `text`; 0 when there is none.
@@ -45,7 +39,7 @@ std::size_t sequence_length(std::string_view text) noexcept {
 std::string bytes_text(double bytes) {
     static constexpr std::array<const char*, 5> units{"kB", "MB", "GB", "TB", "PB"};
     if (!(bytes > 0)) return "0 bytes";
-    if (bytes < 1024) return formatted("%.0f %s", bytes, "bytes");
+    if (bytes < 1024) return fmt::format("{:.0f} bytes", bytes);
     std::size_t unit = 0;
     double value = bytes / 1024;
     // 1023.95 would print as "1024 kB".
@@ -53,15 +47,15 @@ std::string bytes_text(double bytes) {
         value /= 1024;
         ++unit;
     }
-    return formatted(value < 9.95 ? "%.1f %s" : "%.0f %s", value, units[unit]);
+    return fmt::format("{:.{}f} {}", value, value < 9.95 ? 1 : 0, units[unit]);
 }
 
 std::string seconds_text(double seconds) {
     if (!(seconds > 0)) seconds = 0;
     seconds = std::min(seconds, 1e12);
-    if (seconds < 9.95) return formatted("%.1f %s", seconds, "s");
+    if (seconds < 9.95) return fmt::format("{:.1f} s", seconds);
     const auto whole = static_cast<std::uint64_t>(std::llround(seconds));
-    if (whole < 60) return std::to_string(whole) + " s";
+    if (whole < 60) return fmt::format("{} s", whole);
     if (whole < 3600) return two_units(whole / 60, "min", whole % 60, "s");
     if (whole < 86400) return two_units(whole / 3600, "h", whole % 3600 / 60, "min");
     return two_units(whole / 86400, "d", whole % 86400 / 3600, "h");

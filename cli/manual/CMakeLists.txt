@@ -2,10 +2,7 @@
 add_executable(repld-manual
   completion.cpp
   main.cpp
-  page_program.cpp
-  page_replctl.cpp
-  page_settings.cpp
-  roff.cpp
+  pages.cpp
   tree.cpp
 )
 target_include_directories(repld-manual PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/..)

@@ -1,9 +1,37 @@
 #include "hooks/hook_host.hpp"
 
+#include "async/spawn.hpp"
+#include "core/units.hpp"
 #include "platform/boottime.hpp"
 #include "services/event_message.hpp"
 
 namespace repld {
+namespace {
+
+// Limited, since the output is read on the event loop.
+constexpr std::size_t hook_output_max = 1024 * 1024;
+
+// Exit codes of a shell that could not run the command.
+constexpr int not_executable = 126;
+constexpr int not_found = 127;
+
+std::string last_line(std::string output) {
+    while (!output.empty() && output.back() == '\n') output.pop_back();
+    return output.substr(output.rfind('\n') + 1).substr(0, 200);
+}
+
+task<void> run_promotion_hook(process::command what, duration limit,
+                              std::function<void(promotion_verdict, std::string)> answer) {
+    what.kill_grace = {};
+    const auto ran = co_await process::run_command(std::move(what), limit);
+    const promotion_verdict verdict = verdict_of(ran);
+    std::string text = ran ? last_line(ran->output) : to_string(ran.error());
+    if (ran && (text.empty() || verdict == promotion_verdict::silent))
+        text = "it " + process::describe(*ran);
+    answer(verdict, std::move(text));
+}
+
+}  // namespace
 
 hook_host::hook_host(const asio::any_io_executor& executor, config::hooks_section hooks,
                      hook_surroundings around)
@@ -82,6 +110,61 @@ hook_facts hook_host::facts_of(const schema::event_row& what) const {
         facts.conninfo = m->conninfo;
     }
     return facts;
+}
+
+void hook_lane::add(hook_job job) {
+    if (waiting_.size() >= waiting_max) {
+        if (!full_)
+            tell_({severity::error,
+                   "hook_failed",
+                   job.name + " is left out: " + std::to_string(waiting_max) + " others wait",
+                   {}});
+        full_ = true;
+        return;
+    }
+    waiting_.push_back(std::move(job));
+    if (runs_) return;
+    runs_ = true;
+    async::spawn(executor_, run(shared_from_this()));
+}
+
+task<void> hook_lane::run(std::shared_ptr<hook_lane> self) {
+    while (!self->waiting_.empty()) {
+        hook_job next = std::move(self->waiting_.front());
+        self->waiting_.pop_front();
+        co_await self->run_one(std::move(next));
+    }
+    self->full_ = false;
+    self->runs_ = false;
+}
+
+task<void> hook_lane::run_one(hook_job job) {
+    std::size_t written = 0;
+    job.what.ends_after = [&written](std::string_view line) {
+        return (written += line.size() + 1) > hook_output_max;
+    };
+    const boot_time begun = platform::boot_now();
+    auto ran = co_await process::run_command(std::move(job.what), limit_);
+    const auto took =
+        std::chrono::duration_cast<std::chrono::milliseconds>(platform::boot_now() - begun);
+    const auto judged = process::require_success(std::move(ran), "run " + job.name);
+    if (judged)
+        tell_({severity::info, "hook", "ran " + job.name + " in " + format_duration(took), {}});
+    else
+        tell_({severity::error, "hook_failed", to_string(judged.error()), {}});
+}
+
+promotion_verdict verdict_of(const result<process::command_outcome>& ran) {
+    if (!ran || ran->timed_out || ran->signal != 0 || ran->exit_code == not_executable ||
+        ran->exit_code == not_found)
+        return promotion_verdict::silent;
+    return ran->exit_code == 0 ? promotion_verdict::agreed : promotion_verdict::refused;
+}
+
+void ask_promotion_hook(const asio::any_io_executor& executor, process::command what,
+                        duration limit,
+                        std::function<void(promotion_verdict verdict, std::string text)> answer) {
+    async::spawn(executor, run_promotion_hook(std::move(what), limit, std::move(answer)));
 }
 
 }  // namespace repld

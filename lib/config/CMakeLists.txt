@@ -12,9 +12,7 @@ add_library(repld_config STATIC
   typed_text.cpp
   upgraded_values.cpp
   version_forms.cpp
-  warnings.cpp
   yaml_tree.cpp
-  pooler_sections.cpp
 )
 target_link_libraries(repld_config
   PUBLIC repld_core repld_logging

@@ -5,7 +5,7 @@
 
 #include "config/host_config.hpp"
 #include "config/keys.hpp"
-#include "config/pooler_sections.hpp"
+#include "config/sections.hpp"
 #include "core/units.hpp"
 #include "logging/redact.hpp"
 

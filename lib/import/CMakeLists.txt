@@ -1,12 +1,10 @@
 add_library(repld_import STATIC
   conf_line.cpp
   repmgr_conf.cpp
-  repmgr_hooks.cpp
   repmgr_nodes.cpp
   repmgr_options.cpp
   repmgr_plan.cpp
   repmgr_schema.cpp
-  repmgr_settings.cpp
   repmgr_steps.cpp
   repmgr_yaml.cpp
 )

@@ -3,7 +3,6 @@ add_library(repld_net STATIC
   call_peer.cpp
   certificate.cpp
   certificate_files.cpp
-  client_call.cpp
   connection.cpp
   control_client.cpp
   control_server.cpp
@@ -15,17 +14,11 @@ add_library(repld_net STATIC
   http_server.cpp
   key_file.cpp
   log_limiter.cpp
-  mesh_accept.cpp
-  mesh_copies.cpp
+  mesh_connect.cpp
   mesh_core.cpp
-  mesh_dial.cpp
-  mesh_log.cpp
-  peer_mesh.cpp
   rpc.cpp
   shared_port.cpp
-  socket_bio.cpp
-  tcp_connect.cpp
-  tcp_listen.cpp
+  tcp.cpp
   tls.cpp
   tls_context.cpp
 )

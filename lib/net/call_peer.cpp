@@ -8,10 +8,10 @@
 #include "async/deadline.hpp"
 #include "async/name_resolver.hpp"
 #include "net/at_exit.hpp"
-#include "net/client_call.hpp"
 #include "net/handshake.hpp"
 #include "net/limits.hpp"
-#include "net/tcp_connect.hpp"
+#include "net/rpc.hpp"
+#include "net/tcp.hpp"
 
 namespace repld::net {
 namespace {

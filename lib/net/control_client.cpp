@@ -9,9 +9,9 @@
 #include <utility>
 
 #include "async/spawn.hpp"
-#include "net/client_call.hpp"
 #include "net/control_server.hpp"
 #include "net/limits.hpp"
+#include "net/rpc.hpp"
 #include "net/unix_stream.hpp"
 
 namespace repld::net {

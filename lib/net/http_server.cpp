@@ -14,7 +14,7 @@
 #include "net/at_exit.hpp"
 #include "net/limits.hpp"
 #include "net/log_limiter.hpp"
-#include "net/tcp_listen.hpp"
+#include "net/tcp.hpp"
 
 namespace repld::net {
 namespace {

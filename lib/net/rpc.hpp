@@ -111,4 +111,9 @@ private:
     std::size_t serving_ = 0;
 };
 
+// One request over a connection that serves nothing else and is closed afterwards.
+// Precondition: the connection was started and accepted. As rpc_endpoint::call.
+task<result<json>> call_once(asio::any_io_executor executor, std::shared_ptr<connection> stream,
+                             json request, duration limit, progress_sink on_progress);
+
 }  // namespace repld::net

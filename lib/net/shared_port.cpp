@@ -13,7 +13,7 @@
 #include "net/at_exit.hpp"
 #include "net/limits.hpp"
 #include "net/mesh_core.hpp"
-#include "net/tcp_listen.hpp"
+#include "net/tcp.hpp"
 
 namespace repld::net {
 namespace {

@@ -6,7 +6,7 @@
 #include <sys/socket.h>
 
 #include "catch.hpp"
-#include "net/tcp_connect.hpp"
+#include "net/tcp.hpp"
 #include "tls_pair.hpp"
 
 using namespace repld;

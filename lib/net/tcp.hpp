@@ -1,6 +1,7 @@
-// Outgoing TCP connections with the options that all links have.
+// TCP listeners and outgoing connections, with the options that all links have.
 #pragma once
 
+#include <cstdint>
 #include <memory>
 #include <string>
 
@@ -26,5 +27,15 @@ void look_rarely(asio::ip::tcp::socket& socket);
 // errc::unreachable: it has failed. The caller may close the socket to end the attempt early.
 task<result<void>> connect_tcp(tcp_socket_ptr socket, asio::ip::tcp::endpoint endpoint,
                                duration limit);
+
+// Listens on an address for incoming connections.
+// `host`: a numeric address, "localhost", or "*" for all addresses. Afterwards the acceptor
+// listens, or is closed. errc::configuration: no such form of address. errc::io: the address cannot
+// be taken.
+[[nodiscard]] result<void> listen_on(asio::ip::tcp::acceptor& acceptor, const std::string& host,
+                                     std::uint16_t port);
+
+// 0 while it does not listen.
+[[nodiscard]] std::uint16_t port_of(const asio::ip::tcp::acceptor& acceptor);
 
 }  // namespace repld::net
