@@ -1,5 +1,5 @@
 #!/bin/bash
-# Shows the main job: three PostgreSQL servers and a witness survive a killed and a cut-off primary.
+# Demo: three PostgreSQL servers and a witness survive a killed and a cut-off primary.
 # From a fresh clone on Debian 12, as root or not: ./demo.sh [--keep] [--runs N]
 set -euo pipefail
 cd "$(dirname "$0")"

@@ -12,6 +12,8 @@
 #include <cstdio>
 #include <vector>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "platform/boottime.hpp"
 #include "platform/os_error.hpp"
 #include "platform/unique_fd.hpp"
@@ -46,13 +48,13 @@ result<exit_code> run_bounded(duration limit, const std::function<exit_code()>& 
     std::fflush(nullptr);
     const boot_time deadline = platform::boot_now() + limit;
     const pid_t child = ::fork();
-    if (child < 0) return platform::os_error("could not start a process", errno, errc::internal);
+    if (child < 0) return platform::os_error("could not fork", errno, errc::internal);
     if (child == 0) run_child(work);
     const platform::unique_fd handle(process::open_pidfd(child));
     if (!handle.valid()) {
         const int number = errno;
         ::kill(child, SIGKILL);
-        return platform::os_error("could not watch a process", number, errc::internal);
+        return platform::os_error("could not monitor the child process", number, errc::internal);
     }
     for (;;) {
         const auto left = (deadline - platform::boot_now()) / std::chrono::milliseconds(1);
@@ -62,11 +64,11 @@ result<exit_code> run_bounded(duration limit, const std::function<exit_code()>& 
         if (ready > 0) break;
         // In a system call that does not return it may outlive this; nobody waits for it.
         ::kill(child, SIGKILL);
-        return error{errc::timed_out, "the work did not end in time"};
+        return error{errc::timed_out, "the check timed out"};
     }
     int status = 0;
     if (::waitpid(child, &status, 0) != child || !WIFEXITED(status))
-        return error{errc::internal, "a process of replctl ended by itself"};
+        return error{errc::internal, "the child process of replctl terminated abnormally"};
     return static_cast<exit_code>(WEXITSTATUS(status));
 }
 
@@ -80,7 +82,7 @@ result<void> become_user(uid_t uid, gid_t fallback_group) {
     const int groups =
         found != nullptr ? ::initgroups(entry.pw_name, group) : ::setgroups(1, &group);
     if (groups != 0 || ::setgid(group) != 0 || ::setuid(uid) != 0)
-        return platform::os_error("could not become user " + std::to_string(uid), errno);
+        return platform::os_error(fmt::format("could not switch to user ID {}", uid), errno);
     end_with_parent();
     return {};
 }

@@ -12,6 +12,8 @@
 #include <utility>
 #include <vector>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/spawn.hpp"
 #include "net/call_peer.hpp"
 #include "net/control_client.hpp"
@@ -41,8 +43,8 @@ std::optional<exit_code> known_exit_code(const json& value) {
 }
 
 error no_answer(std::string detail) {
-    return {errc::protocol, "could not understand the answer of the repld daemon",
-            std::move(detail), "Check that replctl and repld have the same version."};
+    return {errc::protocol, "invalid response from the repld daemon", std::move(detail),
+            "Check that replctl and repld have the same version."};
 }
 
 // A daemon that is being started makes its socket within milliseconds; its guard may first have to
@@ -89,9 +91,10 @@ constexpr duration unlimited = std::chrono::hours(24 * 365);
 std::string too_late(const request& question, const patience& wait) {
     const duration waited = wait.silence.value_or(wait.overall);
     const std::string span = seconds_text(std::chrono::duration<double>(waited).count());
-    std::string text = wait.silence ? "timed out: no sign of progress for " + span
-                                    : "no answer from the repld daemon of this host within " + span;
-    if (question.what == effect::changes) text += "; the operation goes on";
+    std::string text = wait.silence
+                           ? fmt::format("timed out: no progress for {}", span)
+                           : fmt::format("the local repld daemon did not respond within {}", span);
+    if (question.what == effect::changes) text += "; the operation continues";
     return text;
 }
 
@@ -100,21 +103,20 @@ error explained(const error& failure, const request& question, const patience& w
     const bool changes = question.what == effect::changes;
     switch (failure.code) {
         case errc::unreachable:
-            return {
-                failure.code, "could not reach the repld daemon of this host",
-                failure.message + (failure.detail.empty() ? "" : ": " + failure.detail),
-                changes
-                    ? "Start it with `systemctl start repld` (a witness: `repld-witness`), then "
-                      "see `replctl daemon status`."
-                    : "Start it with `systemctl start repld` (a witness: `repld-witness`); "
-                      "`journalctl -u` with that name says why it does not run."};
+            return {failure.code, "could not connect to the local repld daemon",
+                    failure.message + (failure.detail.empty() ? "" : ": " + failure.detail),
+                    changes
+                        ? "Start it with \"systemctl start repld\" (on a witness: repld-witness), "
+                          "then run \"replctl daemon status\"."
+                        : "Start it with \"systemctl start repld\" (on a witness: repld-witness). "
+                          "\"journalctl -u repld\" shows why it is not running."};
         case errc::timed_out:
             return {failure.code,
                     too_late(question, wait),
                     {},
-                    changes ? "Look how it went with `replctl daemon status`."
-                            : "See the daemon's log: `journalctl -u repld` (a witness: "
-                              "`repld-witness`)."};
+                    changes ? "Check the outcome with \"replctl daemon status\"."
+                            : "Check the daemon's log with \"journalctl -u repld\" (on a witness: "
+                              "repld-witness)."};
         case errc::protocol: return no_answer(failure.message + ". " + failure.detail);
         case errc::usage:
         case errc::configuration:
@@ -184,14 +186,14 @@ result<json> call_daemon(const host_settings& host, json body, const patience& w
         patient_call call(*wait.silence, on_progress, host.daemon_user);
         return call.run(path, std::move(body));
     } catch (const std::exception& failure) {
-        return error{errc::internal, "could not talk to the repld daemon", failure.what()};
+        return error{errc::internal, "could not communicate with the repld daemon", failure.what()};
     }
 }
 
 // The way to the cluster when the local daemon is silent: all other members at once.
 constexpr const char* way_out =
-    "Start the daemon of this host (`systemctl start repld`, a witness: `repld-witness`), or ask "
-    "on another one.";
+    "Start the local daemon with \"systemctl start repld\" (on a witness: repld-witness), or run "
+    "the command on another node.";
 
 struct survey {
     asio::io_context context{1};
@@ -266,9 +268,9 @@ result<response> ask_local(const host_settings& host, const request& question, c
 }
 
 result<response> parse_response(const json& body) {
-    if (!body.is_object()) return no_answer("It is not an object.");
+    if (!body.is_object()) return no_answer("The response is not a JSON object.");
     const auto code = known_exit_code(member(body, "exit_code"));
-    if (!code) return no_answer("It has no exit code.");
+    if (!code) return no_answer("The response has no exit code.");
     response answer;
     answer.code = *code;
     answer.result = member(body, "result");
@@ -279,17 +281,18 @@ result<response> parse_response(const json& body) {
         // An error that says "done" would be taken for success by every script.
         if (answer.code == exit_code::done) answer.code = exit_code_of(answer.failure->code);
     }
-    if (!answer.failure && !answer.result.is_object()) return no_answer("It has no result.");
+    if (!answer.failure && !answer.result.is_object())
+        return no_answer("The response has no result.");
     return answer;
 }
 
 result<response> ask_members(const host_settings& host, const request& question, duration limit) {
     const auto list = load_members(host.members_file);
     if (!list) {
-        return nobody("The others are not known here: " + list.error().message + ": " +
-                      list.error().detail);
+        return nobody(fmt::format("The addresses of the other members are unknown: {}: {}",
+                                  list.error().message, list.error().detail));
     }
-    if (list->members.empty()) return nobody("No other member is known here.");
+    if (list->members.empty()) return nobody("This node knows of no other members.");
     const auto proofs = load_proofs(host);
     if (!proofs) return nobody(proofs.error().message + ": " + proofs.error().detail);
 
@@ -311,7 +314,7 @@ result<response> ask_members(const host_settings& host, const request& question,
         for (const auto& failure : all.failures) detail += (detail.empty() ? "" : "\n") + failure;
         return nobody(std::move(detail));
     } catch (const std::exception& failure) {
-        return error{errc::internal, "could not ask the members of the cluster", failure.what()};
+        return error{errc::internal, "could not query the other members", failure.what()};
     }
 }
 

@@ -40,7 +40,7 @@ void show_created(const session& s, const api::create_response& created, bool dr
     if (!created.pg_hba.empty())
         text += "\nOther hosts need these lines in pg_hba.conf; \"replctl setup\" adds them:\n";
     for (const auto& line : created.pg_hba) text += fmt::format("  {}\n", printable(line));
-    if (!dry_run) text += "\nTo add a host, type here: replctl cluster token\n";
+    if (!dry_run) text += "\nTo add a node, run: replctl cluster token\n";
     s.out.print(text);
 }
 
@@ -51,15 +51,15 @@ exit_code run_create(session& s, const create_options& options) {
         const std::size_t equals = pair.find('=');
         if (equals == 0 || equals == std::string::npos)
             return fail(s, {errc::usage,
-                            fmt::format("invalid value \"{}\" of --set", pair),
+                            fmt::format("invalid value \"{}\" for --set", pair),
                             {},
-                            "It has the form KEY=VALUE, as in --set lease_duration=4s."});
+                            "Use KEY=VALUE, for example --set lease_duration=4s."});
         const std::string key = pair.substr(0, equals);
         if (!question.settings.emplace(key, pair.substr(equals + 1)).second)
             return fail(s, {errc::usage,
-                            fmt::format("setting \"{}\" is given twice", key),
+                            fmt::format("setting \"{}\" is specified more than once", key),
                             {},
-                            "Give it once."});
+                            ""});
     }
     progress_display display(isatty(STDERR_FILENO) == 1);
     const auto [code, answer, result] =
@@ -77,14 +77,14 @@ exit_code run_create(session& s, const create_options& options) {
 void explain_token(const session& s, const json& result) {
     const std::string token = text_of(result, "token");
     const std::string address = text_of(result, "address");
-    s.out.remark("The token lets one host join within " +
-                 seconds_text(number_of(result, "expires_seconds").value_or(0)) +
-                 ". Type on that host:");
-    s.out.remark("  replctl node join " + address + " --token " + token + " --replace");
-    s.out.remark("or, on a witness host:");
-    s.out.remark("  replctl witness join " + address + " --token " + token);
     s.out.remark(
-        "--replace sets that host's data directory aside and clones the primary. Omit it to keep "
+        fmt::format("The token is valid for one host and expires in {}. On that host, run:",
+                    seconds_text(number_of(result, "expires_seconds").value_or(0))));
+    s.out.remark(fmt::format("  replctl node join {} --token {} --replace", address, token));
+    s.out.remark("or, on a witness host:");
+    s.out.remark(fmt::format("  replctl witness join {} --token {}", address, token));
+    s.out.remark(
+        "--replace moves that host's data directory aside and clones the primary. Omit it to keep "
         "an existing standby of this cluster.");
 }
 
@@ -92,15 +92,14 @@ exit_code run_token(session& s, const token_options& options) {
     const auto expires = parse_duration(options.expires);
     if (!expires) {
         auto e = expires.error();
-        e.message = "invalid value \"" + options.expires + "\" of --expires";
-        if (e.hint.empty()) e.hint = "Give a number with a unit, such as 30min or 1h.";
+        e.message = fmt::format("invalid value \"{}\" for --expires", options.expires);
+        if (e.hint.empty()) e.hint = "Use a number with a unit, such as 30min or 1h.";
         return usage_error(s, e);
     }
     const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(*expires).count();
     if (seconds < 1)
         return fail(
-            s,
-            {errc::usage, "--expires is shorter than one second", {}, "Give 10min, for instance."});
+            s, {errc::usage, "--expires must be at least 1s", {}, "Use a value such as 10min."});
     request question{"cluster token", effect::changes};
     question.args = {{"expires_seconds", seconds}};
     auto [code, answer] = ask(s, question, {changing_limit});
@@ -167,8 +166,8 @@ exit_code run_settings(session& s, const settings_options& options) {
             std::string now = value_of(*answer, options.key);
             // On a dry run the daemon may answer with the value that is still in effect.
             if (options.dry_run || now.empty()) now = printable(options.value);
-            s.out.print((options.dry_run ? "would set " : "") + printable(options.key) + ": " +
-                        was + " -> " + now + "\n");
+            s.out.print(fmt::format("{}{}: {} -> {}\n", options.dry_run ? "would set " : "",
+                                    printable(options.key), was, now));
             break;
         }
     }
@@ -177,37 +176,34 @@ exit_code run_settings(session& s, const settings_options& options) {
 
 void add_create(CLI::App* group, command& chosen) {
     auto* app = add_command(group, "create",
-                            "Make the PostgreSQL of this host the primary of a new cluster.",
+                            "Create a cluster with this host's PostgreSQL server as its primary.",
                             "replctl cluster create --name main --set lease_duration=4s");
     auto options = std::make_shared<create_options>();
-    app->add_option("--name", options->cluster_name,
-                    "name of the cluster (the daemon has a default)")
+    app->add_option("--name", options->cluster_name, "cluster name (default: chosen by the daemon)")
         ->type_name("NAME");
-    app->add_option("--set", options->assignments,
-                    "first value of a cluster-wide setting; repeatable")
+    app->add_option("--set", options->assignments, "initial value of a cluster setting; repeatable")
         ->type_name("KEY=VALUE")
         ->expected(1)
         ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
     app->add_flag("--adopt-marked", options->adopt_marked,
-                  "also if the data directory has the mark of a cluster (repld.member).\n"
-                  "No server of that cluster may still run; a standby is promoted");
+                  "proceed even if the data directory belongs to another cluster (repld.member).\n"
+                  "All servers of that cluster must be stopped; a standby is promoted");
     app->add_option("--lost", options->lost,
-                    "a server of repmgr's table that is gone for good; once for each")
+                    "a node in repmgr.nodes that is permanently lost; repeatable")
         ->type_name("NAME")
         ->expected(1)
         ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
-    add_if_needed(app, options->if_needed, "this node is a member of that cluster");
+    add_if_needed(app, options->if_needed, "this node is already a member of that cluster");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     on_parsed(app, chosen, options, run_create);
 }
 
 void add_settings(CLI::App* group, command& chosen) {
-    auto* app =
-        add_command(group, "settings", "Show the cluster-wide settings, or one, or change one.",
-                    "replctl cluster settings lease_duration 4s");
+    auto* app = add_command(group, "settings", "Show or change cluster settings.",
+                            "replctl cluster settings lease_duration 4s");
     auto options = std::make_shared<settings_options>();
-    app->add_option("KEY", options->key, "the setting; all when left out");
-    auto* value = app->add_option("VALUE", options->value, "its new value, with its unit");
+    app->add_option("KEY", options->key, "setting name (default: all settings)");
+    auto* value = app->add_option("VALUE", options->value, "new value, including its unit");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     app->callback([options, value, &chosen] {
         options->change = value->count() > 0;
@@ -218,13 +214,13 @@ void add_settings(CLI::App* group, command& chosen) {
 }  // namespace
 
 void add_cluster_commands(CLI::App& root, command& chosen) {
-    auto* group = add_group(root, "cluster", "The cluster as a whole.");
+    auto* group = add_group(root, "cluster", "Inspect and manage the cluster.");
     add_create(group, chosen);
 
     auto* token = add_command(group, "token", "Print a one-time token that lets a host join.",
                               "T=$(replctl cluster token --expires 10min)");
     auto token_values = std::make_shared<token_options>();
-    token->add_option("--expires", token_values->expires, "how long it may be used (default 1h)")
+    token->add_option("--expires", token_values->expires, "lifetime of the token (default 1h)")
         ->type_name("TIME");
     on_parsed(token, chosen, token_values, run_token);
 

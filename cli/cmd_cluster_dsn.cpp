@@ -4,6 +4,8 @@
 #include <string>
 #include <vector>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "api/addresses.hpp"
 #include "commands.hpp"
 #include "postgres/client/conninfo.hpp"
@@ -141,11 +143,14 @@ std::vector<server_address> addresses_in(const session& s, const api::cluster_re
         if (clients.contains(name) && clients.at(name))
             host = *clients.at(name);
         else if (clients.contains(name))
-            s.out.warning("using the replication address of " + name +
-                          ": it does not answer, or does not listen on the client network");
+            s.out.warning(
+                fmt::format("using the replication address of \"{}\": the node is unreachable or "
+                            "does not listen on the client network",
+                            name));
         // A conninfo with a service, a socket or two hosts does not fit into a list of servers.
         if (host.empty() || host.find_first_of("/@,") != std::string::npos) {
-            s.out.warning("left out " + name + ": its postgres.conninfo does not name one host");
+            s.out.warning(fmt::format(
+                "skipping \"{}\": its postgres.conninfo does not specify exactly one host", name));
             continue;
         }
         found.push_back({host, theirs->get("port").value_or("5432")});
@@ -160,7 +165,7 @@ exit_code run_dsn(session& s, const dsn_options& options) {
         addresses_in(s, decode_printable<api::cluster_report>(answer->result)), options.database,
         options.user};
     if (target.servers.empty()) {
-        s.out.fail({errc::refused, "the cluster has no server that clients could reach"});
+        s.out.fail({errc::refused, "the cluster has no server that clients can reach"});
         return exit_code::refused;
     }
     json strings = json::object();
@@ -187,8 +192,8 @@ void add_cluster_dsn(CLI::App* group, command& chosen) {
                             "Print connection strings for applications: libpq, JDBC, Go, Python.",
                             "replctl cluster dsn --dbname app --user app");
     auto options = std::make_shared<dsn_options>();
-    app->add_option("--dbname", options->database, "the application's database")->type_name("NAME");
-    app->add_option("--user", options->user, "the application's role")->type_name("NAME");
+    app->add_option("--dbname", options->database, "database name to include")->type_name("NAME");
+    app->add_option("--user", options->user, "user name to include")->type_name("NAME");
     on_parsed(app, chosen, options, run_dsn);
 }
 

@@ -59,13 +59,13 @@ table event_table(const session& s, const json& result) {
 
 // The mistake in the options; empty: none.
 std::string objection(const event_options& options) {
-    if (options.all && options.limited) return "--all and --limit exclude each other";
+    if (options.all && options.limited) return "--all and --limit cannot be used together";
     if (options.node_id != 0 && !options.node_name.empty()) {
-        return "--node-id and --node-name exclude each other";
+        return "--node-id and --node-name cannot be used together";
     }
-    if (options.all && options.follow) return "--all and --follow exclude each other";
+    if (options.all && options.follow) return "--all and --follow cannot be used together";
     if (options.limit == 0 || options.limit > limit_max) {
-        return "--limit must be between 1 and " + std::to_string(limit_max);
+        return fmt::format("--limit must be between 1 and {}", limit_max);
     }
     return {};
 }
@@ -185,22 +185,21 @@ exit_code run_event(session& s, const event_options& options) {
 }  // namespace
 
 void add_cluster_event(CLI::App* group, command& chosen) {
-    auto* app = add_command(group, "event", "List the events, newest first.",
+    auto* app = add_command(group, "event", "List events, newest first.",
                             "replctl cluster event --node-name n2 --event promoted");
     auto options = std::make_shared<event_options>();
     auto* limit =
-        app->add_option("--limit", options->limit, "the largest number of events (default 20)")
+        app->add_option("--limit", options->limit, "maximum number of events (default 20)")
             ->type_name("N");
-    app->add_flag("--all", options->all, "all of them");
-    app->add_option("--node-name", options->node_name, "only those of this node")
+    app->add_flag("--all", options->all, "list all events");
+    app->add_option("--node-name", options->node_name, "only events of this node")
         ->type_name("NAME");
-    app->add_option("--node-id", options->node_id, "only those of the node with this id")
+    app->add_option("--node-id", options->node_id, "only events of the node with this ID")
         ->type_name("N");
-    app->add_option("--event", options->event, "only those of this kind")->type_name("EVENT");
+    app->add_option("--event", options->event, "only events of this type")->type_name("EVENT");
     app->add_flag("--follow", options->follow,
-                  "the last ones, oldest first, then each as it comes; Ctrl-C ends it");
-    app->add_option("--count", options->count, "with --follow: end after so many looks")
-        ->type_name("N");
+                  "print recent events, oldest first, then new ones as they occur, until Ctrl-C");
+    app->add_option("--count", options->count, "with --follow: exit after N polls")->type_name("N");
     app->callback([options, limit, &chosen] {
         options->limited = limit->count() > 0;
         chosen = [options](session& s) { return run_event(s, *options); };

@@ -47,15 +47,16 @@ void show_status(const session& s, const json& status, bool operation_only) {
     s.out.print(rows);
     if (operations.empty() || s.out.format != output_format::as_table) return;
     if (!on_host.title.empty())
-        s.out.remark(on_host.abortable ? "\"replctl cluster abort\" undoes it."
-                                       : "\"replctl cluster abort\" can no longer undo it.");
+        s.out.remark(on_host.abortable
+                         ? "To roll it back, run \"replctl cluster abort\"."
+                         : "The operation is past the point of no return and cannot be aborted.");
     else if (!summary.operation || summary.operation->phase == "planned")
         s.out.remark(
-            "The primary's daemon begins it then, if all checks allow it. \"replctl cluster "
-            "abort\" cancels it.");
+            "The primary's daemon will start it at that time if all checks pass. To cancel it, run "
+            "\"replctl cluster abort\".");
     else
         s.out.remark(
-            "The daemons carry it out, watched or not. \"replctl cluster abort\" undoes it "
+            "The operation continues in the background. \"replctl cluster abort\" rolls it back "
             "until the lease is handed over.");
 }
 
@@ -72,20 +73,19 @@ exit_code run_abort(session& s, bool dry_run) {
 }  // namespace
 
 void add_cluster_operation(CLI::App* group, command& chosen) {
-    auto* status =
-        add_command(group, "status", "Show in one line the operation under way and the leader.",
-                    "replctl cluster status --operation");
+    auto* status = add_command(group, "status", "Show the leader and the operation in progress.",
+                               "replctl cluster status --operation");
     auto only = std::make_shared<bool>(false);
-    status->add_flag("--operation", *only, "only the operation under way");
+    status->add_flag("--operation", *only, "show only the operation in progress");
     on_parsed(status, chosen, only, run_status);
 
     auto* abort = add_command(group, "abort",
-                              "Undo the switchover, restore or major upgrade under way, if it can "
-                              "be, or cancel a planned switchover.",
+                              "Roll back the switchover, restore or major upgrade in progress, if "
+                              "still possible, or cancel a scheduled switchover.",
                               "replctl cluster abort");
     auto dry_run = std::make_shared<bool>(false);
     abort->add_flag("--dry-run", *dry_run,
-                    "show the operation that would be undone, change nothing");
+                    "show the operation that would be rolled back, change nothing");
     on_parsed(abort, chosen, dry_run, run_abort);
 }
 

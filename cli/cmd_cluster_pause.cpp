@@ -39,9 +39,8 @@ void warn_unacknowledged(const session& s, const api::resume_response& response)
     if (!response.acknowledged) return;
     for (const api::acknowledgement& each : *response.acknowledged)
         if (!each.acknowledged)
-            s.out.warning(
-                fmt::format("node {} could not be told, and still counts its failovers: {}",
-                            printable(each.node), printable(each.reason)));
+            s.out.warning(fmt::format("could not reset the failover count on node \"{}\": {}",
+                                      printable(each.node), printable(each.reason)));
 }
 
 // Gets the consequences from a dry run. `primary`: set to the one that the operator has confirmed.
@@ -51,7 +50,8 @@ exit_code confirm_force(session& s, std::string& primary) {
     if (!plan.answer) return plan.code;
     primary = printable(plan.answer->primary);
     if (primary.empty()) return exit_code::done;  // there is nothing to confirm
-    return confirm_lines(s, "Resuming by force means:", plan.answer->consequences, primary);
+    return confirm_lines(s, "Forcing the cluster to resume has these consequences:",
+                         plan.answer->consequences, primary);
 }
 
 exit_code run_resume(session& s, const resume_options& options) {
@@ -73,26 +73,26 @@ exit_code run_resume(session& s, const resume_options& options) {
 }  // namespace
 
 void add_cluster_pause(CLI::App* group, command& chosen) {
-    auto* pause =
-        add_command(group, "pause", "Switch automatic failover and fencing off, for work by hand.",
-                    "replctl cluster pause --reason \"minor upgrade\" --for 2h");
+    auto* pause = add_command(group, "pause",
+                              "Disable automatic failover and fencing for manual maintenance.",
+                              "replctl cluster pause --reason \"minor upgrade\" --for 2h");
     auto pausing = std::make_shared<pause_options>();
-    pause->add_option("--reason", pausing->reason, "the reason, for \"cluster show\"")
+    pause->add_option("--reason", pausing->reason, "reason to display in \"cluster show\"")
         ->type_name("TEXT");
-    pause->add_option("--for", pausing->span, "resume by itself after this time")
+    pause->add_option("--for", pausing->span, "resume automatically after this time")
         ->type_name("TIME");
     pause->add_flag("--dry-run", pausing->dry_run, "only check and report, change nothing");
     on_parsed(pause, chosen, pausing, run_pause);
 
-    auto* resume = add_command(group, "resume", "Switch automatic failover on again.",
+    auto* resume = add_command(group, "resume", "Re-enable automatic failover and fencing.",
                                "replctl cluster resume");
     auto resuming = std::make_shared<resume_options>();
     resume->add_flag("--force", resuming->force,
-                     "also if the paused primary's host does not answer: you confirm that its "
-                     "PostgreSQL is stopped");
+                     "resume even if the primary's host is unreachable; you confirm that its "
+                     "PostgreSQL server is stopped");
     resume->add_flag("--acknowledge", resuming->acknowledge,
-                     "the failovers so far have been seen: failover_limit counts anew");
-    resume->add_flag("--yes", resuming->yes, "do not ask; for scripts");
+                     "acknowledge past failovers, which resets the count for failover_limit");
+    resume->add_flag("--yes", resuming->yes, "do not ask for confirmation");
     resume->add_flag("--dry-run", resuming->dry_run, "only check and report, change nothing");
     on_parsed(resume, chosen, resuming, run_resume);
 }

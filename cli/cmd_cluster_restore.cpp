@@ -50,21 +50,25 @@ bool fit_together(session& s, const restore_options& o) {
         return false;
     };
     if (o.end && !o.inspect)
-        return wrong("--end belongs to --inspect", "Type: replctl cluster restore --inspect --end");
-    if (o.end && !o.to.empty()) return wrong("--end and --to exclude each other", "End it first.");
+        return wrong("--end requires --inspect",
+                     "Run \"replctl cluster restore --inspect --end\".");
+    if (o.end && !o.to.empty())
+        return wrong("--end and --to cannot be used together",
+                     "Run \"replctl cluster restore --inspect --end\" first.");
     if (o.finish && (o.inspect || !o.to.empty()))
-        return wrong("--finish stands alone", "Type: replctl cluster restore --finish");
+        return wrong("--finish cannot be used with --inspect or --to",
+                     "Run \"replctl cluster restore --finish\".");
     if (o.begins && (o.inspect || o.finish))
-        return wrong("--new-cluster does not go with --inspect or --finish",
-                     "Type: replctl cluster restore --new-cluster NAME --to \"2026-03-01 14:05\"");
+        return wrong("--new-cluster cannot be used with --inspect or --finish",
+                     "Run \"replctl cluster restore --new-cluster NAME --to TIME\".");
     if (o.begins && o.new_cluster.empty())
-        return wrong("--new-cluster needs a name", "Give one that no other cluster has.");
+        return wrong("--new-cluster requires a name", "Choose a name that no other cluster uses.");
     if (!o.begins && (o.replace || !o.archive_command.empty()))
-        return wrong("--replace and --archive-command belong to --new-cluster",
-                     "A restore in place keeps the present data and the archive anyway.");
+        return wrong("--replace and --archive-command require --new-cluster",
+                     "An in-place restore always keeps the current data and the archive.");
     if (o.to.empty() && !o.inspect && !o.finish)
-        return wrong("restore to which moment?",
-                     "Say --to with a time, a WAL position or the name of a restore point.");
+        return wrong("no recovery target specified",
+                     "Use --to with a time, an LSN or the name of a restore point.");
     return true;
 }
 
@@ -95,7 +99,7 @@ exit_code run_restore(session& s, const restore_options& options) {
         const auto point = parse_point_in_time(options.to, platform::realtime_since_epoch());
         if (!point) {
             error why = point.error();
-            why.message = fmt::format("invalid value \"{}\" of --to", printable(options.to));
+            why.message = fmt::format("invalid value \"{}\" for --to", printable(options.to));
             return usage_error(s, why);
         }
         common.to = target_of(options, *point);
@@ -117,49 +121,50 @@ exit_code run_restore(session& s, const restore_options& options) {
 
 void add_cluster_restore(CLI::App* group, command& chosen) {
     auto* app = add_command(group, "restore",
-                            "Take the cluster back to a moment in the past, from a backup; "
-                            "--inspect: only show its data beside the cluster.",
+                            "Restore the cluster from a backup to a point in time, or inspect its "
+                            "data as of that time.",
                             "replctl cluster restore --inspect --to \"2026-03-01 14:05\"");
     auto options = std::make_shared<restore_options>();
-    app->add_option("--to", options->to,
-                    "a time (with a zone, or in this host's), a WAL position, or the name of a "
-                    "restore point")
+    app->add_option(
+           "--to", options->to,
+           "recovery target: a time (default zone: this host's), an LSN or a restore point")
         ->type_name("TIME|LSN|NAME");
-    app->add_flag("--inspect", options->inspect,
-                  "a read-only server of its own on this host shows them; the cluster is not "
-                  "touched");
-    app->add_flag("--end", options->end, "end that server and remove its files");
-    app->add_flag("--exclusive", options->exclusive, "stop right before --to, not right after it");
+    app->add_flag(
+        "--inspect", options->inspect,
+        "start a separate read-only server at that point in time; the cluster is not affected");
+    app->add_flag("--end", options->end, "with --inspect: stop that server and remove its files");
+    app->add_flag("--exclusive", options->exclusive,
+                  "stop just before the target instead of just after it");
     app->add_option("--backup", options->backup,
-                    "begin with this one (default: the last that ended before --to)")
+                    "backup to restore (default: the last one completed before the target)")
         ->type_name("LABEL");
     app->add_option("--timeline", options->timeline,
                     "timeline to follow (default: the one that was current at the target time)")
         ->type_name("NUMBER")
         ->check(CLI::Range(1, 0x7fffffff));
     app->add_option("--directory", options->directory,
-                    "restore into a folder below this one (default: beside the data directory)")
-        ->type_name("FOLDER");
-    auto* begins =
-        app->add_option("--new-cluster", options->new_cluster,
-                        "begin a cluster of this name here, on a host that is in none; the other "
-                        "one is not touched")
-            ->type_name("NAME");
+                    "restore into a subdirectory of this one (default: next to the data directory)")
+        ->type_name("DIRECTORY");
+    auto* begins = app->add_option("--new-cluster", options->new_cluster,
+                                   "create a new cluster from the backup on this host, which must "
+                                   "not be a member; the original cluster is not affected")
+                       ->type_name("NAME");
     app->add_option("--archive-command", options->archive_command,
-                    "of the new cluster (default: it does not archive yet)")
+                    "archive_command of the new cluster (default: no archiving)")
         ->type_name("COMMAND");
     app->add_flag("--replace", options->replace,
-                  "set aside the data that are on the host of the new cluster");
-    app->add_option("--port", options->port, "of the server's socket (default 7433)")
+                  "with --new-cluster: move an existing data directory aside");
+    app->add_option("--port", options->port,
+                    "port number of the restored server's socket (default 7433)")
         ->type_name("PORT")
         ->check(CLI::Range(1, 65535));
     app->add_flag("--finish", options->finish,
-                  "bring a restore to its end that was interrupted: the old data serve again, "
-                  "or the restored ones where those were started");
-    app->add_flag("--yes", options->yes, "do not ask; for scripts");
-    app->add_flag("--dry-run", options->dry_run,
-                  "name the backup, the amount of WAL and the writes that will be gone; change "
-                  "nothing");
+                  "complete an interrupted restore: return to the original data, or keep the "
+                  "restored data if a server was already started on it");
+    app->add_flag("--yes", options->yes, "do not ask for confirmation");
+    app->add_flag(
+        "--dry-run", options->dry_run,
+        "show the backup, the amount of WAL and the writes that would be lost; change nothing");
     app->callback([options, begins, &chosen] {
         options->begins = begins->count() > 0;
         chosen = [options](session& s) { return run_restore(s, *options); };

@@ -60,9 +60,9 @@ std::string ask_silently(const char* prompt) {
 
 result<std::string> typed_password() {
     const std::string first = ask_silently("New password: ");
-    if (first.empty()) return error{errc::usage, "no password was typed; nothing was changed"};
-    if (first != ask_silently("Once more: "))
-        return error{errc::usage, "the two passwords differ; nothing was changed"};
+    if (first.empty()) return error{errc::usage, "no password entered; nothing was changed"};
+    if (first != ask_silently("Enter it again: "))
+        return error{errc::usage, "passwords do not match; nothing was changed"};
     return first;
 }
 
@@ -83,9 +83,9 @@ result<std::string> read_password(const password_options& options) {
     if (text.ends_with('\r')) text.pop_back();
     if (text.empty())
         return error{errc::usage,
-                     "the first line of the input has no password",
+                     "the first line of the input contains no password",
                      {},
-                     "Give it by --file or standard input, or use --generate."};
+                     "Supply the password with --file or on standard input, or use --generate."};
     // The request is JSON, which would replace such bytes and so set another password.
     const json value = text;
     if (value.dump(-1, ' ', false, json::error_handler_t::ignore) !=
@@ -117,14 +117,15 @@ void add_cluster_secrets(CLI::App* group, command& chosen) {
                     "replctl cluster password --generate");
     auto changing = std::make_shared<password_options>();
     auto* file = password->add_option("--file", changing->file,
-                                      "read it from the first line of this file; \"-\": standard "
-                                      "input (default: ask)");
+                                      "read the password from the first line of this file; \"-\" "
+                                      "for standard input (default: prompt)");
     file->type_name("FILE");
-    password->add_flag("--generate", changing->generate, "generate a random one")->excludes(file);
+    password->add_flag("--generate", changing->generate, "generate a random password")
+        ->excludes(file);
     password->add_flag("--dry-run", changing->dry_run, "only check and report, change nothing");
     on_parsed(password, chosen, changing, run_password);
 
-    auto* key = add_command(group, "key", "Change the cluster key on every node, while all runs.",
+    auto* key = add_command(group, "key", "Rotate the cluster key on every node, without downtime.",
                             "replctl cluster key --dry-run");
     auto dry_run = std::make_shared<bool>(false);
     key->add_flag("--dry-run", *dry_run, "only check and report, change nothing");

@@ -55,25 +55,26 @@ exit_code run_upgrade(session& s, const api::upgrade_request& request) {
 
 void add_cluster_upgrade(CLI::App* group, command& chosen) {
     auto* app =
-        add_command(group, "upgrade", "Bring all servers to a later major version of PostgreSQL.",
+        add_command(group, "upgrade", "Upgrade all servers to a newer major version of PostgreSQL.",
                     "replctl cluster upgrade --to 17 --dry-run");
     auto options = std::make_shared<upgrade_options>();
-    app->add_option("--to", options->to, "the major version, installed on every data node")
+    app->add_option("--to", options->to,
+                    "target major version; must be installed on every data node")
         ->type_name("VERSION");
     app->add_option("--bin-directory", options->programs,
-                    "its programs, where they are in no usual place; the same on every host")
+                    "bin directory of that version, if non-standard; the same on every host")
         ->type_name("DIR");
     app->add_flag("-F,--force", options->force,
-                  "although a check says \"blocked\"; never although it says \"refused\"");
+                  "override checks that say \"blocked\"; \"refused\" cannot be overridden");
     app->add_flag("--dry-run", options->dry_run,
-                  "make all checks, those of pg_upgrade too, and change nothing");
+                  "run all checks, including those of pg_upgrade, and change nothing");
     app->add_flag("--measure", options->measure,
-                  "with --dry-run: try it on a copy of a standby, and tell how long writes would "
-                  "stop; takes as long as a clone");
+                  "with --dry-run: upgrade a copy of a standby and report the expected write "
+                  "downtime; takes as long as a clone");
     app->add_flag("--drop-old", options->drop_old,
-                  "remove the data of earlier versions on every host, once the new one has proved "
-                  "itself");
-    app->add_flag("--yes", options->yes, "with --drop-old: do not ask; for scripts");
+                  "remove the data directories of earlier versions on every host, once you trust "
+                  "the new version");
+    app->add_flag("--yes", options->yes, "with --drop-old: do not ask for confirmation");
     app->callback([options, &chosen] {
         if (options->to == 0 && !options->drop_old) throw CLI::RequiredError("--to");
         if (options->to != 0 && options->drop_old) throw CLI::ExcludesError("--drop-old", "--to");

@@ -1,6 +1,8 @@
 // `replctl cluster watch` and `replctl cluster cleanup`.
 #include <memory>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "api/events.hpp"
 #include "cmd_cluster_show.hpp"
 #include "commands.hpp"
@@ -59,10 +61,11 @@ exit_code run_watch(session& s, const watch_options& options) {
     if (!options.interval.empty()) {
         const auto given = parse_duration(options.interval);
         if (!given || *given < std::chrono::milliseconds(100))
-            return fail(s, {errc::usage,
-                            "invalid value \"" + printable(options.interval) + "\" of --interval",
-                            given ? "It is shorter than 100ms." : given.error().message,
-                            "Give a number with a unit, such as 500ms or 5s."});
+            return fail(
+                s, {errc::usage,
+                    fmt::format("invalid value \"{}\" for --interval", printable(options.interval)),
+                    given ? "The minimum is 100ms." : given.error().message,
+                    "Use a number with a unit, such as 500ms or 5s."});
         interval = *given;
     }
     const auto host = load_host_settings(s.config_file);
@@ -90,27 +93,25 @@ exit_code run_watch(session& s, const watch_options& options) {
 }  // namespace
 
 void add_cluster_watch(CLI::App* group, command& chosen) {
-    auto* watch = add_command(group, "watch",
-                              "Show the cluster, then each change as it happens; Ctrl-C ends it.",
-                              "replctl cluster watch --interval 500ms");
+    auto* watch = add_command(
+        group, "watch", "Show the cluster, then print each change as it happens, until Ctrl-C.",
+        "replctl cluster watch --interval 500ms");
     auto watching = std::make_shared<watch_options>();
-    watch->add_option("--interval", watching->interval, "how often to look (default 1s)")
+    watch->add_option("--interval", watching->interval, "polling interval (default 1s)")
         ->type_name("TIME");
-    watch->add_option("--count", watching->count, "look so many times, then end; for scripts")
-        ->type_name("N");
+    watch->add_option("--count", watching->count, "exit after N polls")->type_name("N");
     on_parsed(watch, chosen, watching, run_watch);
 
     auto* cleanup =
-        add_command(group, "cleanup", "Remove old rows of monitoring_history, and of events.",
+        add_command(group, "cleanup", "Delete old monitoring history and, optionally, old events.",
                     "replctl cluster cleanup --keep-history 30 --events --dry-run");
     auto cleaning = std::make_shared<api::cleanup_request>();
     cleanup
         ->add_option("-k,--keep-history", cleaning->keep_days,
-                     "keep the rows of so many days (default: the setting "
-                     "history_retention)")
+                     "days of history to keep (default: the history_retention setting)")
         ->type_name("DAYS");
-    cleanup->add_flag("--events", cleaning->events, "the table of events as well");
-    cleanup->add_option("--node-id,--node-name", cleaning->node, "only the rows of this node")
+    cleanup->add_flag("--events", cleaning->events, "also delete old events");
+    cleanup->add_option("--node-id,--node-name", cleaning->node, "only delete rows of this node")
         ->type_name("NODE");
     cleanup->add_flag("--dry-run", cleaning->dry_run, "only count the rows, remove nothing");
     cleanup->callback([cleaning, &chosen] {

@@ -1,6 +1,8 @@
 // `replctl config check`: judges repld.yaml of this host without a daemon.
 #include <filesystem>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "commands.hpp"
 #include "config/loader.hpp"
 #include "net/key_file.hpp"
@@ -17,10 +19,9 @@ result<void> check_id(const config::host_config& c) {
     if (!stored || !*stored) return {};
     const auto own = protocol::decode_durable(**stored);
     if (!own || !own->in_cluster() || own->has_left() || own->id == c.node.id) return {};
-    return error{errc::configuration, "node.id does not fit the state directory",
-                 "\"" + c.paths.state.string() + "\" belongs to node id " +
-                     std::to_string(own->id) + ", the configuration says " +
-                     std::to_string(c.node.id) + "."};
+    return error{errc::configuration, "node.id does not match the state directory",
+                 fmt::format("\"{}\" belongs to node ID {}, but the configuration specifies {}.",
+                             c.paths.state.string(), own->id, c.node.id)};
 }
 
 // A wrong kind of file is an error. A missing one may still come.
@@ -33,14 +34,17 @@ result<void> check_files(const session& s, const config::host_config& c) {
             return std::move(own).error();
     if (!std::filesystem::exists(key_file, ignored)) {
         if (c.peer.cert_file.empty())
-            s.out.notice("there is no key file \"" + key_file.string() +
-                         "\" yet; `cluster create` or joining with a token makes it");
+            s.out.notice(
+                fmt::format("key file \"{}\" does not exist yet; \"replctl cluster create\" or "
+                            "joining with a token creates it",
+                            key_file.string()));
     } else if (auto key = net::load_cluster_key(key_file.string()); !key) {
         return std::move(key).error();
     }
     if (c.postgres && !std::filesystem::is_directory(c.postgres->data_directory, ignored)) {
-        s.out.notice("there is no data directory \"" + c.postgres->data_directory.string() +
-                     "\" yet; `node join` clones into it");
+        s.out.notice(fmt::format(
+            "data directory \"{}\" does not exist yet; \"replctl node join\" clones into it",
+            c.postgres->data_directory.string()));
     }
     return {};
 }
@@ -64,7 +68,7 @@ void show(const session& s, const config::host_config& c) {
             return;
         }
         case output_format::as_table: {
-            s.out.print("configuration file \"" + c.file.string() + "\" is valid\n\n");
+            s.out.print(fmt::format("configuration file \"{}\" is valid\n\n", c.file.string()));
             table rows({"Key", "Value"});
             for (const auto& setting : settings) rows.add({setting.key, setting.value});
             s.out.print(rows);
@@ -85,8 +89,8 @@ exit_code run_check(session& s) {
 }  // namespace
 
 void add_config_commands(CLI::App& root, command& chosen) {
-    auto* group = add_group(root, "config", "The configuration file of this host.");
-    auto* check = add_command(group, "check", "Check repld.yaml; needs no daemon.",
+    auto* group = add_group(root, "config", "Check this host's configuration file.");
+    auto* check = add_command(group, "check", "Validate repld.yaml; works without the daemon.",
                               "replctl --config /etc/repld/repld.yaml config check");
     check->callback([&chosen] { chosen = run_check; });
 }

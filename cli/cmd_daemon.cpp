@@ -16,7 +16,7 @@ void put(fields& lines, const char* name, std::string value) {
 
 std::string lease_text(const api::lease_report& lease) {
     if (!lease.holder) return {};
-    if (lease.left_ms <= 0) return fmt::format("of {}, has run out", *lease.holder);
+    if (lease.left_ms <= 0) return fmt::format("expired, last held by {}", *lease.holder);
     return fmt::format("held by {}, {} left", *lease.holder,
                        seconds_text(static_cast<double>(lease.left_ms) / 1000));
 }
@@ -32,14 +32,14 @@ void put_postgres(fields& lines, const api::postgres_report& postgres) {
 
 std::string guard_text(const json& guard) {
     if (bool_of(guard, "enabled") == false)
-        return "switched off: nothing fences PostgreSQL when repld hangs or is killed";
+        return "disabled: PostgreSQL is not fenced if repld hangs or is killed";
     std::string text;
     const auto add = [&text](const std::string& more) {
         text += (text.empty() ? "" : ", ") + more;
     };
     if (const std::string pid = text_of(guard, "pid"); !pid.empty()) add("pid " + pid);
     if (const auto left = number_of(guard, "deadline_left_ms"))
-        add("armed, " + seconds_text(*left / 1000) + " to the deadline");
+        add(fmt::format("armed, deadline in {}", seconds_text(*left / 1000)));
     else
         add(bool_of(guard, "paused") == true ? "paused" : "not armed");
     if (const std::string wrong = text_of(guard, "trouble"); !wrong.empty())
@@ -51,8 +51,8 @@ std::string peer_text(const api::link_report& peer) {
     return fmt::format("{} (id {}): {}, {}{}", peer.name.value_or(""), peer.id,
                        peer.connected ? "connected" : "not connected",
                        peer.age_seconds
-                           ? fmt::format("heard {} ago", seconds_text(*peer.age_seconds))
-                           : "never heard",
+                           ? fmt::format("last seen {} ago", seconds_text(*peer.age_seconds))
+                           : "never seen",
                        peer.address.empty() ? "" : ", " + peer.address);
 }
 
@@ -115,8 +115,8 @@ exit_code run_daemon_status(session& s) {
 }  // namespace
 
 void add_daemon_commands(CLI::App& root, command& chosen) {
-    auto* group = add_group(root, "daemon", "The repld daemon of this host.");
-    auto* status = add_command(group, "status", "Show the daemon's state and its last decisions.",
+    auto* group = add_group(root, "daemon", "Inspect this host's repld daemon.");
+    auto* status = add_command(group, "status", "Show the daemon's state and its recent decisions.",
                                "replctl daemon status --format json");
     status->callback([&chosen] { chosen = run_daemon_status; });
 }

@@ -13,6 +13,8 @@
 #include <memory>
 #include <string>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/asio.hpp"
 #include "async/spawn.hpp"
 #include "commands.hpp"
@@ -101,8 +103,7 @@ result<node_list> nodes_of(const std::string& conninfo) {
     std::optional<result<node_list>> answer;
     async::spawn(loop.get_executor(), read_nodes(conninfo, answer));
     loop.run();
-    if (!answer)
-        return error{errc::internal, "the reading of repmgr.nodes ended without an answer"};
+    if (!answer) return error{errc::internal, "the query on repmgr.nodes returned no result"};
     return std::move(*answer);
 }
 
@@ -113,21 +114,25 @@ result<node_list> find_nodes(const session& s, const import::repmgr_conf& conf,
     const std::string conninfo = connection.empty() ? conf.text("conninfo") : connection;
     if (conninfo.empty()) return node_list{};
     const as_owner owner(conf.text("data_directory"));
-    if (!owner.user().empty()) s.out.explain("asks the servers as user " + owner.user());
+    if (!owner.user().empty())
+        s.out.explain(fmt::format("connecting as operating system user {}", owner.user()));
     auto nodes = nodes_of(conninfo);
     if (nodes || !connection.empty()) return nodes;
     const error& e = nodes.error();
-    s.out.warning("could not read repmgr's table of nodes, so that there is this host alone: " +
-                  e.message + (e.detail.empty() ? "" : ": " + e.detail));
-    s.out.remark("HINT: Give --connection, or run this as the user of the server.");
+    s.out.warning(fmt::format("could not read repmgr.nodes, so only this host is imported: {}{}{}",
+                              e.message, e.detail.empty() ? "" : ": ", e.detail));
+    s.out.remark("HINT: Use --connection, or run this command as the owner of the data directory.");
     return node_list{};
 }
 
 error not_written(const fs::path& path, int number) {
-    return {number == EEXIST ? errc::refused : errc::io,
-            "could not write \"" + path.string() + "\"", std::string(std::strerror(number)) + ".",
-            number == EEXIST ? "Nothing is overwritten: move the file away, or give another folder."
-                             : ""};
+    return {
+        number == EEXIST ? errc::refused : errc::io,
+        fmt::format("could not write \"{}\"", path.string()),
+        fmt::format("{}.", std::strerror(number)),
+        number == EEXIST
+            ? "Existing files are not overwritten. Move the file away, or choose another directory."
+            : ""};
 }
 
 result<void> write_new(const fs::path& path, std::string_view text) {
@@ -152,7 +157,7 @@ result<void> write_files(const import::move_plan& plan, const fs::path& folder) 
     std::error_code ec;
     fs::create_directories(folder, ec);
     if (ec)
-        return error{errc::io, "could not make folder \"" + folder.string() + "\"",
+        return error{errc::io, fmt::format("could not create directory \"{}\"", folder.string()),
                      ec.message() + "."};
     std::vector<fs::path> written;
     for (const auto& file : plan.files) {
@@ -210,34 +215,34 @@ std::string files_text(const import::move_plan& plan, const std::string& folder)
 }
 
 std::string options_text(const import::move_plan& plan, bool carried) {
-    std::string text = carried ? "\nParameters of repmgr.conf that live on\n"
-                               : "\nParameters of repmgr.conf without a counterpart\n";
+    std::string text = carried ? "\nParameters of repmgr.conf that are carried over\n"
+                               : "\nParameters of repmgr.conf without an equivalent\n";
     bool any = false;
     for (const auto& option : plan.options) {
         if ((option.becomes == import::fate::nothing) == carried) continue;
         any = true;
         text += "  " + option.entry.key;
         if (!option.to.empty()) text += " -> " + option.to;
-        if (option.becomes == import::fate::server) text += " -> PostgreSQL's own";
+        if (option.becomes == import::fate::server) text += " -> PostgreSQL setting";
         text += ": " + option.text + "\n";
     }
     return any ? text : "";
 }
 
 std::string settings_text(const import::move_plan& plan) {
-    std::string text = "\nCluster-wide settings that follow (given to \"cluster create\" below)\n";
+    std::string text = "\nCluster settings (passed to \"cluster create\" below)\n";
     for (const auto& setting : plan.settings)
-        text += "  " + setting.key + " = " + setting.value + ": " + setting.reason + "\n";
+        text += fmt::format("  {} = {}: {}\n", setting.key, setting.value, setting.reason);
     return text;
 }
 
 std::string steps_text(const import::move_plan& plan) {
     std::string text =
-        "\nThe move: the data stay in place, PostgreSQL is not restarted; commands as root, psql "
-        "as postgres\n";
+        "\nMigration steps (data stays in place, PostgreSQL is not restarted; run commands as "
+        "root, psql as postgres)\n";
     int number = 0;
     for (const auto& step : plan.steps) {
-        text += std::to_string(++number) + ". " + step.title + "  [" + step.where + "]\n";
+        text += fmt::format("{}. {}  [{}]\n", ++number, step.title, step.where);
         for (const auto& command : step.commands) text += "     " + command + "\n";
         if (!step.text.empty()) text += "   " + step.text + "\n";
     }
@@ -287,10 +292,10 @@ exit_code run_import(session& s, const import_options& options) {
 }  // namespace
 
 void add_import_commands(CLI::App& root, command& chosen) {
-    auto* group = add_group(root, "import", "Move a cluster of another manager to repld.");
+    auto* group = add_group(root, "import", "Migrate a cluster from another tool to repld.");
     auto* app = add_command(
         group, "repmgr",
-        "Print repld.yaml of every host of a repmgr cluster, and the commands of the move.",
+        "Generate repld.yaml for every node of a repmgr cluster, and print the migration steps.",
         "replctl import repmgr --config /etc/repmgr.conf --output repld");
     auto options = std::make_shared<import_options>();
     // Here --config is repmgr's file: no setting of repld is read.
@@ -298,10 +303,10 @@ void add_import_commands(CLI::App& root, command& chosen) {
                     "repmgr.conf of this host (default /etc/repmgr.conf)")
         ->type_name("FILE");
     app->add_option("--connection", options->connection,
-                    "where repmgr's table of nodes is read (default: conninfo of repmgr.conf)")
+                    "connection for reading repmgr.nodes (default: conninfo in repmgr.conf)")
         ->type_name("CONNINFO");
     app->add_option("--output", options->output,
-                    "write one file per node into this folder; nothing is overwritten")
+                    "write one file per node to this directory; existing files are not overwritten")
         ->type_name("DIRECTORY");
     on_parsed(app, chosen, options, run_import);
 }

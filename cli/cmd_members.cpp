@@ -25,11 +25,11 @@ void add_remove(CLI::App* group, command& chosen, const char* name, const char* 
     options->role = role;
     if (!role.empty()) {
         app->add_option("--node,--node-name,--node-id", options->node,
-                        "name or id of the node (default: this one)")
+                        "node name or ID (default: this node)")
             ->type_name("NODE");
     }
     app->add_flag("-F,--force", options->force,
-                  "also if synchronous commits would then wait for ever");
+                  "proceed even if synchronous commits would then block indefinitely");
     add_if_needed(app, options->if_needed, "the node is not a member");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     app->callback([options, &chosen] {
@@ -49,8 +49,8 @@ exit_code run_adopt(session& s, const adopt_options& options) {
         const auto shown = ask(s, rehearsal, effect::reads, {reading_limit});
         if (!shown.answer) return shown.code;
         if (shown.answer->adopted) {
-            const exit_code sure =
-                confirm_lines(s, "Adopting means:", shown.answer->consequences, shown.answer->node);
+            const exit_code sure = confirm_lines(s, "Adopting this node has these consequences:",
+                                                 shown.answer->consequences, shown.answer->node);
             if (sure != exit_code::done) return sure;
         }
     }
@@ -60,23 +60,23 @@ exit_code run_adopt(session& s, const adopt_options& options) {
 }  // namespace
 
 void add_node_members(CLI::App* group, command& chosen) {
-    add_remove(group, chosen, "leave", "Take this node out of the cluster.", "replctl node leave",
+    add_remove(group, chosen, "leave", "Remove this node from the cluster.", "replctl node leave",
                "");
 
     auto* voter = add_command(group, "voter",
                               "Set whether a node votes; auto keeps the number of voters odd.",
                               "replctl node voter n3 off");
     auto voting = std::make_shared<api::voter_request>();
-    voter->add_option("NODE", voting->node, "name or id")->required();
+    voter->add_option("NODE", voting->node, "node name or ID")->required();
     voter->add_option("VOTES", voting->votes, "on, off or auto")->required();
     voter->add_flag("--dry-run", voting->dry_run, "only check and report, change nothing");
     on_parsed(voter, chosen, voting, run_voter);
 
-    auto* adopt =
-        add_command(group, "adopt", "Make this machine the node that its state directory names.",
-                    "replctl node adopt");
+    auto* adopt = add_command(
+        group, "adopt", "Let this machine take over the node identity in its state directory.",
+        "replctl node adopt");
     auto adopting = std::make_shared<adopt_options>();
-    adopt->add_flag("--yes", adopting->yes, "do not ask; for scripts");
+    adopt->add_flag("--yes", adopting->yes, "do not ask for confirmation");
     adopt->add_flag("--dry-run", adopting->dry_run, "only check and report, change nothing");
     on_parsed(adopt, chosen, adopting, run_adopt);
 }
@@ -84,13 +84,13 @@ void add_node_members(CLI::App* group, command& chosen) {
 void add_unregister(CLI::App* group, command& chosen, const char* role) {
     const std::string word = role;
     if (word == "standby")
-        add_remove(group, chosen, "unregister", "Take a standby out of the cluster.",
+        add_remove(group, chosen, "unregister", "Remove a standby from the cluster.",
                    "replctl standby unregister --node n3", "standby");
     else if (word == "witness")
-        add_remove(group, chosen, "unregister", "Take a witness out of the cluster.",
+        add_remove(group, chosen, "unregister", "Remove a witness from the cluster.",
                    "replctl witness unregister --node w", "witness");
     else
-        add_remove(group, chosen, "unregister", "Take a former primary out of the cluster.",
+        add_remove(group, chosen, "unregister", "Remove a former primary from the cluster.",
                    "replctl primary unregister --node n1", "primary");
 }
 

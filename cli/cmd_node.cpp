@@ -101,26 +101,26 @@ void add_join(CLI::App* group, command& chosen, member_kind kind, const char* me
     auto options = std::make_shared<join_options>();
     app->add_option("ADDRESS", options->address, "peer address of any member, host:port")
         ->required();
-    app->add_option("--token", options->typed_token,
-                    "from `replctl cluster token`; not needed where the key file is here already")
+    app->add_option(
+           "--token", options->typed_token,
+           "token from \"replctl cluster token\"; not needed if this host has the cluster key")
         ->type_name("TOKEN");
     app->add_option(
            "--token-file", options->token_file,
-           "read the token from this file, so that `ps` cannot show it; \"-\": standard input")
+           "read the token from this file, which hides it from ps; \"-\" for standard input")
         ->type_name("FILE")
         ->excludes("--token");
     if (kind == member_kind::data) {
         app->add_flag("--replace", options->replace,
-                      "clone even if the data directory is not empty; its content is given up");
+                      "clone even if the data directory is not empty, replacing its contents");
         add_copy_options(app, options->copy);
         app->add_option("--upstream,--upstream-node-id", options->upstream,
-                        "the standby to stream from while it serves (default: the primary)")
+                        "standby to stream from while it is available (default: the primary)")
             ->type_name("NODE");
     }
     app->add_flag("--replace-member", options->replace_member,
-                  "this host takes the place of the member that has its id, name or address and is "
-                  "gone for good");
-    add_if_needed(app, options->if_needed, "this node is a member of that cluster");
+                  "replace the permanently lost member that has this host's ID, name or address");
+    add_if_needed(app, options->if_needed, "this node is already a member of that cluster");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     app->callback([options, kind, &chosen] {
         chosen = [options, kind](session& s) {
@@ -133,9 +133,9 @@ void add_join(CLI::App* group, command& chosen, member_kind kind, const char* me
 }  // namespace
 
 void add_node_commands(CLI::App& root, command& chosen) {
-    auto* group = add_group(root, "node", "This host's PostgreSQL as a member.");
+    auto* group = add_group(root, "node", "Manage a node and its PostgreSQL server.");
     add_join(group, chosen, member_kind::data,
-             "Join a cluster: clone if there are no data yet, start, follow, register.",
+             "Join a cluster as a standby, cloning the primary if the data directory is empty.",
              "replctl node join 10.0.0.11:7432 --token T");
     add_node_start_check(group, chosen);
     add_node_prepare_stop(group, chosen);
@@ -146,7 +146,8 @@ void add_node_commands(CLI::App& root, command& chosen) {
 }
 
 void add_witness_commands(CLI::App& root, command& chosen) {
-    auto* group = add_group(root, "witness", "A member that votes and has no PostgreSQL.");
+    auto* group =
+        add_group(root, "witness", "Manage witnesses: members that vote but run no PostgreSQL.");
     add_join(group, chosen, member_kind::witness, "Join a cluster as a witness.",
              "replctl witness join 10.0.0.11:7432 --token T");
     add_unregister(group, chosen, "witness");

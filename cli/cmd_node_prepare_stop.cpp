@@ -28,7 +28,7 @@ exit_code run_prepare_stop(session& s, const prepare_stop_options& options) {
     std::error_code failed;
     if (!std::filesystem::exists(s.config_file, failed) && !failed) {
         const api::prepare_stop_response unmanaged{
-            .node = "", .text = fmt::format("there is no \"{}\": nothing to do", s.config_file)};
+            .node = "", .text = fmt::format("\"{}\" does not exist: nothing to do", s.config_file)};
         show_outcome(s, api::encode(unmanaged));
         return exit_code::done;
     }
@@ -42,9 +42,10 @@ exit_code run_prepare_stop(session& s, const prepare_stop_options& options) {
 void add_node_prepare_stop(CLI::App* group, command& chosen) {
     auto* app = add_command(
         group, "prepare-stop",
-        "Before systemd stops PostgreSQL: a primary hands its role over, and a standby leaves\n"
-        "the synchronous set. A server that repld does not manage is left alone. For ExecStop=\n"
-        "of PostgreSQL's unit; by hand, use \"standby switchover\" or \"node service\".",
+        "Prepare for systemd stopping PostgreSQL: a primary switches over, and a standby leaves\n"
+        "the synchronous set. Servers that repld does not manage are ignored. Intended for\n"
+        "ExecStop= of PostgreSQL's unit; interactively, use \"standby switchover\" or \"node "
+        "service\".",
         "replctl node prepare-stop --pid $MAINPID --system-state $(systemctl is-system-running)");
     auto options = std::make_shared<prepare_stop_options>();
     app->add_option("--pid", options->pid, "the postmaster that is about to be stopped")

@@ -20,7 +20,7 @@ exit_code list_actions(session& s, const api::service_request& question) {
     }
     table rows(s.out.format == output_format::as_csv
                    ? std::vector<std::string>{"action", "command"}
-                   : std::vector<std::string>{"Action", "What it runs"});
+                   : std::vector<std::string>{"Action", "Command"});
     for (const api::service_command& one : answer->actions)
         rows.add({printable(one.action), printable(one.command)});
     s.out.print(rows);
@@ -30,10 +30,10 @@ exit_code list_actions(session& s, const api::service_request& question) {
 exit_code run_service(session& s, const api::service_request& options) {
     if (options.list == !options.action.empty())
         return fail(s, {errc::usage,
-                        options.list ? "--list-actions and --action exclude each other"
-                                     : "no action is given",
+                        options.list ? "--list-actions and --action cannot be used together"
+                                     : "no action specified",
                         {},
-                        "Give --action start, stop, restart or reload."});
+                        "Use --action start, stop, restart or reload."});
     if (options.list) return list_actions(s, options);
     progress_display display(isatty(STDERR_FILENO) == 1);
     // The daemon reports while a stop or a start makes progress, and not during a checkpoint.
@@ -44,21 +44,21 @@ exit_code run_service(session& s, const api::service_request& options) {
 }  // namespace
 
 void add_node_service(CLI::App* group, command& chosen) {
-    auto* app = add_command(group, "service",
-                            "Start, stop, restart or reload the PostgreSQL of this node, where it "
-                            "does no harm.",
-                            "replctl node service --action restart --dry-run");
+    auto* app = add_command(
+        group, "service",
+        "Start, stop, restart or reload this node's PostgreSQL server, if that is safe.",
+        "replctl node service --action restart --dry-run");
     auto options = std::make_shared<api::service_request>();
     app->add_option("--action", options->action, "start, stop, restart or reload")
         ->type_name("ACTION");
     app->add_flag("--list-actions", options->list, "show the command of each action on this host");
     app->add_flag("--checkpoint", options->checkpoint,
-                  "write a checkpoint before a stop, which is then short");
+                  "run a checkpoint first, which shortens the shutdown");
     app->add_flag("--failover", options->failover,
-                  "also if it is the primary: another node is then elected");
+                  "proceed even on the primary; another node is then promoted");
     app->add_flag("-F,--force", options->force,
-                  "also if commits will wait for this node, or errors in its files keep it "
-                  "from starting again; ends a shutdown that is stuck, by an immediate one");
+                  "proceed even if commits would block on this node, or configuration errors would "
+                  "prevent a restart; turns a stuck shutdown into an immediate one");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     on_parsed(app, chosen, options, run_service);
 }

@@ -1,6 +1,8 @@
 // `replctl node start-check`: for ExecStartPre= of PostgreSQL's unit, and for hands.
 #include <memory>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "bounded_run.hpp"
 #include "commands.hpp"
 #include "core/units.hpp"
@@ -25,17 +27,18 @@ struct start_check_options {
 };
 
 std::string sentence(const start_finding& found, bool dry_run) {
-    const std::string verb = dry_run ? "would start" : "starts";
-    std::string text = "PostgreSQL in \"" + found.data_directory.string() + "\" ";
+    const char* const verb = dry_run ? "would start" : "starts";
+    const std::string directory = found.data_directory.string();
     switch (found.what) {
-        case start_finding::outcome::as_it_is: text += verb + " as it is"; break;
+        case start_finding::outcome::as_it_is:
+            return fmt::format("PostgreSQL in \"{}\" {} unchanged: {}\n", directory, verb,
+                               found.reason);
         case start_finding::outcome::standby:
-            text += verb + " as a standby";
-            if (found.written) text += " (standby.signal written)";
-            break;
-        case start_finding::outcome::left_alone: text += "is left alone"; break;
+            return fmt::format("PostgreSQL in \"{}\" {} as a standby{}: {}\n", directory, verb,
+                               found.written ? " (standby.signal written)" : "", found.reason);
+        case start_finding::outcome::left_alone: break;
     }
-    return text + ": " + found.reason + "\n";
+    return fmt::format("PostgreSQL in \"{}\" is left alone: {}\n", directory, found.reason);
 }
 
 void show(const session& s, const start_finding& found, bool dry_run) {
@@ -79,18 +82,19 @@ exit_code check_and_show(session& s, const start_check_options& options, duratio
 exit_code run_start_check(session& s, const start_check_options& options) {
     const auto timeout = parse_duration(options.timeout);
     if (!timeout || *timeout <= duration::zero() || *timeout > timeout_max)
-        return fail(s, {errc::usage, "invalid value of --timeout: \"" + options.timeout + "\"",
-                        timeout ? "It must be more than 0 and at most 1min."
-                                : timeout.error().message + ".",
-                        timeout ? "" : timeout.error().hint});
+        return fail(
+            s, {errc::usage, fmt::format("invalid value \"{}\" for --timeout", options.timeout),
+                timeout ? "The value must be greater than 0 and at most 1min."
+                        : timeout.error().message + ".",
+                timeout ? "" : timeout.error().hint});
     const auto code =
         run_bounded(*timeout + disk_limit, [&] { return check_and_show(s, options, *timeout); });
     if (code) return *code;
-    s.out.fail({errc::needs_person, "could not find out whether PostgreSQL may be started",
+    s.out.fail({errc::needs_person, "could not determine whether PostgreSQL may be started",
                 code.error().message + (code.error().detail.empty() ? "" : ": ") +
                     code.error().detail + ".",
-                "The disk of the data directory may hang. PostgreSQL is not to be started before "
-                "this command succeeds."});
+                "Check whether the data directory's disk is responding. Do not start PostgreSQL "
+                "until this command succeeds."});
     return exit_code::needs_person;
 }
 
@@ -99,26 +103,26 @@ exit_code run_start_check(session& s, const start_check_options& options) {
 void add_node_start_check(CLI::App* group, command& chosen) {
     auto* app = add_command(
         group, "start-check",
-        "Before PostgreSQL is started: may it come up as a primary? If this node holds no\n"
-        "lease, or nobody can tell within the time, standby.signal is written, so that it comes\n"
-        "up as a standby. A data directory that no repld of this host manages, or of a node that\n"
-        "is in no cluster, is left alone. Ends with 0 when PostgreSQL may be started; otherwise\n"
-        "it must not be. For ExecStartPre= of a systemd unit, see repld's systemd/README.md.",
+        "Check whether PostgreSQL may start as a primary. If this node does not hold the lease,\n"
+        "or the daemon does not answer in time, standby.signal is written so that it starts as a\n"
+        "standby. Data directories that repld does not manage, and nodes that are not in a\n"
+        "cluster, are ignored. PostgreSQL may be started only if the exit code is 0. Intended\n"
+        "for ExecStartPre= of a systemd unit; see repld's systemd/README.md.",
         "replctl node start-check --data-directory /var/lib/postgresql/15/main\n"
         "  ExecStartPre=+/usr/bin/replctl node start-check --debian-cluster %i");
     auto options = std::make_shared<start_check_options>();
     auto* directory =
         app->add_option("--data-directory,-D", options->data_directory,
-                        "the data directory of the server to start (default: that of repld.yaml)")
+                        "data directory of the server to start (default: from repld.yaml)")
             ->type_name("DIR");
     app->add_option("--debian-cluster", options->debian_cluster,
-                    "the same, by the name that Debian gives it, such as 15-main")
+                    "Debian cluster name instead of a data directory, such as 15-main")
         ->type_name("NAME")
         ->excludes(directory);
     app->add_option("--timeout", options->timeout,
                     "how long to wait for the daemon's answer (default 3s)")
         ->type_name("TIME");
-    app->add_flag("--dry-run", options->dry_run, "tell, write nothing");
+    app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     on_parsed(app, chosen, options, run_start_check);
 }
 

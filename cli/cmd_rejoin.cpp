@@ -37,8 +37,8 @@ exit_code run_clone(session& s, const rejoin_options<api::clone_request>& option
         const auto shown = ask(s, rehearsal, effect::reads, {reading_limit});
         if (!shown.answer) return shown.code;
         const exit_code sure = confirm_lines(
-            s, "Cloning means:", shown.answer->steps.value_or(std::vector<std::string>()),
-            shown.answer->node);
+            s, "Re-cloning performs these steps:",
+            shown.answer->steps.value_or(std::vector<std::string>()), shown.answer->node);
         if (sure != exit_code::done) return sure;
     }
     return run_rejoin(s, options);
@@ -47,8 +47,8 @@ exit_code run_clone(session& s, const rejoin_options<api::clone_request>& option
 template <class Request>
 void add_wait_option(CLI::App* app, rejoin_options<Request>& options) {
     app->add_option("-w,--wait", options.wait_text,
-                    "how long to wait until it streams, work on its data not counted (default "
-                    "1min)")
+                    "how long to wait for streaming to start, excluding rewind and clone time "
+                    "(default 1min)")
         ->type_name("TIME");
     app->add_flag("--dry-run", options.dry_run, "show the steps, change nothing");
 }
@@ -61,7 +61,7 @@ exit_code run_replay(session& s, const api::replay_request& question) {
 }  // namespace
 
 void add_standby_replay(CLI::App* group, command& chosen) {
-    auto* app = add_command(group, "replay", "Pause or resume the replay of WAL on this standby.",
+    auto* app = add_command(group, "replay", "Pause or resume WAL replay on this standby.",
                             "replctl standby replay pause");
     auto options = std::make_shared<api::replay_request>();
     app->add_option("ACTION", options->action, "pause, resume or status (default: status)");
@@ -72,27 +72,25 @@ void add_standby_replay(CLI::App* group, command& chosen) {
 void add_node_rejoin(CLI::App* group, command& chosen) {
     auto* app = add_command(
         group, "rejoin",
-        "Bring this node back under the primary now: start, follow, rewind or clone, as needed.",
+        "Rejoin this node as a standby now: start, follow, rewind or re-clone, as needed.",
         "replctl node rejoin --allow rewind --dry-run");
     auto options = std::make_shared<rejoin_options<api::rejoin_request>>();
     app->add_option("--allow", options->allow,
-                    "rewind or clone: how far it may go this one time (default: the setting "
-                    "rejoin)")
-        ->type_name("RUNG");
+                    "rewind or clone: the most invasive method to allow this time (default: the "
+                    "rejoin setting)")
+        ->type_name("METHOD");
     add_wait_option(app, *options);
     on_parsed(app, chosen, options, run_rejoin<api::rejoin_request>);
 }
 
 void add_standby_rejoin(CLI::App* group, command& chosen) {
-    auto* follow =
-        add_command(group, "follow",
-                    "Make sure that this standby streams as agreed; --upstream: from another node.",
-                    "replctl standby follow --upstream n2");
+    auto* follow = add_command(
+        group, "follow", "Make this standby stream from its upstream node, or change the upstream.",
+        "replctl standby follow --upstream n2");
     auto following = std::make_shared<rejoin_options<api::follow_request>>();
     follow
         ->add_option("--upstream,--upstream-node-id", following->upstream_text,
-                     "from now on stream from this standby while it serves; \"primary\": from the "
-                     "primary again")
+                     "standby to stream from while it is available, or \"primary\"")
         ->type_name("NODE");
     add_wait_option(follow, *following);
     follow->callback([following, &chosen] {
@@ -100,13 +98,15 @@ void add_standby_rejoin(CLI::App* group, command& chosen) {
         chosen = [following](session& s) { return run_rejoin(s, *following); };
     });
 
-    auto* clone = add_command(
-        group, "clone", "Copy this standby afresh while it runs; the old data are kept aside.",
-        "replctl standby clone --dry-run");
+    auto* clone =
+        add_command(group, "clone",
+                    "Re-clone this standby while it keeps running; the old data directory is kept.",
+                    "replctl standby clone --dry-run");
     auto cloning = std::make_shared<rejoin_options<api::clone_request>>();
     add_copy_options(clone, cloning->copy);
-    clone->add_flag("-F,--force", cloning->force, "also if commits will wait for this node");
-    clone->add_flag("--yes", cloning->yes, "do not ask; for scripts");
+    clone->add_flag("-F,--force", cloning->force,
+                    "proceed even if commits would block on this node");
+    clone->add_flag("--yes", cloning->yes, "do not ask for confirmation");
     add_wait_option(clone, *cloning);
     on_parsed(clone, chosen, cloning, run_clone);
 }

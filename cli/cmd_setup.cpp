@@ -148,15 +148,17 @@ void add_setup(CLI::App& root, command& chosen) {
                             "pg_hba.conf, sudo rules, services.",
                             "replctl setup --restart --dry-run");
     auto given = std::make_shared<setup::options>();
-    auto* witness = app->add_flag("--witness", given->witness, "a host that only votes");
+    auto* witness =
+        app->add_flag("--witness", given->witness, "set up a witness instead of a data node");
     app->add_option("--postgres", given->postgres,
                     "which server, if there are several: 15-main, its unit, or its data directory")
         ->type_name("SERVER")
         ->excludes(witness);
     app->add_option("--address", given->address,
-                    "where other hosts reach this one (default: its only IP address)")
+                    "address at which other hosts reach this one (default: its only IP address)")
         ->type_name("HOST");
-    app->add_option("--port", given->port, "of the daemon (default: 7432, or the next unused one)")
+    app->add_option("--port", given->port,
+                    "peer port of the daemon (default: 7432, or the next unused one)")
         ->type_name("PORT");
     app->add_option("--name", given->name, "node name (default: the short host name)")
         ->type_name("NAME");

@@ -34,8 +34,8 @@ void show_switchover(const session& s, const api::switchover_response& answer, j
         show_outcome(s, result);
         if (!dry_run && s.out.format == output_format::as_table)
             s.out.remark(
-                "All checks are made again then. \"replctl cluster abort\" cancels it until it "
-                "begins.");
+                "All checks are repeated at that time. To cancel the switchover, run \"replctl "
+                "cluster abort\".");
     } else if (s.out.format == output_format::as_table || !dry_run) {
         show_outcome(s, result);
     }
@@ -47,7 +47,7 @@ exit_code run_switchover(session& s, const switchover_options& options) {
         const auto moment = parse_moment(options.at_text, platform::realtime_since_epoch());
         if (!moment) {
             error why = moment.error();
-            why.message = fmt::format("invalid value \"{}\" of --at", printable(options.at_text));
+            why.message = fmt::format("invalid value \"{}\" for --at", printable(options.at_text));
             return usage_error(s, why);
         }
         if (moment->in) question.in = std::chrono::duration_cast<std::chrono::seconds>(*moment->in);
@@ -65,29 +65,28 @@ exit_code run_switchover(session& s, const switchover_options& options) {
 
 void add_switchover(CLI::App* group, command& chosen) {
     auto* app = add_command(group, "switchover",
-                            "Make this standby, or another, the primary; nothing is lost.",
+                            "Make this or another standby the primary, without data loss.",
                             "replctl standby switchover --to n2 --dry-run");
     auto options = std::make_shared<switchover_options>();
-    app->add_option("--to", options->to, "the standby that is to be primary (default: this node)")
+    app->add_option("--to", options->to, "standby to promote (default: this node)")
         ->type_name("NAME");
-    app->add_option(
-           "--at", options->at_text,
-           "begin then: a local time such as 02:30 or \"2027-01-10 02:30\", or a span such "
-           "as +20min; the daemons keep it")
+    app->add_option("--at", options->at_text,
+                    "schedule the switchover: a local time such as 02:30 or \"2027-01-10 02:30\", "
+                    "or a delay such as +20min")
         ->type_name("TIME");
     app->add_option("--timeout", options->timeout_text,
-                    "how long the old primary may take to stop before all is undone (default: as "
-                    "long as its shutdown makes progress)")
+                    "roll back if the old primary takes longer than this to stop (default: wait "
+                    "while its shutdown makes progress)")
         ->type_name("TIME");
     app->add_option(
            "--wait", options->wait_text,
-           "how long to wait for the standby to catch up, and then for the end; once begun, "
-           "the switchover continues without us (default: 1min without progress)")
+           "how long to wait for the standby to catch up, and then for completion; once started, "
+           "the switchover continues in the background (default: 1min without progress)")
         ->type_name("TIME");
     app->add_flag("-F,--force", options->force,
                   "override checks that say \"blocked\"; \"refused\" cannot be overridden");
-    add_if_needed(app, options->if_needed, "that node is the primary");
-    app->add_flag("--dry-run", options->dry_run, "only make the checks, change nothing");
+    add_if_needed(app, options->if_needed, "that node is already the primary");
+    app->add_flag("--dry-run", options->dry_run, "only run the checks, change nothing");
     on_parsed(app, chosen, options, run_switchover);
 }
 
@@ -100,7 +99,8 @@ exit_code run_promote(session& s, promote_options options) {
     if (!read_seconds(s, "--wait", options.wait_text, options.wait)) return exit_code::usage;
     const request question = to_request(options, effect::changes);
     if (options.accept_data_loss && !options.yes && !options.dry_run) {
-        const exit_code sure = confirm_consequences(s, question, "Accepting data loss means:");
+        const exit_code sure =
+            confirm_consequences(s, question, "Accepting data loss has these consequences:");
         if (sure != exit_code::done) return sure;
     }
     progress_display display(isatty(STDERR_FILENO) == 1);
@@ -114,21 +114,22 @@ exit_code run_promote(session& s, promote_options options) {
 }
 
 void add_promote(CLI::App* group, command& chosen) {
-    auto* app = add_command(group, "promote",
-                            "Make this standby the primary, where the primary is dead and failover "
-                            "is not automatic.",
-                            "replctl standby promote");
+    auto* app = add_command(
+        group, "promote",
+        "Promote this standby when the primary is down and there is no automatic failover.",
+        "replctl standby promote");
     auto options = std::make_shared<promote_options>();
     app->add_option(
            "--wait", options->wait_text,
-           "how long to wait for the end (default: 1min, or as long as the promotion advances)")
+           "how long to wait for completion (default: 1min, or while the promotion makes progress)")
         ->type_name("TIME");
     app->add_flag("-F,--force", options->force,
-                  "also if its priority is 0 or it is being removed, or if it was restored and a "
-                  "silent data node may hold more");
+                  "proceed even if this node has priority 0, is being removed, or was restored "
+                  "while an unreachable node may have more data");
     app->add_flag("--accept-data-loss", options->accept_data_loss,
-                  "also if acknowledged commits may be missing here; shows the risk and asks");
-    app->add_flag("--yes", options->yes, "do not ask; for scripts");
+                  "proceed even if acknowledged commits may be missing here; shows the risk and "
+                  "asks for confirmation");
+    app->add_flag("--yes", options->yes, "do not ask for confirmation");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
     on_parsed(app, chosen, options, run_promote);
 }
@@ -136,14 +137,14 @@ void add_promote(CLI::App* group, command& chosen) {
 }  // namespace
 
 void add_standby_commands(CLI::App& root, command& chosen) {
-    auto* group = add_group(root, "standby", "Standbys of the primary.");
+    auto* group = add_group(root, "standby", "Promote, re-clone and manage standbys.");
     add_switchover(group, chosen);
     add_promote(group, chosen);
     add_standby_rejoin(group, chosen);
     add_standby_replay(group, chosen);
     add_register(group, chosen, "standby");
     add_unregister(group, chosen, "standby");
-    auto* primary = add_group(root, "primary", "The primary, and former ones.");
+    auto* primary = add_group(root, "primary", "Manage the primary and former primaries.");
     add_unregister(primary, chosen, "primary");
     add_register(primary, chosen, "primary");
 }

@@ -49,14 +49,14 @@ bool interruption::comes_within(duration span) {
 std::optional<response> follower::ask(const request& question) {
     auto answer = ask_local(host_, question, {reading_limit}, {});
     if (answer) {
-        if (away_) s_.out.remark("the repld daemon of this host answers again");
+        if (away_) s_.out.remark("reconnected to the local repld daemon");
         away_ = false;
         return std::move(*answer);
     }
     if (!away_) {
         s_.out.warning(answer.error().message);
         if (!answer.error().detail.empty()) s_.out.remark("DETAIL: " + answer.error().detail);
-        s_.out.remark("It is asked again and again; Ctrl-C ends this.");
+        s_.out.remark("Retrying; press Ctrl-C to stop.");
     }
     away_ = true;
     return std::nullopt;

@@ -6,6 +6,8 @@
 #include <cstring>
 #include <fstream>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "config/kept_config.hpp"
 #include "config/loader.hpp"
 #include "json_view.hpp"
@@ -19,7 +21,7 @@ constexpr std::size_t members_max = 64;
 constexpr std::uint16_t default_peer_port = 7432;
 
 error members_error(errc code, const std::string& file, std::string detail) {
-    return {code, "could not read the list of members \"" + file + "\"", std::move(detail), {}};
+    return {code, fmt::format("could not read member list \"{}\"", file), std::move(detail), {}};
 }
 
 bool has_port(const std::string& text) {
@@ -68,7 +70,8 @@ result<member_list> load_members(const std::string& members_file) {
     file.read(text.data(), static_cast<std::streamsize>(text.size()));
     text.resize(static_cast<std::size_t>(file.gcount()));
     const json list = json::parse(text, nullptr, false);
-    if (!list.is_object()) return members_error(errc::corrupt, members_file, "It is not JSON.");
+    if (!list.is_object())
+        return members_error(errc::corrupt, members_file, "The file is not valid JSON.");
     member_list found;
     found.cluster = text_of(list, "cluster");
     for (const auto& entry : array_of(list, "peers")) {
@@ -88,9 +91,9 @@ result<member_address> parse_address(const std::string& text) {
     auto parsed = config::parse_endpoint(whole);
     if (!parsed) {
         return error{errc::usage,
-                     "invalid address \"" + text + "\"",
+                     fmt::format("invalid address \"{}\"", text),
                      {},
-                     "Give the peer address of a member, such as 10.0.0.11:7432."};
+                     "Specify the peer address of a member, such as 10.0.0.11:7432."};
     }
     return member_address{0, {}, parsed->host, parsed->port};
 }

@@ -67,7 +67,7 @@ std::vector<std::string> operation_texts(const api::cluster_summary& summary) {
                                     op->phase, plan, op->id));
     }
     for (const api::waiting_report& op : summary.waiting_operations)
-        texts.push_back(fmt::format("{} from {} to {}{}, waits until {}", op.kind, op.from, op.to,
+        texts.push_back(fmt::format("{} from {} to {}{}, waiting until {}", op.kind, op.from, op.to,
                                     op.by.empty() ? "" : " by " + op.by, op.waits_until));
     return texts;
 }

@@ -9,6 +9,8 @@
 #include <exception>
 #include <string_view>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "parser.hpp"
 
 namespace {
@@ -64,7 +66,7 @@ exit_code run(std::vector<std::string> arguments) {
     s.out.stdout_colours = colours_for(STDOUT_FILENO, typed.global.no_colour);
     s.out.stderr_colours = colours_for(STDERR_FILENO, typed.global.no_colour);
     for (const auto& notice : typed.notices) s.out.notice(notice);
-    s.out.explain("configuration file " + s.config_file);
+    s.out.explain(fmt::format("using configuration file {}", s.config_file));
     return typed.run(s);
 }
 

@@ -3,14 +3,16 @@
 #include <array>
 #include <ctime>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "core/units.hpp"
 
 namespace repld::cli {
 namespace {
 
 error not_a_moment(std::string_view text, std::string detail) {
-    return {errc::usage, "invalid time \"" + std::string(text) + "\"", std::move(detail),
-            "Give a local time such as 02:30 or \"2027-01-10 02:30\", or a span such as +20min."};
+    return {errc::usage, fmt::format("invalid time \"{}\"", text), std::move(detail),
+            "Use a local time such as 02:30 or \"2027-01-10 02:30\", or a delay such as +20min."};
 }
 
 // The whole text by one of the forms.
@@ -39,7 +41,7 @@ result<chosen_moment> parse_moment(std::string_view given, duration now) {
     if (text.starts_with('+')) {
         const auto span = parse_duration(given.substr(1));
         if (!span) return not_a_moment(given, span.error().message);
-        if (*span < std::chrono::seconds(1)) return not_a_moment(given, "It is too short.");
+        if (*span < std::chrono::seconds(1)) return not_a_moment(given, "The minimum delay is 1s.");
         return chosen_moment{*span, std::nullopt};
     }
     const std::time_t seconds = now / std::chrono::seconds(1);
@@ -62,7 +64,8 @@ result<chosen_moment> parse_moment(std::string_view given, duration now) {
             next.tm_sec = parts.tm_sec;
             at = since_1970(next);
         }
-        if (!at) return not_a_moment(given, "The clocks are put forward over it that day.");
+        if (!at)
+            return not_a_moment(given, "That time is skipped by a daylight saving time change.");
         return chosen_moment{std::nullopt, at};
     }
     for (const char* form :
@@ -70,11 +73,12 @@ result<chosen_moment> parse_moment(std::string_view given, duration now) {
         std::tm parts{};
         if (!reads(text, form, parts)) continue;
         const auto at = since_1970(parts);
-        if (!at) return not_a_moment(given, "There is no such hour on that day here.");
-        if (*at <= now) return not_a_moment(given, "It has passed.");
+        if (!at)
+            return not_a_moment(given, "That date and time do not exist in this host's time zone.");
+        if (*at <= now) return not_a_moment(given, "That time is in the past.");
         return chosen_moment{std::nullopt, at};
     }
-    return not_a_moment(given, "It is neither an hour, nor a date with an hour, nor a span.");
+    return not_a_moment(given, "Expected a time of day, a date and time, or a delay.");
 }
 
 std::string local_moment_text(duration since_1970) {

@@ -1,9 +1,9 @@
 #include "parser.hpp"
 
-#include <spdlog/fmt/fmt.h>
-
 #include <algorithm>
 #include <cctype>
+
+#include <spdlog/fmt/fmt.h>
 
 #include "commands.hpp"
 #include "repmgr_words.hpp"
@@ -17,7 +17,7 @@ output_format format_of(const std::string& word) {
     if (word == "table") return output_format::as_table;
     if (word == "json") return output_format::as_json;
     if (word == "csv") return output_format::as_csv;
-    throw CLI::ValidationError("--format", "\"" + word + "\" is not table, json or csv");
+    throw CLI::ValidationError("--format", fmt::format("\"{}\" is not table, json or csv", word));
 }
 
 // Global options with a value, as they may stand in front of the command.
@@ -61,10 +61,10 @@ std::vector<CLI::App*> children(CLI::App& app) {
 
 error unknown_word(const std::string& prefix, const std::string& word,
                    const std::vector<std::string>& known) {
-    error e{errc::usage, "unknown command \"" + prefix + word + "\"", {}, {}};
+    error e{errc::usage, fmt::format("unknown command \"{}{}\"", prefix, word), {}, {}};
     const auto near = closest(word, known);
-    e.hint = near ? "Perhaps you meant \"" + prefix + *near + "\"."
-                  : "There are: " + listed(known) + ".";
+    e.hint = near ? fmt::format("Perhaps you meant \"{}{}\".", prefix, *near)
+                  : fmt::format("Available commands: {}.", listed(known));
     return e;
 }
 
@@ -73,7 +73,7 @@ std::optional<error> check_words(CLI::App& root, const std::vector<std::string>&
     const auto groups = children(root);
     if (words.empty()) {
         return error{errc::usage,
-                     "no command is given",
+                     "no command specified",
                      {},
                      "Try \"replctl cluster show\" or \"replctl --help\"."};
     }
@@ -83,9 +83,9 @@ std::optional<error> check_words(CLI::App& root, const std::vector<std::string>&
     if (commands.empty()) return std::nullopt;  // a command of one word
     if (words.size() < 2) {
         return error{errc::usage,
-                     "command \"" + words[0] + "\" is incomplete",
+                     fmt::format("command \"{}\" is incomplete", words[0]),
                      {},
-                     "There are: " + listed(names_of(commands)) + "."};
+                     fmt::format("Available commands: {}.", listed(names_of(commands)))};
     }
     if (find(commands, words[1]) != nullptr) return std::nullopt;
     return unknown_word(words[0] + " ", words[1], names_of(commands));
@@ -108,14 +108,15 @@ error explain(const CLI::ParseError& e, const CLI::App& root, const CLI::App* le
         const auto extras = root.remaining(true);
         const std::string word = extras.empty() ? "" : extras.front();
         const bool option = word.starts_with("-");
-        what.message = (option ? "unknown option \"" : "unexpected argument \"") + word + "\"";
+        what.message =
+            fmt::format("{} \"{}\"", option ? "unknown option" : "unexpected argument", word);
         if (option) {
             const auto near = closest(word.substr(0, word.find('=')), option_names({leaf, &root}));
-            if (near) what.hint = "Perhaps you meant " + *near + ".";
+            if (near) what.hint = fmt::format("Perhaps you meant {}.", *near);
         }
     } else if (dynamic_cast<const CLI::ArgumentMismatch*>(&e) != nullptr) {
-        what.message =
-            "option \"" + what.message.substr(0, what.message.find(':')) + "\" needs a value";
+        what.message = fmt::format("option \"{}\" requires a value",
+                                   what.message.substr(0, what.message.find(':')));
     }
     if (dynamic_cast<const CLI::ConversionError*>(&e) != nullptr) {
         what.message = "invalid value" +
@@ -132,7 +133,7 @@ error explain(const CLI::ParseError& e, const CLI::App& root, const CLI::App* le
         if (leaf != nullptr && leaf->get_parent() != &root)
             words += " " + leaf->get_parent()->get_name();
         if (leaf != nullptr) words += " " + leaf->get_name();
-        what.hint = "Try \"" + words + " --help\".";
+        what.hint = fmt::format("Try \"{} --help\".", words);
     }
     return what;
 }
@@ -166,15 +167,15 @@ vocabulary vocabulary_of(CLI::App& root) {
 
 void add_global_options(CLI::App& root, global_options& global) {
     root.add_option("-f,--config", global.config_file,
-                    "repld.yaml of this host (default $REPLD_CONFIG, then /etc/repld/repld.yaml)")
+                    "configuration file (default $REPLD_CONFIG, then /etc/repld/repld.yaml)")
         ->type_name("FILE");
     root.add_option_function<std::string>(
             "--format", [&global](const std::string& word) { global.format = format_of(word); },
             "table, json or csv (default table)")
         ->type_name("FORMAT");
-    root.add_flag("--no-color", global.no_colour, "no colours, as NO_COLOR=1");
-    root.add_flag("--verbose,-v", global.verbose, "show the steps of the command");
-    root.set_help_flag("-h,--help", "show this text");
+    root.add_flag("--no-color", global.no_colour, "disable colored output, like NO_COLOR=1");
+    root.add_flag("--verbose,-v", global.verbose, "show more detail");
+    root.set_help_flag("-h,--help", "show this help");
     root.set_version_flag("--version", std::string("replctl ") + program_version,
                           "show the version");
 }
@@ -191,7 +192,7 @@ CLI::App* add_command(CLI::App* group, const char* name, const char* meaning, co
     auto* app = group->add_subcommand(name, meaning)->group("Commands");
     // A group shows the example of its first command.
     if (group->get_footer().empty()) group->footer(std::string("Example:\n  ") + example);
-    app->footer(std::string("Options of every command: --config FILE, --format table|json|csv, "
+    app->footer(std::string("Global options: --config FILE, --format table|json|csv, "
                             "--verbose, --no-color\n\nExample:\n  ") +
                 example);
     return app;
@@ -199,7 +200,7 @@ CLI::App* add_command(CLI::App* group, const char* name, const char* meaning, co
 
 void describe(CLI::App& root, typed_command& typed) {
     root.name("replctl");
-    root.description("Shows and steers a repld cluster through the daemon of this host.");
+    root.description("Inspect and manage a repld cluster through this host's daemon.");
     // Global options may stand behind the command as well; subcommands inherit this.
     root.fallthrough();
     root.require_subcommand(1);
@@ -220,9 +221,9 @@ void describe(CLI::App& root, typed_command& typed) {
     add_setup(root, typed.run);
     root.footer(
         "Example:\n  replctl cluster show\n\n"
-        "Exit codes: 0 done, 1 usage or configuration, 2 refused, 3 not reachable, 4 timed "
-        "out while the\noperation goes on, 5 failed and undone, 6 failed and needs a person, "
-        "25 problems were seen.");
+        "Exit codes: 0 success, 1 usage or configuration error, 2 refused, 3 unreachable, 4 timed "
+        "out\n(the operation continues), 5 failed and rolled back, 6 failed and needs manual "
+        "action,\n25 problems found.");
 }
 
 std::variant<typed_command, asked_text, typing_error> parse(std::vector<std::string> arguments) {

@@ -11,6 +11,8 @@
 #include <utility>
 #include <vector>
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::cli {
 namespace {
 
@@ -249,10 +251,9 @@ bool is_a_day(const std::tm& parts) {
 }
 
 error no_time(std::string_view text, std::string detail) {
-    return {errc::usage, "invalid time \"" + std::string(text) + "\"", std::move(detail),
-            "Give a time such as \"2026-03-01 14:05\", \"2026-03-01 14:05:30+01\" or \"2 hours "
-            "ago\", a WAL "
-            "position such as 0/3000148, or a restore point as \"name:NAME\"."};
+    return {errc::usage, fmt::format("invalid time \"{}\"", text), std::move(detail),
+            "Use a time such as \"2026-03-01 14:05\", \"2026-03-01 14:05:30+01\" or \"2 hours "
+            "ago\", an LSN such as 0/3000148, or a restore point as \"name:NAME\"."};
 }
 
 // Sets the day of a time that has none. Without "today" or "yesterday" it is the last such time.
@@ -275,24 +276,26 @@ result<point_in_time> to_point(std::string_view text, read_time found, duration 
     std::optional<zone_scope> in_zone;
     if (found.zone.find('/') != std::string::npos) {
         if (!is_known_zone(found.zone))
-            return no_time(text,
-                           "Time zone \"" + found.zone + "\" is not in this host's tz database.");
+            return no_time(text, fmt::format("Time zone \"{}\" is not in this host's tz database.",
+                                             found.zone));
         in_zone.emplace(std::exchange(found.zone, {}));
     }
     const auto offset = offset_of(found.zone);
     if (!found.has_date) set_day(found, offset, now / std::chrono::seconds(1));
-    if (!is_a_day(found.parts)) return no_time(text, "There is no such day.");
+    if (!is_a_day(found.parts)) return no_time(text, "That date does not exist.");
     const auto seconds = offset ? std::vector<std::int64_t>{::timegm(&found.parts) - *offset}
                                 : local_seconds(found.parts, found.zone);
     if (seconds.empty() && !found.zone.empty())
         return no_time(text,
-                       "\"" + found.zone + "\" is not this host's time zone then. Write the " +
-                           "difference to UTC, as in +01:00, or a name such as Europe/Berlin.");
-    if (seconds.empty()) return no_time(text, "The clocks were put forward over it that day.");
+                       fmt::format("\"{}\" is not this host's time zone at that time. Use a UTC "
+                                   "offset such as +01:00, or a name such as Europe/Berlin.",
+                                   found.zone));
+    if (seconds.empty())
+        return no_time(text, "That time was skipped by a daylight saving time change.");
     if (seconds.size() > 1)
         return no_time(text,
-                       "It occurred twice that day, because the clocks were put back. Add the "
-                       "difference to UTC, as in +01:00.");
+                       "That time occurred twice because of a daylight saving time change. Add a "
+                       "UTC offset such as +01:00.");
     point_in_time point;
     point.time_us = seconds.front() * us_per_s + found.fraction_us;
     return point;
@@ -306,13 +309,13 @@ result<point_in_time> parse_point_in_time(std::string_view given, duration now) 
     text.erase(text.find_last_not_of(blanks) + 1);
     text.erase(0, std::min(text.find_first_not_of(blanks), text.size()));
     point_in_time point;
-    if (text.empty() || text == name_prefix) return no_time(given, "It is empty.");
+    if (text.empty() || text == name_prefix) return no_time(given, "The value is empty.");
     if (text.starts_with(name_prefix)) {
         point.restore_point = text.substr(name_prefix.size());
         return point;
     }
     if (const auto position = parse_lsn(text)) {
-        if (!position->valid()) return no_time(text, "0/0 is no WAL position.");
+        if (!position->valid()) return no_time(text, "0/0 is not a valid LSN.");
         point.position = position;
         return point;
     }
@@ -321,7 +324,7 @@ result<point_in_time> parse_point_in_time(std::string_view given, duration now) 
         point.time_us = (now / std::chrono::seconds(1) - *age) * us_per_s;
         return point;
     }
-    if (resembles_time(text)) return no_time(text, "It is neither a time nor a WAL position.");
+    if (resembles_time(text)) return no_time(text, "The value is neither a valid time nor an LSN.");
     point.restore_point = text;
     return point;
 }

@@ -8,6 +8,8 @@
 #include <cmath>
 #include <cstdio>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "text.hpp"
 
 namespace repld::cli {
@@ -31,7 +33,7 @@ std::size_t terminal_width() {
 }
 
 std::string share_text(double percent) {
-    return std::to_string(static_cast<int>(std::floor(percent))) + "%";
+    return fmt::format("{}%", static_cast<int>(std::floor(percent)));
 }
 
 // The text of the report; without one the name of the step.

@@ -5,6 +5,8 @@
 #include <set>
 #include <string_view>
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::cli {
 namespace {
 
@@ -21,12 +23,12 @@ constexpr std::array commands{
     command_row{"service unpause", "cluster resume", ""},
     command_row{"master register", "primary register", ""},
     command_row{"master unregister", "primary unregister", ""},
-    command_row{"witness create", "", "Type \"replctl witness join MEMBER:7432\" on the witness."},
-    command_row{"witness register", "",
-                "Type \"replctl witness join MEMBER:7432\" on the witness."},
-    command_row{"daemon start", "", "Type \"systemctl start repld\"."},
-    command_row{"daemon stop", "", "Type \"systemctl stop repld\"."},
-    command_row{"node control", "", "Type nothing: a standby stops receiving before it votes."},
+    command_row{"witness create", "", "Run \"replctl witness join MEMBER:7432\" on the witness."},
+    command_row{"witness register", "", "Run \"replctl witness join MEMBER:7432\" on the witness."},
+    command_row{"daemon start", "", "Run \"systemctl start repld\"."},
+    command_row{"daemon stop", "", "Run \"systemctl stop repld\"."},
+    command_row{"node control", "",
+                "No command is needed: a standby stops its WAL receiver before it votes."},
 };
 
 enum class takes { nothing, value, perhaps };  // perhaps: only as --option=VALUE
@@ -39,12 +41,13 @@ struct option_row {
     std::string_view why;   // why nothing is lost by that
 };
 
-constexpr std::string_view connects = "the daemon knows its servers";
-constexpr std::string_view finds = "repld.yaml says where the server is";
+constexpr std::string_view connects = "the daemon has its own connection settings";
+constexpr std::string_view finds = "the path is set in repld.yaml";
 constexpr std::string_view streams = "messages go to stderr, the result to stdout";
-constexpr std::string_view copies = "a copy keeps the configuration of this host";
-constexpr std::string_view waits = "a command waits while its work goes on; Ctrl-C stops nothing";
-constexpr std::string_view carries = "the daemons carry a switchover out";
+constexpr std::string_view copies = "a clone keeps this host's configuration files";
+constexpr std::string_view waits =
+    "commands wait for completion; Ctrl-C does not cancel the operation";
+constexpr std::string_view carries = "the daemons perform the switchover themselves";
 
 // Only for commands that have no option of that name.
 constexpr std::array options{
@@ -63,32 +66,33 @@ constexpr std::array options{
     option_row{"--superuser", "-S", takes::value, "", connects},
     option_row{"--upstream-conninfo", "", takes::value, "", connects},
     option_row{"--replication-user", "", takes::value, "", connects},
-    option_row{"--remote-user", "-R", takes::value, "", "there is no SSH"},
-    option_row{"--remote-config-file", "-C", takes::value, "", "there is no SSH"},
+    option_row{"--remote-user", "-R", takes::value, "", "repld does not use SSH"},
+    option_row{"--remote-config-file", "-C", takes::value, "", "repld does not use SSH"},
     option_row{"--pgdata", "-D", takes::value, "", finds},
     option_row{"--pg_bindir", "-b", takes::value, "", finds},
     option_row{"--log-level", "-L", takes::value, "", streams},
     option_row{"--log-to-file", "", takes::nothing, "", streams},
     option_row{"--quiet", "-q", takes::nothing, "", streams},
     option_row{"--terse", "-t", takes::nothing, "", streams},
-    option_row{"--compact", "", takes::nothing, "", "--format csv and json are for programs"},
-    option_row{"--detail", "", takes::nothing, "", "--format json has everything"},
+    option_row{"--compact", "", takes::nothing, "", "use --format csv or json in scripts"},
+    option_row{"--detail", "", takes::nothing, "", "--format json shows all details"},
     option_row{"--no-wait", "-W", takes::nothing, "", waits},
     option_row{"--wait", "-w", takes::perhaps, "", waits},
     option_row{"--wait-start", "", takes::value, "", waits},
     option_row{"--wait-sync", "", takes::perhaps, "", waits},
     option_row{"--siblings-follow", "", takes::nothing, "", "the other standbys always follow"},
-    option_row{"--always-promote", "", takes::nothing, "", "the one with the most data is taken"},
-    option_row{"--force-rewind", "", takes::perhaps, "", "the setting \"rejoin\" says how"},
+    option_row{"--always-promote", "", takes::nothing, "", "the most advanced standby is promoted"},
+    option_row{"--force-rewind", "", takes::perhaps, "", "the \"rejoin\" setting controls this"},
     option_row{"--repmgrd-no-pause", "", takes::nothing, "", carries},
     option_row{"--repmgrd-force-unpause", "", takes::nothing, "", carries},
-    option_row{"--fast-checkpoint", "-c", takes::nothing, "", "a copy always asks for one"},
+    option_row{"--fast-checkpoint", "-c", takes::nothing, "",
+               "a clone always requests a fast checkpoint"},
     option_row{"--copy-external-config-files", "", takes::perhaps, "", copies},
     option_row{"--config-files", "", takes::value, "", copies},
     option_row{"--config-archive-dir", "", takes::value, "", copies},
     option_row{"--no-upstream-connection", "", takes::nothing, "",
-               "--from names the source of the copy"},
-    option_row{"--without-barman", "", takes::nothing, "", "--from names the source of the copy"},
+               "--from selects the clone source"},
+    option_row{"--without-barman", "", takes::nothing, "", "--from selects the clone source"},
 };
 
 template <class Rows, class Matches>
@@ -182,15 +186,17 @@ private:
             find_row(commands, [&](const command_row& each) { return each.typed == typed; });
         if (row == nullptr) return;
         if (row->ours.empty()) {
-            out_.stopped =
-                error{errc::usage, "unknown command \"" + typed + "\"", {}, std::string(row->hint)};
+            out_.stopped = error{errc::usage,
+                                 fmt::format("unknown command \"{}\"", typed),
+                                 {},
+                                 std::string(row->hint)};
             return;
         }
         const auto blank = row->ours.find(' ');
         command_ = {std::string(row->ours.substr(0, blank)),
                     std::string(row->ours.substr(blank + 1))};
         for (std::size_t i = 0; i < places.size(); ++i) replaced_.emplace_back(places[i], i);
-        out_.notices.push_back("\"" + typed + "\" is \"" + std::string(row->ours) + "\" here");
+        out_.notices.push_back(fmt::format("\"{}\" is called \"{}\" in replctl", typed, row->ours));
     }
 
     void one() {
@@ -220,7 +226,7 @@ private:
         if (apart && at_ + 1 >= typed_.size()) return false;
         const std::string file = apart ? typed_[at_ + 1] : typed_[at_].substr(equals + 1);
         if (!is_repmgr_conf(file)) return false;
-        out_.notices.push_back("\"" + file + "\" is not read: replctl has repld.yaml");
+        out_.notices.push_back(fmt::format("ignoring \"{}\": replctl reads repld.yaml", file));
         if (apart) ++at_;
         return true;
     }
@@ -247,8 +253,8 @@ private:
         if (row.name == "--force-rewind" && ours_.takes(command_, "--allow"))
             return out_.arguments.push_back("--allow=rewind");
         if (row.ours.empty()) {
-            out_.notices.push_back(typed.substr(0, equals) +
-                                   " is not needed: " + std::string(row.why));
+            out_.notices.push_back(
+                fmt::format("{} is not needed: {}", typed.substr(0, equals), row.why));
             return;
         }
         out_.arguments.emplace_back(row.ours);
@@ -259,11 +265,11 @@ private:
     bool stops(const option_row& row, const std::string& value) {
         const std::vector<std::string> clone{"standby", "clone"};
         if (row.name != "--host" || command_ != clone) return false;
-        out_.stopped = error{errc::usage,
-                             "\"standby clone\" copies a member of the cluster afresh, and takes "
-                             "no host",
-                             {},
-                             "For a new standby type \"replctl node join " + value + ":7432\"."};
+        out_.stopped =
+            error{errc::usage,
+                  "\"standby clone\" re-clones an existing member and does not take a host",
+                  {},
+                  fmt::format("To add a new standby, run \"replctl node join {}:7432\".", value)};
         return true;
     }
 

@@ -2,6 +2,8 @@
 
 #include "if_needed.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::cli {
 
 exit_code fail(const session& s, const error& why) {
@@ -27,7 +29,7 @@ outcome ask(session& s, const request& question, const patience& wait, progress_
         s.out.fail(host.error());
         return {exit_code::usage, std::nullopt};
     }
-    s.out.explain("asking the daemon at " + host->control_socket);
+    s.out.explain(fmt::format("connecting to the daemon at {}", host->control_socket));
     progress_handler on_progress;
     if (display != nullptr) on_progress = [display](const json& body) { display->show(body); };
     auto answer = ask_local(*host, question, wait, on_progress);

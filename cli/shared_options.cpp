@@ -8,17 +8,17 @@
 namespace repld::cli {
 
 void add_copy_options(CLI::App* app, api::copy_options& options) {
-    app->add_option("--from", options.from, "copy from this standby, to spare the primary")
+    app->add_option("--from", options.from, "clone from this standby instead of the primary")
         ->type_name("NAME");
     app->add_option("--command", options.command,
-                    "restore a backup instead: a command line with %d where the data directory "
-                    "belongs (default: postgres.clone_command of repld.yaml)")
+                    "restore a backup with this command instead; %d is replaced by the data "
+                    "directory (default: postgres.clone_command in repld.yaml)")
         ->type_name("COMMAND");
     app->add_option("--tablespace-mapping", options.tablespaces,
-                    "put the tablespace that the source has in OLD into NEW here; repeatable")
+                    "relocate the tablespace in OLD to NEW; repeatable")
         ->type_name("OLD=NEW")
         ->allow_extra_args(false);
-    app->add_flag("--verify", options.verify, "read the copy again and compare its checksums");
+    app->add_flag("--verify", options.verify, "verify the checksums of the clone");
 }
 
 bool read_seconds(session& s, const char* option, const std::string& text,
@@ -29,9 +29,9 @@ bool read_seconds(session& s, const char* option, const std::string& text,
         into = std::chrono::duration_cast<std::chrono::seconds>(*span);
         return true;
     }
-    s.out.fail({errc::usage, fmt::format("invalid value \"{}\" of {}", printable(text), option),
-                span ? "It is shorter than one second." : span.error().message,
-                "Give a number with a unit, such as 10s or 2min."});
+    s.out.fail({errc::usage, fmt::format("invalid value \"{}\" for {}", printable(text), option),
+                span ? "The minimum is 1s." : span.error().message,
+                "Use a number with a unit, such as 10s or 2min."});
     return false;
 }
 

@@ -6,6 +6,8 @@
 #include <optional>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "bounded_run.hpp"
 #include "client.hpp"
 #include "config/kept_config.hpp"
@@ -34,7 +36,7 @@ result<std::optional<struct stat>> look_at(const fs::path& path) {
     struct stat seen {};
     if (::stat(path.c_str(), &seen) == 0) return std::optional<struct stat>(seen);
     if (errno == ENOENT || errno == ENOTDIR) return std::optional<struct stat>();
-    return platform::os_error("could not examine \"" + path.string() + "\"", errno);
+    return platform::os_error(fmt::format("could not stat \"{}\"", path.string()), errno);
 }
 
 bool is_there(const result<std::optional<struct stat>>& looked) {
@@ -68,14 +70,15 @@ public:
         if (!mine) return std::move(mine).error();
         if (!*mine) return there_is_a_server_ ? left_alone(found_.reason) : found_;
         if (is_half_rewound())
-            return error{errc::needs_person,
-                         "PostgreSQL may not be started: a rewind of its data was interrupted",
-                         "\"" + postgres::rewind_marker(config_->paths.state).string() +
-                             "\" is there, so these data are partly those of another server.",
-                         "repld finishes the rewind and starts PostgreSQL itself, as soon as there "
-                         "is a primary; `replctl node rejoin --allow clone` copies that one."};
+            return error{
+                errc::needs_person,
+                "PostgreSQL must not be started: a rewind of its data directory was interrupted",
+                fmt::format("\"{}\" exists, so the data directory is only partly rewound.",
+                            postgres::rewind_marker(config_->paths.state).string()),
+                "repld will finish the rewind and start PostgreSQL as soon as there is a primary. "
+                "To re-clone instead, run \"replctl node rejoin --allow clone\"."};
         if (is_there(look_at(found_.data_directory / "standby.signal")))
-            return as_standby("standby.signal is there already");
+            return as_standby("standby.signal already exists");
         if (!config_) return as_standby(why_unsure_);
         const auto identifier = postgres::stored_system_identifier(found_.data_directory);
         if (!identifier) return as_standby(words_of(identifier.error()));
@@ -100,11 +103,12 @@ private:
         const auto mark = postgres::read_mark(found_.data_directory);
         if (mark && !*mark) return not_ours(why);
         const std::string whose =
-            mark ? "bears the mark of " + postgres::describe((*mark)->owner)
-                 : "bears a mark of repld that cannot be read (" + words_of(mark.error()) + ")";
-        return as_standby(why + ", but the data directory " + whose +
-                          "; to take it out of that cluster for good, remove \"" +
-                          (found_.data_directory / postgres::mark_name).string() + "\"");
+            mark ? fmt::format("belongs to {}", postgres::describe((*mark)->owner))
+                 : fmt::format("has an unreadable membership file ({})", words_of(mark.error()));
+        return as_standby(
+            fmt::format("{}, but the data directory {}; to detach it from that cluster "
+                        "permanently, remove \"{}\"",
+                        why, whose, (found_.data_directory / postgres::mark_name).string()));
     }
 
     // The control file shows this only until the next start.
@@ -116,7 +120,7 @@ private:
         if (auto gone = postgres::drop_unborn_timelines(found_.data_directory); !gone) return gone;
         if (!*strayed) return {};
         found_.reason +=
-            "; it was started as a primary that nobody had elected, and has to be cloned";
+            "; it was started as a primary without being elected and must be re-cloned";
         // Or it would stream, and confirm commits that it does not hold.
         return postgres::write_auto_settings(found_.data_directory, {{"primary_conninfo", ""}});
     }
@@ -131,24 +135,24 @@ private:
         // Also when it is there already: it may not be on disk yet.
         auto put = postgres::put_standby_signal(found_.data_directory);
         if (!is_there(look_at(signal)) || (!put && !there))
-            return error{errc::needs_person,
-                         "could not write \"" + signal.string() +
-                             "\", without which PostgreSQL may not be started",
-                         (put ? std::string("It vanished.") : words_of(put.error()) + ".") +
-                             " Why it must be there: " + found_.reason + ".",
-                         "Create the file by hand, as the owner of the data directory, and start "
-                         "PostgreSQL again."};
+            return error{
+                errc::needs_person,
+                fmt::format("could not write \"{}\", so PostgreSQL must not be started",
+                            signal.string()),
+                fmt::format("{}. The file is required because {}.",
+                            put ? "The file disappeared" : words_of(put.error()), found_.reason),
+                "Create the file as the owner of the data directory, then start PostgreSQL again."};
         if (!recorded)
             return error{errc::needs_person,
-                         "could not record in the data directory what its server was",
+                         "could not record the server's previous role in the data directory",
                          words_of(recorded.error()) + ".",
-                         "PostgreSQL is not to be started before this command succeeds."};
+                         "Do not start PostgreSQL until this command succeeds."};
         if (auto forgotten = postgres::forget_recovery_target(found_.data_directory); !forgotten)
-            return error{
-                errc::needs_person, "could not take a recovery target out of postgresql.auto.conf",
-                words_of(forgotten.error()) + ".",
-                "Remove recovery_target* there: at that point PostgreSQL may promote itself, "
-                "standby.signal or not."};
+            return error{errc::needs_person,
+                         "could not remove the recovery target from postgresql.auto.conf",
+                         words_of(forgotten.error()) + ".",
+                         "Remove the recovery_target* settings from that file. Otherwise "
+                         "PostgreSQL may promote itself at the target, even with standby.signal."};
         found_.written = !there;
         return found_;
     }
@@ -157,14 +161,14 @@ private:
     result<bool> is_ours() {
         if (auto read = read_config(); !read) return std::move(read).error();
         if (found_.data_directory.empty() && configured_.empty()) {
-            not_ours("\"" + s_.config_file + "\" names no data directory");
+            not_ours(fmt::format("\"{}\" does not specify a data directory", s_.config_file));
             return false;
         }
         if (found_.data_directory.empty()) found_.data_directory = configured_;
         const auto given = look_at(found_.data_directory);
         if (!given) return given.error();
         if (!*given) {
-            not_ours("there is no such directory");
+            not_ours("the directory does not exist");
             return false;
         }
         // The path may pass through links of the unit's user, so it is never followed as root.
@@ -177,7 +181,7 @@ private:
         const auto version = look_at(found_.data_directory / "PG_VERSION");
         if (!version) return version.error();
         if (!*version) {
-            not_ours("there is no server in it yet");
+            not_ours("the directory is not initialized");
             return false;
         }
         there_is_a_server_ = true;
@@ -189,8 +193,9 @@ private:
         if (!same) return same.error();
         if (*same || (!config_ && bears_our_mark(found_.data_directory))) return true;
         not_ours(config_
-                     ? "the data directory of this host's repld is \"" + configured_.string() + "\""
-                     : why_unsure_ + ", and no repld has ever looked after this directory");
+                     ? fmt::format("repld manages a different data directory, \"{}\"",
+                                   configured_.string())
+                     : fmt::format("{}, and repld has never managed this directory", why_unsure_));
         return false;
     }
 
@@ -205,7 +210,8 @@ private:
     result<void> read_config() {
         const auto there = look_at(s_.config_file);
         if (there && !*there) {
-            unmanaged_ = "there is no \"" + s_.config_file + "\", so repld does not look after it";
+            unmanaged_ = fmt::format("\"{}\" does not exist, so repld does not manage this server",
+                                     s_.config_file);
             return {};
         }
         auto loaded = config::load(s_.config_file);
@@ -217,8 +223,9 @@ private:
             configured_ = loaded->postgres->data_directory;
             config_ = std::move(*loaded);
         } else {
-            s_.out.warning(loaded.error().message + "; `replctl config check` says where");
-            why_unsure_ = "\"" + s_.config_file + "\" cannot be used";
+            s_.out.warning(fmt::format("{}; run \"replctl config check\" for details",
+                                       loaded.error().message));
+            why_unsure_ = fmt::format("\"{}\" is invalid", s_.config_file);
             configured_ = data_directory_named_in(s_.config_file);
         }
         return {};
@@ -230,14 +237,14 @@ private:
         request asked{"node start-check", effect::reads};
         asked.args = {{"data_directory", configured_.string()},
                       {"system_identifier", std::to_string(identifier)}};
-        s_.out.explain("asking the daemon at " + host.control_socket);
+        s_.out.explain(fmt::format("connecting to the daemon at {}", host.control_socket));
         const auto answer = ask_local(host, asked, {question_.timeout}, {});
         if (!answer) return without_answer(words_of(answer.error()));
         if (answer->failure) return without_answer(words_of(*answer->failure));
         const auto member = bool_of(answer->result, "member");
         const auto as_it_is = bool_of(answer->result, "as_it_is");
         const std::string reason = text_of(answer->result, "reason");
-        if (!member || !as_it_is) return without_answer("the daemon's answer is not understood");
+        if (!member || !as_it_is) return without_answer("the daemon sent an invalid response");
         if (!*member) return left_alone(reason);
         if (!*as_it_is) return as_standby(reason);
         found_.what = verdict::as_it_is;
@@ -255,7 +262,7 @@ private:
         if (!durable) return as_standby(why + "; " + words_of(durable.error()));
         if (!durable->in_cluster()) return left_alone("this node is not in a cluster yet");
         if (durable->has_left())
-            return left_alone("this node has left cluster \"" + durable->cluster + "\"");
+            return left_alone(fmt::format("this node has left cluster \"{}\"", durable->cluster));
         return as_standby(why);
     }
 

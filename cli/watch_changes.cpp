@@ -31,19 +31,20 @@ void add_new(const char* prefix, const text_list& texts, const text_list& known,
 
 void compare_cluster(const api::cluster_report& before, const api::cluster_report& after,
                      text_list& changes) {
-    const std::string old_leader = before.leader.value_or("nobody");
+    const std::string old_leader = before.leader.value_or("none");
     if (before.leader != after.leader)
-        changes.push_back(after.leader
-                              ? fmt::format("{} leads (before: {}), term {}", *after.leader,
-                                            old_leader, text_of(api::encode(after.term)))
-                              : old_leader + " leads no longer");
+        changes.push_back(after.leader ? fmt::format("{} is the leader (previously {}), term {}",
+                                                     *after.leader, old_leader,
+                                                     text_of(api::encode(after.term)))
+                                       : fmt::format("{} is no longer the leader", old_leader));
     if (after.quorum && (!before.quorum || before.quorum->has_quorum != after.quorum->has_quorum))
-        changes.emplace_back(after.quorum->has_quorum ? "a majority of the voters is reached"
-                                                      : "no majority of the voters is reached");
+        changes.emplace_back(after.quorum->has_quorum
+                                 ? "quorum restored: a majority of voters is reachable"
+                                 : "quorum lost: no majority of voters is reachable");
     if (after.paused != before.paused)
         changes.push_back(after.paused
                               ? "the cluster is paused" + (after.pause ? after.pause->text : "")
-                              : "the cluster is not paused any more");
+                              : "the cluster is no longer paused");
     const text_list ran = operation_texts(before);
     const text_list run = operation_texts(after);
     add_new("", run, ran, changes);
@@ -54,8 +55,8 @@ void compare_cluster(const api::cluster_report& before, const api::cluster_repor
 void compare_node(const api::member_report& before, const api::member_report& after,
                   text_list& changes) {
     if (after.reachable != before.reachable)
-        changes.push_back(after.name +
-                          (after.reachable ? " is reached again" : " is not reached any more"));
+        changes.push_back(fmt::format("{} is {}", after.name,
+                                      after.reachable ? "reachable again" : "unreachable"));
     const auto compare = [&](const char* what, auto field, const std::string& reason) {
         if (before.*field == after.*field) return;
         const auto text = [field](const api::member_report& node) {
@@ -83,13 +84,13 @@ std::vector<std::string> changes_between(const json& old_result, const json& res
         if (const api::member_report* old = node_called(before, node.name))
             compare_node(*old, node, changes);
         else
-            changes.push_back(node.name + " is a member now");
+            changes.push_back(fmt::format("{} joined the cluster", node.name));
     }
     for (const api::member_report& node : before.nodes)
         if (node_called(after, node.name) == nullptr)
-            changes.push_back(node.name + " is not a member any more");
+            changes.push_back(fmt::format("{} left the cluster", node.name));
     add_new("WARNING: ", warning_texts(after), warning_texts(before), changes);
-    add_new("over: ", warning_texts(before), warning_texts(after), changes);
+    add_new("resolved: ", warning_texts(before), warning_texts(after), changes);
     return changes;
 }
 

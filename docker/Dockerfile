@@ -1,4 +1,4 @@
-# Two stages: the compiler stays behind. Build from the root of the checkout:
+# Two stages, so that the image contains no compiler. Build from the root of the checkout:
 #   docker build -f docker/Dockerfile -t repld .
 FROM debian:bookworm AS build
 RUN apt-get update \
@@ -14,7 +14,7 @@ RUN cmake --preset release -B /build -DREPLD_TESTS=OFF \
 
 FROM debian:bookworm-slim
 RUN apt-get update \
-    # The package would make and start a cluster of its own.
+    # Keep the package from creating and starting its own cluster.
     && mkdir -p /etc/postgresql-common \
     && echo 'create_main_cluster = false' > /etc/postgresql-common/createcluster.conf \
     && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
@@ -29,7 +29,7 @@ ENV PATH=/usr/lib/postgresql/15/bin:$PATH
 USER postgres
 VOLUME ["/etc/repld", "/var/lib/repld", "/var/lib/postgresql/data"]
 EXPOSE 5432 7432
-# The container is the host: at its end repld hands the lead over and stops PostgreSQL.
+# The container is the host: when it stops, repld switches over and stops PostgreSQL.
 STOPSIGNAL SIGPWR
-# A server that repld has started is not repld's child: somebody must reap it.
+# A server that repld has started is not repld's child: tini reaps it.
 ENTRYPOINT ["tini", "--", "entrypoint.sh"]

@@ -1,11 +1,11 @@
-# Three data nodes and a witness on one machine, to look at. See README.md for the commands.
+# Three data nodes and a witness on one machine, as a demo. See README.md for the commands.
 x-node: &node
   image: repld
   build:
     context: ..
     dockerfile: docker/Dockerfile
   restart: unless-stopped
-  # Time for a fast stop of the server at the end of the container.
+  # Time for a fast stop of the server when the container stops.
   stop_grace_period: 90s
 
 services:

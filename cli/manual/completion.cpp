@@ -17,7 +17,7 @@ std::string kind_of(const command& c, const option& o) {
     if (value == "KEY=VALUE") return "assignment";
     if (value == "KEY") return "setting";
     if (value == "ACTION") return "action";
-    if (value == "RUNG") return "rung";
+    if (value == "METHOD") return "rung";
     if (value == "NODE" || value == "MEMBER") return "member";
     // A new cluster's name is nobody's yet.
     const bool names_member = name == "--node-name" || name == "--to" || name == "--upstream";

@@ -6,6 +6,8 @@
 #include <string>
 #include <string_view>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "config/host_config.hpp"
 #include "core/settings.hpp"
 
@@ -282,26 +284,26 @@ std::map<std::string, std::string> defaults() {
 std::string replctl_page(const command& tree, const edition& of) {
     page p("replctl", 1, of.date, of.source);
     p.heading("NAME");
-    p.paragraph("replctl - shows and steers a repld cluster");
+    p.paragraph("replctl - inspect and manage a repld cluster");
     p.heading("SYNOPSIS");
     p.literal("replctl [OPTIONS] COMMAND");
     p.heading("DESCRIPTION");
     p.paragraph(tree.text);
     p.paragraph(
-        "The result goes to stdout and everything else to stderr, so that a script reads stdout "
-        "alone. Errors have the form of PostgreSQL's: ERROR, DETAIL, HINT.");
+        "Results go to stdout and everything else to stderr. Errors follow PostgreSQL's format: "
+        "ERROR, DETAIL, HINT.");
     p.heading("OPTIONS");
-    p.paragraph("In front of the command or behind it:");
+    p.paragraph("These options can appear before or after the command:");
     for (const auto& o : tree.options) p.entry(spelled(o), o.text);
     p.heading("COMMANDS");
     for (const auto& group : tree.commands) add_command(p, group);
     p.heading("EXIT STATUS");
     p.paragraph(tree.rest);
     p.heading("ENVIRONMENT");
-    p.entry("REPLD_CONFIG", "repld.yaml of this host, where --config is not given");
-    p.entry("NO_COLOR", "no colours, when it is set to anything");
+    p.entry("REPLD_CONFIG", "configuration file to use if --config is not given");
+    p.entry("NO_COLOR", "disables colored output if set to a non-empty value");
     p.heading("FILES");
-    p.entry("/etc/repld/repld.yaml", "the settings of this host, see repld.yaml(5)");
+    p.entry("/etc/repld/repld.yaml", "this host's configuration; see repld.yaml(5)");
     p.heading("EXAMPLE");
     p.literal(tree.example);
     p.heading("SEE ALSO");
@@ -318,7 +320,7 @@ std::string program_page(const std::string& name, const std::string& help, const
     p.literal(told.usage);
     p.heading("OPTIONS");
     for (const auto& [option, text] : told.options)
-        p.entry(option, text.empty() ? "print that and end" : text);
+        p.entry(option, text.empty() ? "print this information and exit" : text);
     p.heading("EXAMPLE");
     p.literal(told.example);
     p.heading("SEE ALSO");
@@ -330,12 +332,12 @@ std::string program_page(const std::string& name, const std::string& help, const
 std::string settings_page(const std::string& example_file, const edition& of) {
     page p("repld.yaml", 5, of.date, of.source);
     p.heading("NAME");
-    p.paragraph("repld.yaml - the settings of one host, and those of a cluster");
+    p.paragraph("repld.yaml - host configuration and cluster settings of repld");
     p.heading("DESCRIPTION");
     p.paragraph(
-        "repld and replctl read the file of --config, else of $REPLD_CONFIG, else "
-        "/etc/repld/repld.yaml. A wrong file is refused whole, with each problem's line; \"replctl "
-        "config check\" judges it. Unknown keys are errors.");
+        "repld and replctl read the file given by --config or $REPLD_CONFIG, by default "
+        "/etc/repld/repld.yaml. An invalid file is rejected as a whole, with the line number of "
+        "each error; unknown keys are errors. Use \"replctl config check\" to validate it.");
     p.heading("KEYS");
     const auto usual = defaults();
     for (const auto& key : read_keys(example_file)) {
@@ -345,15 +347,14 @@ std::string settings_page(const std::string& example_file, const edition& of) {
         if (found != usual.end() && !found->second.empty())
             text += (text.empty() ? "" : " ") + ("Default: " + found->second + ".");
         if (!key.example.empty())
-            text += (text.empty() ? "" : " ") + ("In the example: " + key.example + ".");
+            text += fmt::format("{}Example: {}.", text.empty() ? "" : " ", key.example);
         p.entry(key.key, text.empty() ? "A section." : text);
     }
     p.heading("CLUSTER-WIDE SETTINGS");
     p.paragraph(
-        "They are agreed on by the members and changed with \"replctl cluster settings KEY "
-        "VALUE\"; first values are given with \"replctl cluster create --set KEY=VALUE\". Times "
-        "and "
-        "sizes have units: 6s, 200ms, 16MB.");
+        "These settings are shared by all members. Change them with \"replctl cluster settings KEY "
+        "VALUE\", or set initial values with \"replctl cluster create --set KEY=VALUE\". Durations "
+        "and sizes require a unit: 6s, 200ms, 16MB.");
     for (const auto& row : list_settings(cluster_settings{}))
         p.entry(row.key, row.meaning + ". Default: " + row.default_value + ".");
     p.heading("EXAMPLE");

@@ -62,7 +62,7 @@ result<file_state> read_current(int directory, const fs::path& path, const chang
     if (!file.original.valid() || ::fstat(file.original.get(), &status) != 0)
         return errno_error("open file", path);
     if (step.action == change::kind::create_file || !S_ISREG(status.st_mode))
-        return error{errc::refused, fmt::format("{} is in the way", path.string()),
+        return error{errc::refused, fmt::format("{} already exists", path.string()),
                      "Setup does not overwrite it.", "Move it away."};
     file.owner = {status.st_uid, status.st_gid};
     file.mode = status.st_mode & 0777U;

@@ -13,8 +13,8 @@ Recommends: sudo
 Conflicts: repld-witness
 
 %description
-A daemon beside every server of a replication cluster votes with the others.
-When the primary is lost, they promote the standby with the most data, point
+repld runs on every server of a streaming replication cluster. When the
+primary is lost, the daemons promote the standby with the most data, point
 the other standbys at it, and bring the old primary back as a standby. A
 majority decides, so there are never two writable primaries.
 
@@ -27,7 +27,7 @@ Requires(pre): shadow-utils
 Conflicts: repld
 
 %description -n repld-witness
-A daemon beside every server of a replication cluster votes with the others.
+repld provides automatic failover for a streaming replication cluster.
 This package is for a host without PostgreSQL, which only votes. Nothing starts
 until the host has a repld.yaml and its unit is enabled.
 

@@ -1,19 +1,19 @@
-# Alerting rules for Prometheus 2.29 or newer, for any number of clusters. Copy this file to /etc/prometheus, and write
-# into prometheus.yml there:
+# Alerting rules for Prometheus 2.29 or newer, for any number of clusters. Copy this file to /etc/prometheus, and add
+# to prometheus.yml:
 #   rule_files: [repld.rules.yml]
 #   scrape_configs:
 #     - job_name: repld
 #       scrape_interval: 15s
 #       static_configs: [{targets: ["10.0.0.11:8432", "10.0.0.12:8432", "10.0.0.19:8432"]}]
-# Each node needs http.listen in its repld.yaml. The label "cluster" comes from repld: set none of that name there.
+# Each node needs http.listen in its repld.yaml. repld sets the label "cluster"; do not set it in the scrape config.
 #
-# critical: clients cannot write, or soon cannot. warning: they can, and the next fault may hurt.
-# "docs" names a page of repld's manual. With a longer scrape_interval, lengthen each "for: 1m" to four of it.
+# critical: clients cannot write, or soon will not be able to. warning: writes work, but the next failure may stop them.
+# "docs" names a page of repld's manual. With a longer scrape_interval, raise each "for: 1m" to four intervals.
 groups:
   - name: repld
     rules:
-      # The second half is for a cluster of which no node answers. It is remembered for three days, and so is one that
-      # was taken out of service.
+      # The second clause covers a cluster in which no node can be scraped. It fires for three days, also after a cluster
+      # is decommissioned.
       - alert: RepldNoPrimary
         expr: |
           sum by (cluster) (repld_primary{cluster!=""}) == 0
@@ -21,7 +21,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: no primary answers. Clients have nowhere to write to, or Prometheus does not reach its host."
+          summary: "Cluster {{ $labels.cluster }} has no writable primary, or Prometheus cannot reach it. Run \"replctl cluster explain\"."
           docs: docs/recover.md#no-primary
 
       - alert: RepldTwoPrimaries
@@ -29,10 +29,10 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $value }} nodes say that clients may write there."
+          summary: "Cluster {{ $labels.cluster }}: {{ $value }} nodes report that they are the writable primary."
           docs: docs/recover.md
 
-      # Commits wait for a moment in every synchronous cluster. Here too few standbys are left that could confirm them.
+      # Commits wait briefly in every synchronous cluster. This fires only if too few standbys remain to confirm them.
       - alert: RepldCommitsWait
         expr: |
           repld_waiting_commits > 0 unless on (cluster) repld_member_streaming == 1
@@ -40,23 +40,23 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: commits on {{ $labels.node }} wait, and too few standbys stream that could confirm them."
+          summary: "Cluster {{ $labels.cluster }}: commits on {{ $labels.node }} are blocked because too few synchronous standbys are streaming."
           docs: docs/recover.md#commits-wait
 
-      # In asynchronous mode. A page of WAL is written by every server itself. It ends when the member is back.
+      # Asynchronous mode only. The threshold ignores the WAL page that every server writes itself. Resolves when the member returns.
       - alert: RepldDataLost
         expr: max by (cluster, member) (repld_member_lost_bytes) > 8192
         labels: {severity: critical}
         annotations:
-          summary: "Cluster {{ $labels.cluster }} went on without {{ $value | humanize1024 }}B of WAL that only {{ $labels.member }} has. Its transactions are lost, also those that clients were told are committed."
+          summary: "Cluster {{ $labels.cluster }} failed over without {{ $value | humanize1024 }}B of WAL that only {{ $labels.member }} has. Those transactions are lost, including acknowledged commits."
           docs: docs/recover.md#a-node-does-not-come-back
 
-      # When that member is back, they are counted. For an hour.
+      # Once that member has rejoined, its lost transactions are counted. Fires for an hour.
       - alert: RepldDataLost
         expr: repld_given_up_transactions > 0 and time() - repld_given_up_timestamp_seconds < 3600
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} came back without {{ $value }} transactions that no other node had. Their WAL is kept on its host."
+          summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} discarded {{ $value }} unreplicated transactions when it rejoined. Their WAL is saved on its host."
           docs: docs/recover.md#a-node-does-not-come-back
 
       # One alert for each reason why no other node could take over.
@@ -65,7 +65,7 @@ groups:
         for: 4h
         labels: {severity: warning, reason: paused}
         annotations:
-          summary: "Cluster {{ $labels.cluster }} has been paused for hours: no automatic failover until somebody resumes it."
+          summary: "Cluster {{ $labels.cluster }} has been paused for hours; automatic failover is disabled. Run \"replctl cluster resume\"."
           docs: docs/operations.md#pause-for-maintenance
 
       - alert: RepldNoFailover
@@ -75,10 +75,10 @@ groups:
         for: 5m
         labels: {severity: warning, reason: voters}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: only {{ $value }} of its voters can be reached. If the primary's host fails too, no majority is left to elect another."
+          summary: "Cluster {{ $labels.cluster }}: only {{ $value }} voters are reachable. If the primary's host fails, there will be no majority for a failover."
           docs: docs/recover.md#the-majority-is-lost
 
-      # A standby that is down tells nothing. A pause and failover_limit have rules of their own; manual is a choice.
+      # A standby that is down exports no metrics. A pause and failover_limit have their own rules; manual mode is intentional.
       - alert: RepldNoFailover
         expr: |
           max by (cluster) (repld_candidate) == 0 unless on (cluster) repld_candidate{reason=~"paused|manual|failover_limit"}
@@ -87,23 +87,23 @@ groups:
         for: 5m
         labels: {severity: warning, reason: standbys}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: no standby could take over.{{ range printf `repld_candidate{cluster=%q} == 0` $labels.cluster | query }} {{ .Labels.node }}: {{ .Labels.reason }}.{{ end }}"
+          summary: "Cluster {{ $labels.cluster }}: no standby is eligible for failover.{{ range printf `repld_candidate{cluster=%q} == 0` $labels.cluster | query }} {{ .Labels.node }}: {{ .Labels.reason }}.{{ end }}"
           docs: docs/recover.md#a-node-does-not-come-back
 
       - alert: RepldNoFailover
         expr: max by (cluster) (repld_failover_limit_seconds) > 0
         labels: {severity: critical, reason: failover_limit}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: too many failovers in a short time. The next one waits for {{ $value | humanizeDuration }}, or until somebody has found out why."
+          summary: "Cluster {{ $labels.cluster }}: failover_limit is reached; automatic failover is disabled for {{ $value | humanizeDuration }}. Find the cause, then run \"replctl cluster resume --acknowledge\"."
           docs: docs/recover.md#no-primary
 
-      # By the word of nodes with a majority: one that is cut off hears of itself alone.
+      # Only nodes with quorum count, because an isolated node sees every other one as unreachable.
       - alert: RepldMemberAway
         expr: max by (cluster, member) (repld_member_reachable and on (cluster, node) repld_quorum == 1) == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: no node hears of {{ $labels.member }}. Its host or its repld is down, or the network is."
+          summary: "Cluster {{ $labels.cluster }}: {{ $labels.member }} is unreachable. Its host, its repld or the network is down."
           docs: docs/recover.md#a-node-does-not-come-back
 
       - alert: RepldNeedsAPerson
@@ -111,29 +111,29 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: repld on {{ $labels.node }} cannot mend something by itself. \"replctl cluster show\" says what."
+          summary: "Cluster {{ $labels.cluster }}: repld on {{ $labels.node }} has a problem that needs manual action. Run \"replctl cluster show\"."
           docs: docs/recover.md
 
-      # A guard that is switched off in repld.yaml counts as well.
+      # Also fires for a guard that is disabled in repld.yaml.
       - alert: RepldGuardDown
         expr: repld_guard_up{cluster!=""} == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} has no guard. Nothing stops its PostgreSQL when repld hangs."
+          summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} has no guard. Its PostgreSQL will not be fenced if repld hangs."
           docs: docs/recover.md
 
-      # From the moment on at which "replctl doctor" warns: 14 days before the end, or when a fifth of a short life is left.
+      # Fires when "replctl doctor" starts to warn: 14 days before expiry, or with a fifth of a short lifetime left.
       - alert: RepldCertificateEnds
         expr: |
           clamp_min(repld_certificate_end_timestamp_seconds{cluster!=""} - time(), 0)
           and repld_certificate_renewal_timestamp_seconds < time()
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $value | humanizeDuration }} left to renew the certificate of {{ $labels.node }}, or its authority's."
+          summary: "Cluster {{ $labels.cluster }}: the certificate of {{ $labels.node }} or of its CA expires in {{ $value | humanizeDuration }}."
           docs: docs/certificates.md#renew-a-certificate
 
-      # When a seventh of that time is left, which is 2 of 14 days, and after the end.
+      # Fires with a seventh of that time left (2 of 14 days), and after expiry.
       - alert: RepldCertificateEnds
         expr: |
           clamp_min(repld_certificate_end_timestamp_seconds{cluster!=""} - time(), 0)
@@ -141,10 +141,10 @@ groups:
             < repld_certificate_end_timestamp_seconds - repld_certificate_renewal_timestamp_seconds
         labels: {severity: critical}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $value | humanizeDuration }} left to renew the certificate of {{ $labels.node }}, or its authority's."
+          summary: "Cluster {{ $labels.cluster }}: the certificate of {{ $labels.node }} or of its CA expires in {{ $value | humanizeDuration }}."
           docs: docs/certificates.md#renew-a-certificate
 
-      # 16 MB is the default of the setting max_lag. Leave out a standby that is delayed on purpose: {node!="n3"}.
+      # 16 MB is the default of the setting max_lag. To exclude a deliberately delayed standby, add: {node!="n3"}.
       - alert: RepldStandbyLags
         expr: repld_replication_lag_bytes > 16 * 1024 * 1024
         for: 10m
@@ -158,10 +158,10 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: replay on {{ $labels.node }} is paused. Its reads are old, and its disk fills."
+          summary: "Cluster {{ $labels.cluster }}: WAL replay on {{ $labels.node }} is paused; reads are stale and WAL accumulates. Run \"replctl standby replay resume\" there."
           docs: docs/operations.md#delay-pause-or-cascade-a-standby
 
-      # Held up by a query, or delayed on purpose: there is WAL, and none of it is replayed.
+      # WAL is waiting but none is replayed: replay is blocked by a query, or deliberately delayed.
       - alert: RepldReplayStandsStill
         expr: |
           changes(repld_wal_replayed_bytes[5m]) == 0 and repld_wal_received_bytes > repld_wal_replayed_bytes
@@ -169,7 +169,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} receives WAL and replays none of it. Does a query hold it up?"
+          summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} receives WAL but does not replay it. Check for a query that blocks replay."
           docs: docs/operations.md#delay-pause-or-cascade-a-standby
 
       - alert: RepldFewSynchronous
@@ -177,19 +177,19 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: fewer standbys can confirm commits ({{ $value }}) than the setting synchronous asks for."
+          summary: "Cluster {{ $labels.cluster }}: fewer synchronous standbys are available ({{ $value }}) than the synchronous setting requires."
           docs: docs/recover.md#commits-wait
 
-      # 16 files are 256 MB. A planned stop waits for them, and the disk fills.
+      # 16 files are 256 MB. A clean shutdown waits for them, and they fill the disk.
       - alert: RepldArchiveBacklog
         expr: repld_archive_waiting_files > 16 or repld_archive_failing == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} cannot archive its WAL, or not fast enough. See archive_command and the server's log."
+          summary: "Cluster {{ $labels.cluster }}: WAL archiving on {{ $labels.node }} is failing or falling behind. Check archive_command and the server log."
           docs: docs/backup.md
 
-      # repld's own are made anew at once. Another one's consumer has to start afresh.
+      # repld recreates its own slots immediately. The consumer of any other slot must be reinitialized.
       - alert: RepldSlotLost
         expr: repld_slot_lost == 1
         for: 1m
@@ -198,11 +198,11 @@ groups:
           summary: "Cluster {{ $labels.cluster }}: replication slot {{ $labels.slot }} on {{ $labels.node }} has lost WAL that its consumer needs."
           docs: docs/logical-slots.md
 
-      # The slot repld_rewind grows with that of a member that is away, and needs no alert of its own.
+      # The slot repld_rewind grows with the slot of an unreachable member, and needs no alert of its own.
       - alert: RepldSlotGrows
         expr: repld_slot_kept_bytes{slot!="repld_rewind"} > 1024 * 1024 * 1024
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: replication slot {{ $labels.slot }} keeps {{ $value | humanize1024 }}B of WAL on {{ $labels.node }}. Its consumer is away or slow."
+          summary: "Cluster {{ $labels.cluster }}: replication slot {{ $labels.slot }} retains {{ $value | humanize1024 }}B of WAL on {{ $labels.node }}. Its consumer is disconnected or slow."
           docs: docs/logical-slots.md

@@ -1,5 +1,7 @@
 #include "hooks/hook_host.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/spawn.hpp"
 #include "core/units.hpp"
 #include "platform/boottime.hpp"
@@ -58,7 +60,7 @@ void hook_host::look(bool leads, bool writable, server_state server) {
     what.node = around_.self;
     what.event = up ? promotion_name : demotion_name;
     what.details =
-        quoted_name(s, around_.self) + (up ? " is the primary" : " is not the primary any more");
+        fmt::format("{} is {} primary", quoted_name(s, around_.self), up ? "the" : "no longer the");
     tell(what);
 }
 
@@ -72,17 +74,19 @@ void hook_host::judge(std::function<void(promotion_verdict verdict, std::string 
     what.time = schema::wall_clock_text(platform::realtime_since_epoch());
     what.node = around_.self;
     what.event = "before_promotion";
-    what.details = quoted_name(around_.state(), around_.self) + " may become the primary";
+    what.details =
+        fmt::format("{} is about to be promoted", quoted_name(around_.state(), around_.self));
     auto told = [tell = around_.tell, answer = std::move(answer)](promotion_verdict verdict,
                                                                   std::string text) {
         if (verdict == promotion_verdict::silent)
             tell({severity::error,
                   "hook_failed",
-                  "hooks.before_promotion gave no answer, which does not count as a refusal: " +
-                      text,
+                  fmt::format("hooks.before_promotion returned no verdict, so it does not block "
+                              "the promotion: {}",
+                              text),
                   {}});
         else if (verdict == promotion_verdict::agreed)
-            tell({severity::info, "hook", "hooks.before_promotion agrees", {}});
+            tell({severity::info, "hook", "hooks.before_promotion allowed the promotion", {}});
         answer(verdict, std::move(text));
     };
     ask_promotion_hook(executor_,
@@ -94,8 +98,8 @@ void hook_host::run(const schema::event_row& what) {
     const hook_choice chosen = choose_hook(hooks_, what.event);
     if (chosen.line == nullptr) return;
     hook_lane& lane = is_change_of_role(what.event) ? *roles_ : *events_;
-    lane.add({std::string(chosen.key) + " for " + what.event + " of " +
-                  quoted_name(around_.state(), what.node),
+    lane.add({fmt::format("{} for {} of {}", chosen.key, what.event,
+                          quoted_name(around_.state(), what.node)),
               hook_command(*chosen.line, hooks_.shell, facts_of(what))});
 }
 
@@ -117,7 +121,7 @@ void hook_lane::add(hook_job job) {
         if (!full_)
             tell_({severity::error,
                    "hook_failed",
-                   job.name + " is left out: " + std::to_string(waiting_max) + " others wait",
+                   fmt::format("skipped {}: {} hooks are already queued", job.name, waiting_max),
                    {}});
         full_ = true;
         return;
@@ -149,7 +153,10 @@ task<void> hook_lane::run_one(hook_job job) {
         std::chrono::duration_cast<std::chrono::milliseconds>(platform::boot_now() - begun);
     const auto judged = process::require_success(std::move(ran), "run " + job.name);
     if (judged)
-        tell_({severity::info, "hook", "ran " + job.name + " in " + format_duration(took), {}});
+        tell_({severity::info,
+               "hook",
+               fmt::format("ran {} in {}", job.name, format_duration(took)),
+               {}});
     else
         tell_({severity::error, "hook_failed", to_string(judged.error()), {}});
 }

@@ -7,6 +7,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "config/endpoint.hpp"
 #include "platform/files.hpp"
 
@@ -109,7 +111,8 @@ result<net::own_certificate_ptr> load_kept_certificate(const config::host_config
     const auto key = text->find(kept_private_key);
     const auto authorities = text->find(kept_authorities);
     if (key == std::string::npos || authorities == std::string::npos || authorities < key)
-        return error{errc::corrupt, "\"" + path.string() + "\" holds no certificate"};
+        return error{errc::corrupt,
+                     fmt::format("\"{}\" does not contain a certificate", path.string())};
     net::certificate_texts texts;
     texts.certificate = text->substr(0, key);
     const auto key_begins = key + kept_private_key.size();

@@ -4,6 +4,8 @@
 #include <cstddef>
 #include <span>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "core/hex.hpp"
 #include "platform/host.hpp"
 
@@ -20,10 +22,10 @@ constexpr std::string_view prefix = "join:";
 result<net::psk> psk_of_token(std::string_view token) {
     constexpr std::size_t length = 2 * id_bytes + 1 + 2 * secret_size;
     error bad{errc::usage, "invalid join token",
-              "A token looks like \"1a2b3c4d-0123...\", as \"replctl cluster token\" prints it."};
+              "Use the token printed by \"replctl cluster token\", which looks like "
+              "\"1a2b3c4d-0123...\"."};
     if (token.size() != length)
-        bad.detail += " It has " + std::to_string(length) + " characters, and this one has " +
-                      std::to_string(token.size()) + ".";
+        bad.detail += fmt::format(" Expected {} characters, found {}.", length, token.size());
     if (token.size() != length || token[2 * id_bytes] != '-' ||
         token.find_first_of("ABCDEF") != std::string_view::npos)
         return bad;
@@ -38,8 +40,10 @@ result<std::string> join_tokens::make(duration lifetime, boot_time now) {
     std::erase_if(entries_, [now](const auto& e) { return e.second.expires <= now; });
     if (entries_.size() >= join_tokens_max)
         return error{
-            errc::refused, "too many join tokens are open",
-            "At most " + std::to_string(join_tokens_max) + " can be; they expire by themselves."};
+            errc::refused, "too many unused join tokens",
+            fmt::format(
+                "At most {} tokens can be valid at a time. Unused tokens expire automatically.",
+                join_tokens_max)};
     std::array<std::uint8_t, id_bytes + secret_size> bytes{};
     platform::random_bytes(std::as_writable_bytes(std::span(bytes)));
     const std::span<const std::uint8_t> all(bytes);

@@ -5,6 +5,8 @@
 #include <string>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "certificates.hpp"
 #include "platform/boottime.hpp"
 
@@ -50,12 +52,13 @@ result<void> host_proofs::judge(const net::certificate& shown, node_id of,
         return (of == 0 || m.id == of) && is_certificate_of(m, shown, certificate_);
     };
     if (std::any_of(members.begin(), members.end(), is_of)) return {};
-    return error{errc::refused,
-                 of == 0 ? "its certificate names no member of this cluster"
-                         : "this is not the certificate of node " + std::to_string(of),
-                 "It is made for " + shown.listed_names() +
-                     (shown.out_of_time() ? ", and is out of its time." : "."),
-                 "Members are known by their name and by the host of their address."};
+    return error{
+        errc::refused,
+        of == 0 ? "its certificate does not match any member of this cluster"
+                : fmt::format("the certificate does not belong to node {}", of),
+        fmt::format("It was issued for {}{}.", shown.listed_names(),
+                    shown.out_of_time() ? " and is expired or not yet valid" : ""),
+        "A member's certificate must contain its node name or the host of its peer address."};
 }
 
 }  // namespace repld

@@ -2,6 +2,8 @@
 
 #include "postgres/client/silence.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld {
 
 namespace {
@@ -15,7 +17,7 @@ task<result<void>> secrets_writer::make(std::function<result<void>(host_secrets&
     const auto idle = [this] { return !busy_; };
     const boot_time patience = platform::boot_now() + secrets_disk_limit;
     if (!co_await cluster_.changes.until(idle, patience))
-        co_return error{errc::timed_out, "the disk of this node does not answer"};
+        co_return error{errc::timed_out, "timed out writing to this node's disk"};
     busy_ = true;
     struct changed {
         host_secrets secrets;
@@ -29,7 +31,7 @@ task<result<void>> secrets_writer::make(std::function<result<void>(host_secrets&
     auto made = co_await host_.disk.run(std::move(work), secrets_disk_limit);
     busy_ = false;
     cluster_.changes.notify();
-    if (!made) co_return error{errc::timed_out, "the disk of this node does not answer"};
+    if (!made) co_return error{errc::timed_out, "timed out writing to this node's disk"};
     // Takes over the written secrets, even if a later step failed.
     proofs_.use(std::move(made->secrets));
     co_return std::move(made->outcome);
@@ -46,8 +48,8 @@ task<void> secrets_writer::name_passfile() {
     const auto followed = co_await server_->instance().follow(std::move(streamed),
                                                               postgres::slot_name(cluster_.id()));
     if (!followed)
-        events_.log.warning("could not name the new passfile in primary_conninfo: " +
-                            followed.error().message);
+        events_.log.warning(fmt::format("could not set the new passfile in primary_conninfo: {}",
+                                        followed.error().message));
 }
 
 }  // namespace repld

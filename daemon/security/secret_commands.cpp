@@ -5,6 +5,8 @@
 
 #include <spdlog/fmt/ranges.h>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "api/secrets.hpp"
 #include "config/endpoint.hpp"
 #include "schema/password.hpp"
@@ -39,7 +41,7 @@ result<void> apply_step(const api::rotation_step_request& r, host_secrets& s) {
 task<step_reply> take_step(const secret_context& c, api::rotation_step_request request,
                            node_id from) {
     if (from != c.cluster.leader() && from != c.cluster.id())
-        co_return error{errc::refused, "only the primary's node may change the secrets"};
+        co_return error{errc::refused, "only the primary can change the cluster key or password"};
     std::function<result<void>(host_secrets&)> change = [request](host_secrets& s) {
         return apply_step(request, s);
     };
@@ -84,9 +86,9 @@ std::vector<std::string> absence_notices(const cluster_service& cluster,
     std::vector<std::string> notices;
     notices.reserve(away.size());
     for (const node_id id : away)
-        notices.push_back(fmt::format(
-            "{} does not answer; it asks for the new password by itself when it is back",
-            cluster.quoted_name(id)));
+        notices.push_back(
+            fmt::format("{} is unreachable; it will fetch the new password when it returns",
+                        cluster.quoted_name(id)));
     return notices;
 }
 
@@ -97,7 +99,7 @@ result<api::current_password> current_password(const secret_context& c,
     if (asking != nullptr && asking->role != node_role::data)
         return error{errc::refused, "a witness does not get the replication password"};
     if (!c.cluster.leads() || !c.secrets.current().password())
-        return error{errc::refused, "this node keeps no password for others"};
+        return error{errc::refused, "this node cannot supply the replication password"};
     return api::current_password{c.host.conninfo.remote_role(), *c.secrets.current().password()};
 }
 
@@ -111,10 +113,11 @@ task<api::reply<api::rotation_response>> rotate_password(const secret_context& c
         request.password = std::move(*made);
     }
     if (!is_fit_password(request.password))
-        co_return error{errc::usage, "this password cannot be used",
-                        "It has 1 to 200 bytes and no control characters."};
+        co_return error{
+            errc::usage, "invalid password",
+            "A password must be 1 to 200 bytes long and contain no control characters."};
     if (!c.cluster.view().writable)
-        co_return error{errc::unreachable, "the primary is not writable at present", "",
+        co_return error{errc::unreachable, "the primary is currently not writable", "",
                         "Try again in a moment."};
     std::vector<node_id> nodes{c.cluster.id()};
     std::vector<node_id> away;
@@ -129,22 +132,22 @@ task<api::reply<api::rotation_response>> rotate_password(const secret_context& c
     api::rotation_response response{
         role,
         request.dry_run,
-        {"the new password is kept beside the present one on " + where, "ALTER ROLE on the primary",
-         "the new one is used on " + where},
+        {fmt::format("store the new password next to the current one on {}", where),
+         "run ALTER ROLE on the primary", fmt::format("switch to the new password on {}", where)},
         fmt::format("would change the password of role \"{}\"", role)};
     if (request.dry_run) co_return reply(std::move(response), absence_notices(c.cluster, away));
 
     api::rotation_step_request step{rotation_step::offer_password, "", role, request.password};
     const auto refused = co_await take_step_on(c, nodes, step);
     if (!refused.empty())
-        co_return rotation_error(c.cluster, refused, "not every node could take the new password");
+        co_return rotation_error(c.cluster, refused,
+                                 "could not store the new password on every node");
     const auto changed = co_await schema::change_role_password(c.host.conninfo.own_session(), role,
                                                                request.password, statement_limit);
     if (!changed) {
         error why = changed.error();
         why.hint =
-            "Every node tries the new password when the present one is refused. Type the command "
-            "again.";
+            "Nodes try the new password if the current one is rejected. Run the command again.";
         co_return why;
     }
     step.step = rotation_step::use_password;
@@ -174,14 +177,15 @@ task<result<api::rotation_response>> rotate_key(const secret_context& c, api::ke
                                                 request_context call) {
     if (const failures_by_node away = unlinked_members(c); !away.empty())
         co_return rotation_error(
-            c.cluster, away, "every node has to answer while the key is changed",
-            "Bring it back, or take it out with \"replctl standby unregister\" (a witness: "
-            "\"replctl witness unregister\"); its key would not work any more.");
+            c.cluster, away, "all nodes must be reachable to change the cluster key",
+            "Bring the node back, or remove it with \"replctl standby unregister\" or \"replctl "
+            "witness unregister\". Its key would otherwise stop working.");
     const api::rotation_response response{
         "",
         request.dry_run,
-        {"every node accepts the new key beside the present one",
-         "every node writes it to its key file and uses it", "the former key is accepted no more"},
+        {"accept the new key in addition to the current one on every node",
+         "write the new key to the key file and use it on every node",
+         "stop accepting the old key"},
         request.dry_run ? "would change the cluster key" : "changed the cluster key"};
     if (request.dry_run) co_return response;
     std::vector<node_id> nodes;
@@ -195,18 +199,20 @@ task<result<api::rotation_response>> rotate_key(const secret_context& c, api::ke
     }
     const auto refused = co_await take_step_on(c, nodes, step);
     if (!refused.empty())
-        co_return rotation_error(c.cluster, refused, "not every node can take another key");
+        co_return rotation_error(c.cluster, refused, "some nodes cannot accept a new cluster key");
     constexpr std::array remaining{rotation_step::use_key, rotation_step::accept_only};
     for (const rotation_step next : remaining) {
         step.step = next;
         const auto failed = co_await take_step_on(c, nodes, step);
         if (failed.empty()) continue;
-        error why = rotation_error(c.cluster, failed, "not every node has taken the new key yet",
-                                   "Both keys work until all have. Type the command again.");
+        error why = rotation_error(
+            c.cluster, failed, "some nodes have not switched to the new key yet",
+            "Both keys remain valid until all nodes have switched. Run the command again.");
         why.code = errc::needs_person;
         co_return why;
     }
-    c.events.record({severity::notice, "key_changed", call.by + " changed the cluster key", {}});
+    c.events.record(
+        {severity::notice, "key_changed", fmt::format("{} changed the cluster key", call.by), {}});
     co_return response;
 }
 
@@ -215,10 +221,10 @@ result<api::token_response> create_token(const secret_context& c, api::token_req
         return c.cluster.not_in_a_cluster();
     const std::int64_t lifetime = request.expires_seconds;
     if (lifetime < 1 || lifetime > token_seconds_max)
-        return error{errc::usage, "a join token may live between 1s and 7d"};
+        return error{errc::usage, "--expires must be between 1s and 7d"};
     auto token = c.proofs.tokens().make(std::chrono::seconds(lifetime), platform::boot_now());
     if (!token) return token.error();
-    c.events.log.info(fmt::format("made a join token that expires in {} s", lifetime));
+    c.events.log.info(fmt::format("created a join token that expires in {} s", lifetime));
     return api::token_response{*token, config::to_string(c.host.config.peer.advertise), lifetime};
 }
 

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <system_error>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "core/hex.hpp"
 #include "platform/files.hpp"
 
@@ -24,7 +26,7 @@ std::optional<net::cluster_key> key_of_hex(std::string_view hex) {
 }
 
 error no_key() {
-    return {errc::protocol, "the cluster key that was handed over is no key"};
+    return {errc::protocol, "received an invalid cluster key"};
 }
 
 // libpq reads "\:" and "\\" as the characters themselves.
@@ -60,7 +62,8 @@ result<std::optional<std::string>> read_password(const std::filesystem::path& fi
             password += c;
     }
     if (field != last_field)
-        return error{errc::corrupt, "\"" + file.string() + "\" is no password file"};
+        return error{errc::corrupt,
+                     fmt::format("\"{}\" is not a valid password file", file.string())};
     return std::optional<std::string>(std::move(password));
 }
 
@@ -142,9 +145,10 @@ result<void> host_secrets::ensure_key() {
 
 result<void> host_secrets::expect_key(const std::string& identity) const {
     if (!key_ || identity.empty() || key_->identity() == identity) return {};
-    return error{errc::refused, "this host holds the key of another cluster",
-                 "\"" + key_file_.string() + "\" differs from the key of the cluster to join.",
-                 "Move that file away if this host belongs to no other cluster."};
+    return error{
+        errc::refused, "this host has the key of another cluster",
+        fmt::format("\"{}\" differs from the key of the cluster to join.", key_file_.string()),
+        "If this host does not belong to another cluster, move that file away."};
 }
 
 result<void> host_secrets::take_key(const std::string& hex) {
@@ -182,9 +186,9 @@ result<void> host_secrets::accept_key(const std::string& hex) {
     if (!key) return no_key();
     const std::filesystem::path folder = key_file_.parent_path();
     if (::access(folder.c_str(), W_OK | X_OK) != 0)
-        return error{errc::refused, "the key file cannot be replaced",
-                     "This user may not write to \"" + folder.string() + "\".",
-                     "Let the user that runs repld own that folder."};
+        return error{errc::refused, "cannot replace the cluster key file",
+                     fmt::format("Directory \"{}\" is not writable.", folder.string()),
+                     "Make the user that runs repld the owner of that directory."};
     if (key_ == *key) return {};
     auto keys = other_keys_;
     if (std::find(keys.begin(), keys.end(), *key) != keys.end()) return {};
@@ -213,13 +217,12 @@ result<void> host_secrets::use_key(const std::string& hex) {
 result<void> host_secrets::accept_only(const std::string& hex) {
     const auto key = key_of_hex(hex);
     if (!key) return no_key();
-    if (key_ != *key) return error{errc::refused, "this node uses another cluster key"};
+    if (key_ != *key) return error{errc::refused, "this node uses a different cluster key"};
     return keep_other_keys({});
 }
 
 result<void> host_secrets::take_password(const std::string& role, const std::string& password) {
-    if (!is_fit_password(password))
-        return error{errc::protocol, "the password that was handed over cannot be stored"};
+    if (!is_fit_password(password)) return error{errc::protocol, "received an invalid password"};
     if (auto written = platform::write_file_durably(pgpass_, passfile_line(role, password), 0600);
         !written)
         return written.error();
@@ -232,8 +235,7 @@ std::string host_secrets::passfile() const {
 }
 
 result<void> host_secrets::offer_password(const std::string& role, const std::string& password) {
-    if (!is_fit_password(password))
-        return error{errc::protocol, "the password that was handed over cannot be stored"};
+    if (!is_fit_password(password)) return error{errc::protocol, "received an invalid password"};
     if (other_password_ == password) return {};
     if (auto written =
             platform::write_file_durably(other_pgpass_, passfile_line(role, password), 0600);
@@ -244,7 +246,7 @@ result<void> host_secrets::offer_password(const std::string& role, const std::st
 }
 
 result<void> host_secrets::exchange_passwords(const std::string& role) {
-    if (!other_password_) return error{errc::refused, "this node has no other password"};
+    if (!other_password_) return error{errc::refused, "this node has no pending password"};
     const std::optional<std::string> before = password_;
     if (auto taken = take_password(role, *other_password_); !taken) return taken;
     // Without a previous password, the other one stays the same as the present one.

@@ -232,7 +232,7 @@ result<T> decode(const json& from, strictness mode = strictness::lenient) {
     try {
         return wire<T>::read(from, mode);
     } catch (const std::exception& e) {
-        return error{errc::protocol, "its answer cannot be read", e.what()};
+        return error{errc::protocol, "invalid response", e.what()};
     }
 }
 

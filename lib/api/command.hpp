@@ -63,7 +63,7 @@ struct no_fields {
 inline constexpr std::chrono::seconds wait_default{60};
 [[nodiscard]] inline std::optional<error> check_wait(std::optional<std::chrono::seconds> wait) {
     if (!wait || (wait->count() >= 1 && *wait <= std::chrono::hours(24))) return std::nullopt;
-    return error{errc::usage, "--wait lies between 1s and 1d"};
+    return error{errc::usage, "--wait must be between 1s and 1d"};
 }
 
 // The exit code of a command that ran and found problems; repmgr's number.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <string_view>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "config/section_reader.hpp"
 #include "core/units.hpp"
 
@@ -41,8 +43,8 @@ result<std::string> accept_placeholders(const std::string& text, std::string_vie
 result<duration> up_to(const std::string& text, duration most) {
     const auto limit = parse_duration(text);
     if (limit && *limit > duration::zero() && *limit <= most) return *limit;
-    return error{errc::configuration,
-                 "expected a time such as \"5s\", at most " + format_duration(most)};
+    return error{errc::configuration, fmt::format("expected a duration such as \"5s\", at most {}",
+                                                  format_duration(most))};
 }
 
 }  // namespace
@@ -65,7 +67,7 @@ result<std::string> accept_location(const std::string& text) {
     };
     if (text.size() <= 63 && std::all_of(text.begin(), text.end(), allowed)) return text;
     return error{errc::configuration,
-                 "expected 1 to 63 ASCII letters, digits, blanks and \"_-.,:/()\""};
+                 "expected 1 to 63 ASCII letters, digits, spaces and \"_-.,:/()\""};
 }
 
 result<node_role> accept_role(const std::string& text) {
@@ -87,8 +89,7 @@ result<logging::format> accept_format(const std::string& text) {
 // Other mistakes show when it runs.
 result<std::string> accept_clone_command(const std::string& text) {
     if (text.find("%d") != std::string::npos) return text;
-    return error{errc::configuration,
-                 "expected a command with %d where the folder to restore to belongs"};
+    return error{errc::configuration, "expected a command containing %d, the target directory"};
 }
 
 // It must name the host that it fences: one that always hits the same host would let a living
@@ -99,7 +100,7 @@ result<std::string> accept_fence_command(const std::string& text) {
         const std::string letter = text.substr(at + 1, 1);
         named = named || letter == "n" || letter == "i";
         if (letter != "n" && letter != "i" && letter != "%")
-            return error{errc::configuration, "expected %n, %i or %% where it has a %"};
+            return error{errc::configuration, "expected only the placeholders %n, %i and %%"};
     }
     if (named) return text;
     return error{errc::configuration,
@@ -111,7 +112,7 @@ result<duration> accept_delay(const std::string& text) {
     const auto delay = parse_duration(text);
     if (delay && *delay <= apply_delay_max && *delay % std::chrono::milliseconds(1) == duration{})
         return *delay;
-    return error{errc::configuration, "expected a time such as \"1h\", at most 24d"};
+    return error{errc::configuration, "expected a duration such as \"1h\", at most 24d"};
 }
 
 result<endpoint> accept_endpoint(const std::string& text) {
@@ -149,7 +150,7 @@ result<std::vector<std::string>> accept_events(const std::string& text) {
         return word.find_first_not_of("abcdefghijklmnopqrstuvwxyz_") == std::string::npos;
     };
     if (!names.empty() && std::all_of(names.begin(), names.end(), is_name)) return names;
-    return error{errc::configuration, "expected names of events, such as \"promoted, fence\""};
+    return error{errc::configuration, "expected event names, such as \"promoted, fence\""};
 }
 
 result<backup_tool> accept_tool(const std::string& text) {
@@ -161,20 +162,20 @@ result<backup_tool> accept_tool(const std::string& text) {
 
 result<std::string> accept_restore(const std::string& text) {
     return accept_placeholders(text, "bdt", "bd",
-                               "expected a command with %b, the backup, and %d, the folder to "
-                               "restore to; %t is a folder for tablespaces, %% a percent sign");
+                               "expected a command containing %b (backup) and %d (target "
+                               "directory); %t (tablespace directory) and %% are also allowed");
 }
 
 result<std::string> accept_wal(const std::string& text) {
-    return accept_placeholders(text, "fpr", "fp",
-                               "expected a restore_command with %f, the file, and %p, where it "
-                               "belongs");
+    return accept_placeholders(
+        text, "fpr", "fp",
+        "expected a restore_command containing %f (file name) and %p (destination path)");
 }
 
 result<duration> accept_pause_limit(const std::string& text) {
     const auto limit = parse_duration(text);
     if (limit && *limit >= pause_limit_min && *limit <= pause_limit_max) return *limit;
-    return error{errc::configuration, "expected a time from 100ms to 1min"};
+    return error{errc::configuration, "expected a duration from 100ms to 1min"};
 }
 
 result<bool> accept_when_busy(const std::string& text) {
@@ -187,7 +188,7 @@ result<std::string> accept_route_command(const std::string& text) {
     for (auto at = text.find('%'); at != std::string::npos; at = text.find('%', at + 2)) {
         const std::string letter = text.substr(at + 1, 1);
         if (letter != "h" && letter != "p" && letter != "n" && letter != "%")
-            return error{errc::configuration, "expected %h, %p, %n or %% where it has a %"};
+            return error{errc::configuration, "expected only the placeholders %h, %p, %n and %%"};
     }
     return text;
 }

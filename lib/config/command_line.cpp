@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::config {
 
 namespace {
@@ -62,7 +64,7 @@ result<std::vector<std::string>> split_command(std::string_view line) {
     if (quote != 0)
         return error{
             errc::configuration,
-            std::string("expected a command whose quotes are closed, one ") + quote + " is open"};
+            fmt::format("expected a command with balanced quotes, but a {} is not closed", quote)};
     if (words.empty() || words.front().empty())
         return error{errc::configuration, "expected a command"};
     return words;
@@ -120,14 +122,14 @@ result<std::string> accept_hook(const std::string& line, bool by_shell) {
     }));
     if (unknown != 0)
         return error{errc::configuration,
-                     "expected %n, %e, %s, %t, %d, %p, %c, %a or %% where it has a %"};
+                     "expected only the placeholders %n, %e, %s, %t, %d, %p, %c, %a and %%"};
     const auto words = split_command(line);
     if (!words && by_shell) return line;  // it knows more kinds of quotes
     if (!words) return words.error();
     if (feeds_a_shell(*words))
         return error{errc::configuration,
-                     "expected no placeholder in the script of a shell: set hooks.shell to \"on\" "
-                     "and leave that shell out"};
+                     "expected no placeholder inside a shell script argument: set hooks.shell to "
+                     "\"on\" instead of calling the shell yourself"};
     return line;
 }
 

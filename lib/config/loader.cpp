@@ -14,6 +14,8 @@
 #include <utility>
 #include <vector>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "config/accepted.hpp"
 #include "config/event_names.hpp"
 #include "config/problem.hpp"
@@ -46,9 +48,9 @@ void warn_of_events(const yaml_node& value, std::vector<problem>& warnings) {
         const std::string meant(nearest(name, known));
         add_problem(warnings,
                     {value.line, "hooks.events",
-                     "no event is called \"" + name + "\", so the hook never runs for it; " +
-                         (meant.empty() ? "the manual's reference lists all events"
-                                        : "did you mean \"" + meant + "\"?")});
+                     fmt::format("unknown event \"{}\", so the hook never runs for it; {}", name,
+                                 meant.empty() ? "docs/reference.md lists all events"
+                                               : fmt::format("did you mean \"{}\"?", meant))});
     }
 }
 
@@ -105,11 +107,12 @@ void warn_of_commented_sections(std::string_view text, std::vector<problem>& war
         const auto keys = keys_of_section(heading.key);
         if (!parents.empty() && parents.back().key != heading.key &&
             std::find(keys.begin(), keys.end(), line.key) != keys.end())
-            add_problem(warnings,
-                        {number, std::string(line.key),
-                         "is read as a key of \"" + std::string(parents.back().key) +
-                             "\", because \"" + std::string(heading.key) + ":\" in line " +
-                             std::to_string(heading_number) + " is commented out"});
+            add_problem(
+                warnings,
+                {number, std::string(line.key),
+                 fmt::format(
+                     "is read as a key of \"{}\", because \"{}:\" on line {} is commented out",
+                     parents.back().key, heading.key, heading_number)});
         parents.push_back(line);
     }
 }
@@ -124,17 +127,17 @@ struct open_file {
 error unreadable(const std::string& file, int code) {
     return {
         errc::io,
-        "could not read configuration file \"" + file +
-            "\": " + std::generic_category().message(code),
+        fmt::format("could not read configuration file \"{}\": {}", file,
+                    std::generic_category().message(code)),
         "",
         code == ENOENT
-            ? "Name the file with --config or in REPLD_CONFIG, or create it with \"replctl setup\"."
+            ? "Specify the file with --config or REPLD_CONFIG, or create it with \"replctl setup\"."
             : ""};
 }
 
 error unfit(const std::string& file, std::string detail) {
-    return {errc::configuration, "\"" + file + "\" is not a configuration file", std::move(detail),
-            ""};
+    return {errc::configuration, fmt::format("\"{}\" is not a configuration file", file),
+            std::move(detail), ""};
 }
 
 result<std::string> read_file(const std::string& file) {
@@ -144,10 +147,10 @@ result<std::string> read_file(const std::string& file) {
     struct stat status {};
     if (::fstat(input.descriptor, &status) != 0) return unreadable(file, errno);
     if (S_ISDIR(status.st_mode)) {
-        error why = unfit(file, "It is a folder.");
+        error why = unfit(file, "It is a directory.");
         why.hint =
-            "Name the file of one cluster. Only repld takes a folder, and only while it has a "
-            "*.yaml file.";
+            "Specify the file of one cluster. Only repld accepts a directory, and it must contain "
+            "a *.yaml file.";
         return why;
     }
     if (!S_ISREG(status.st_mode)) return unfit(file, "It is not a regular file.");
@@ -160,7 +163,7 @@ result<std::string> read_file(const std::string& file) {
         if (got == 0) return text;
         text.append(block.data(), static_cast<std::size_t>(got));
     }
-    return unfit(file, "It is larger than " + std::to_string(file_size_max / 1024) + " kB.");
+    return unfit(file, fmt::format("It is larger than {} kB.", file_size_max / 1024));
 }
 
 // The length of the UTF-8 character at `at`, judged by its lead and continuation bytes; 0: none.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "core/edit_distance.hpp"
 
 namespace repld::config {
@@ -24,7 +26,7 @@ error to_error(const std::string& file, std::vector<problem> problems) {
         if (!detail.empty()) detail += '\n';
         detail += to_string(file, p);
     }
-    return {errc::configuration, "configuration file \"" + file + "\" contains errors",
+    return {errc::configuration, fmt::format("configuration file \"{}\" contains errors", file),
             std::move(detail), ""};
 }
 

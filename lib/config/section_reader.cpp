@@ -4,6 +4,8 @@
 #include <charconv>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "logging/redact.hpp"
 
 namespace repld::config {
@@ -15,7 +17,7 @@ constexpr std::size_t text_max = 4096;
 std::string found_kind(const yaml_node& node) {
     switch (node.type) {
         case yaml_node::kind::nothing: return "found nothing";
-        case yaml_node::kind::scalar: return "found \"" + node.text.substr(0, 100) + "\"";
+        case yaml_node::kind::scalar: return fmt::format("found \"{}\"", node.text.substr(0, 100));
         case yaml_node::kind::list: return "found a list";
         case yaml_node::kind::mapping: return "found a mapping";
     }
@@ -58,7 +60,8 @@ section_reader::section_reader(std::vector<problem>& problems, const yaml_node* 
         section_->type == yaml_node::kind::mapping)
         return;
     broken_ = true;
-    add_problem(problems_, {section_->line, name_, found_kind(*section_) + ", expected a mapping"});
+    add_problem(problems_, {section_->line, name_,
+                            fmt::format("{}, expected a mapping", found_kind(*section_))});
 }
 
 const yaml_entry* section_reader::find(std::string_view key) const {
@@ -90,10 +93,10 @@ std::optional<std::string> section_reader::text(std::string_view key, std::strin
     if (node == nullptr) return std::nullopt;
     const bool usable = node->type == yaml_node::kind::scalar && !node->text.empty();
     if (!usable) {
-        complain(key, found_kind(*node) + ", expected " + std::string(expected));
+        complain(key, fmt::format("{}, expected {}", found_kind(*node), expected));
     } else if (node->text.size() > text_max) {
-        complain(key, "found " + std::to_string(node->text.size()) + " characters, expected " +
-                          std::to_string(text_max) + " at most");
+        complain(key, fmt::format("found {} characters, expected at most {}", node->text.size(),
+                                  text_max));
     } else if (std::any_of(node->text.begin(), node->text.end(), is_control)) {
         complain(key, "found a line break or control character, expected one line of text");
     } else {
@@ -104,19 +107,19 @@ std::optional<std::string> section_reader::text(std::string_view key, std::strin
 
 std::optional<long long> section_reader::integer(std::string_view key, long long min,
                                                  long long max) {
-    const auto expected = "an integer from " + std::to_string(min) + " to " + std::to_string(max);
+    const auto expected = fmt::format("an integer from {} to {}", min, max);
     const auto found = text(key, expected);
     if (!found) return std::nullopt;
     long long value = 0;
     const auto* const end = found->data() + found->size();
     const auto [stop, ec] = std::from_chars(found->data(), end, value);
     if (ec == std::errc{} && stop == end && value >= min && value <= max) return value;
-    complain(key, "found \"" + *found + "\", expected " + expected);
+    complain(key, fmt::format("found \"{}\", expected {}", *found, expected));
     return std::nullopt;
 }
 
 void section_reader::require(std::string_view key, std::string_view expected) {
-    if (!has(key) && !broken_) complain(key, "missing, expected " + std::string(expected));
+    if (!has(key) && !broken_) complain(key, fmt::format("missing, expected {}", expected));
 }
 
 bool section_reader::is_wrong(std::string_view key) const {
@@ -139,7 +142,7 @@ void section_reader::finish(const std::function<std::string(std::string_view)>& 
         if (text.empty()) {
             text = "unknown key";
             const auto meant = nearest(entry.key, known_);
-            if (!meant.empty()) text += ", did you mean \"" + std::string(meant) + "\"?";
+            if (!meant.empty()) text += fmt::format(", did you mean \"{}\"?", meant);
         }
         add_problem(problems_, {entry.line, dotted(printable(entry.key)), std::move(text)});
     }

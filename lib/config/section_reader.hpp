@@ -37,7 +37,7 @@ public:
     bool has(std::string_view key) { return take(key) != nullptr; }
 
     // A non-empty scalar on one line; nothing when absent or wrong (which is noted).
-    std::optional<std::string> text(std::string_view key, std::string_view expected = "a text");
+    std::optional<std::string> text(std::string_view key, std::string_view expected = "a string");
     std::optional<long long> integer(std::string_view key, long long min, long long max);
     // A text that `accept` converts. If it returns an error, "found ..., <its message>" is noted.
     template <class T>

@@ -7,6 +7,8 @@
 #include <type_traits>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "config/command_line.hpp"
 #include "config/keys.hpp"
 #include "config/section_reader.hpp"
@@ -43,8 +45,8 @@ std::string explain_unknown(std::string_view key) {
     if (std::none_of(agreed_on.begin(), agreed_on.end(),
                      [key](const setting_row& row) { return row.key == key; }))
         return {};
-    return "this is a setting of the whole cluster, expected it in \"replctl cluster settings " +
-           std::string(key) + " VALUE\"";
+    return fmt::format(
+        "this is a cluster setting; set it with \"replctl cluster settings {} VALUE\"", key);
 }
 
 // --- conditions between the keys of a section ---------------------------------------------------
@@ -54,13 +56,13 @@ template <class T>
 void require_keys(section_reader&, const T&) {}
 
 void require_keys(section_reader& s, const node_section&) {
-    s.require("id", "an integer that no other node of the cluster has");
-    s.require("name", "a name that no other node of the cluster has");
+    s.require("id", "an integer that is unique in the cluster");
+    s.require("name", "a name that is unique in the cluster");
 }
 
 void require_keys(section_reader& s, const postgres_section&) {
     s.require("data_directory", "the path of the data directory");
-    s.require("conninfo", "a connection string with which other hosts reach this server");
+    s.require("conninfo", "the connection string that other hosts use to reach this server");
 }
 
 void require_keys(section_reader& s, const backup_section&) {
@@ -72,11 +74,11 @@ void require_keys(section_reader& s, const upgrade_section&) {
 }
 
 void require_keys(section_reader& s, const http_section&) {
-    s.require("listen", "host:port (leave the section out to switch HTTP off)");
+    s.require("listen", "host:port (omit the section to disable HTTP)");
 }
 
 void require_keys(section_reader& s, const pooler_section&) {
-    s.require("console", "a connection string of PgBouncer's admin console");
+    s.require("console", "a connection string for PgBouncer's admin console");
 }
 
 // After all keys were read.
@@ -87,28 +89,26 @@ void match_keys(section_reader& s, const backup_section& backup) {
     if (backup.tool == backup_tool::none) return;
     const bool own = backup.tool == backup_tool::command;
     for (const char* key : {"list", "restore", "wal"}) {
-        if (own) s.require(key, "a command, since the tool is \"command\"");
-        if (!own && s.has(key))
-            s.complain(key,
-                       "found a command, expected none, since only the tool \"command\" has it");
+        if (own) s.require(key, "a command, because backup.tool is \"command\"");
+        if (!own && s.has(key)) s.complain(key, "allowed only if backup.tool is \"command\"");
     }
     for (const char* key : {"name", "options"})
-        if (own && s.has(key))
-            s.complain(key, "found a value, expected none, since the tool is \"command\"");
+        if (own && s.has(key)) s.complain(key, "not allowed if backup.tool is \"command\"");
 }
 
 void match_keys(section_reader& s, peer_section& peer) {
     if (s.has("advertise")) {
         if (peer.advertise.wildcard())
-            s.complain("advertise", "found \"" + to_string(peer.advertise) +
-                                        "\", expected an address that other hosts connect to");
+            s.complain(
+                "advertise",
+                fmt::format("found \"{}\", expected an address that other hosts can connect to",
+                            to_string(peer.advertise)));
     } else if (!peer.listen.wildcard()) {
         peer.advertise = peer.listen;
     } else if (!s.is_wrong("listen")) {
-        s.complain("advertise",
-                   "missing, expected host:port that other hosts connect to, since "
-                   "peer.listen is \"" +
-                       to_string(peer.listen) + "\"");
+        s.complain("advertise", fmt::format("missing, expected the host:port that other hosts "
+                                            "connect to, because peer.listen is \"{}\"",
+                                            to_string(peer.listen)));
     }
     const char* const certificates[] = {"ca_file", "cert_file", "private_key_file"};
     const auto there = [&s](const char* key) { return s.has(key); };
@@ -120,9 +120,9 @@ void match_keys(section_reader& s, peer_section& peer) {
 
 void match_keys(section_reader& s, const guard_section& guard) {
     if (!guard.enabled && !guard.watchdog.empty())
-        s.complain("watchdog", "found \"" + guard.watchdog.string() +
-                                   "\", expected none, since guard.enabled is \"off\" and "
-                                   "only the guard feeds it");
+        s.complain(
+            "watchdog",
+            "not allowed if guard.enabled is \"off\", because only the guard feeds the watchdog");
 }
 
 // sun_path has 108 bytes; the rest is for the names of the sockets.
@@ -130,9 +130,9 @@ constexpr std::size_t run_length_max = 80;
 
 void match_keys(section_reader& s, const paths_section& paths) {
     if (paths.run.native().size() > run_length_max)
-        s.complain("run", "found a path of " + std::to_string(paths.run.native().size()) +
-                              " characters, expected " + std::to_string(run_length_max) +
-                              " at most, since sockets are made in it");
+        s.complain("run", fmt::format("found a path of {} characters, expected at most {}, because "
+                                      "Unix sockets are created in it",
+                                      paths.run.native().size(), run_length_max));
 }
 
 // Judges the commands of hooks.
@@ -145,7 +145,8 @@ struct hook_judge {
         if constexpr (std::is_same_v<Accepted, hook_command>) {
             if (place.empty()) return;
             if (const auto judged = accept_hook(place, by_shell); !judged)
-                section.complain(key, "found \"" + place + "\", " + judged.error().message);
+                section.complain(key,
+                                 fmt::format("found \"{}\", {}", place, judged.error().message));
         }
     }
 };
@@ -153,8 +154,7 @@ struct hook_judge {
 void match_keys(section_reader& s, const hooks_section& hooks) {
     const hook_judge judge{s, hooks.shell};
     keys(judge, hooks);
-    if (!hooks.events.empty() && !s.has("event"))
-        s.complain("events", "found names, expected them beside hooks.event");
+    if (!hooks.events.empty() && !s.has("event")) s.complain("events", "requires hooks.event");
 }
 
 // --- reading ------------------------------------------------------------------------------------
@@ -250,7 +250,7 @@ private:
         if (!check_) return text;
         if (auto judged = check_(text); !judged)
             return error{errc::configuration,
-                         "expected a connection string: " + judged.error().message};
+                         fmt::format("expected a connection string: {}", judged.error().message)};
         return text;
     }
 
@@ -265,9 +265,9 @@ private:
         const auto& peer = config_.peer.listen;
         if (ours.port == peer.port &&
             (ours.host == peer.host || ours.wildcard() || peer.wildcard()))
-            s.complain("listen", "found \"" + to_string(ours) +
-                                     "\", expected another port than "
-                                     "that of peer.listen");
+            s.complain("listen",
+                       fmt::format("found \"{}\", expected a different port than peer.listen",
+                                   to_string(ours)));
     }
 
     void match_role(section_reader& postgres, section_reader& guard) {
@@ -277,16 +277,15 @@ private:
                            "missing, expected a section with data_directory and conninfo, "
                            "or node.role \"witness\" on a host without PostgreSQL");
         if (!data && postgres.present())
-            root_.complain("postgres",
-                           "found a section, expected none, since node.role is \"witness\"");
+            root_.complain("postgres", "not allowed if node.role is \"witness\"");
         if (!data && guard.present())
-            root_.complain("guard",
-                           "found a section, expected none, since node.role is \"witness\" and "
-                           "there is no PostgreSQL to fence");
+            root_.complain(
+                "guard",
+                "not allowed if node.role is \"witness\": there is no PostgreSQL to fence");
         if (!data && !config_.poolers.empty())
-            root_.complain("poolers",
-                           "found a list, expected none, since node.role is \"witness\": name them "
-                           "on the data nodes");
+            root_.complain(
+                "poolers",
+                "not allowed if node.role is \"witness\": configure poolers on the data nodes");
     }
 
     // A data directory is copied, rewound and replaced as a whole: nothing of ours may lie in it.
@@ -295,9 +294,9 @@ private:
         const auto& data = config_.postgres->data_directory;
         const auto judge = [&](section_reader& s, std::string_view key, const fs::path& path) {
             if (platform::is_inside(path, data))
-                s.complain(key, "found \"" + path.string() +
-                                    "\", expected a path outside "
-                                    "postgres.data_directory");
+                s.complain(key, fmt::format(
+                                    "found \"{}\", expected a path outside postgres.data_directory",
+                                    path.string()));
         };
         judge(paths, "state", config_.paths.state);
         judge(paths, "run", config_.paths.run);

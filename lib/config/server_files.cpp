@@ -9,6 +9,8 @@
 #include <utility>
 #include <vector>
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::config {
 
 namespace fs = std::filesystem;
@@ -49,7 +51,7 @@ std::vector<fs::path> of_any_version(const fs::path& root) {
 
 error not_found(std::string detail) {
     return {errc::configuration, "could not find the PostgreSQL server programs", std::move(detail),
-            "Set postgres.bin_directory to the directory that has pg_ctl."};
+            "Set postgres.bin_directory to the directory that contains pg_ctl."};
 }
 
 // A value for a conninfo: quoted, with backslashes before characters that would end it.
@@ -68,15 +70,16 @@ result<fs::path> choose_bin_directory(const fs::path& data_directory,
     auto places = version.empty() ? of_any_version(root) : of_version(root, version.front());
     std::erase_if(places, [](const fs::path& p) { return !has_programs(p); });
     if (places.size() > 1 && version.empty())
-        return not_found("There are several versions, and the data directory is empty: \"" +
-                         places.front().string() + "\", \"" + places.back().string() + "\".");
+        return not_found(fmt::format(
+            "The data directory is empty and several versions are installed: \"{}\", \"{}\".",
+            places.front().string(), places.back().string()));
     if (!places.empty()) return places.front();
     std::istringstream entries(search_path);
     for (std::string entry; std::getline(entries, entry, ':');)
         if (!entry.empty() && entry.front() == '/' && has_programs(entry)) return fs::path(entry);
-    return not_found(version.empty() ? "No version is installed in the usual places."
-                                     : "The data directory is of version " +
-                                           version.front().substr(0, 10) + ".");
+    return not_found(version.empty() ? "PostgreSQL is not installed in any standard location."
+                                     : fmt::format("The data directory is of version {}.",
+                                                   version.front().substr(0, 10)));
 }
 
 }  // namespace
@@ -87,7 +90,7 @@ result<fs::path> find_bin_directory(const fs::path& data_directory, const std::s
         return choose_bin_directory(data_directory, search_path, root);
     } catch (const std::exception& e) {
         // A directory may vanish or fail while it is listed.
-        return not_found(std::string("Looking for them failed: ") + e.what() + ".");
+        return not_found(fmt::format("The search failed: {}.", e.what()));
     }
 }
 
@@ -100,10 +103,11 @@ result<std::string> find_local_conninfo(const fs::path& data_directory) {
         return !text.empty() && text.find_first_not_of("0123456789") == std::string::npos;
     };
     if (lines.size() <= socket_line || !is_number(lines[port_line]) || lines[socket_line].empty())
-        return error{
-            errc::unreachable, "the local PostgreSQL server is not running or has no Unix socket",
-            "\"" + (data_directory / "postmaster.pid").string() + "\" names no socket directory.",
-            "Set postgres.local_conninfo if the server listens on TCP only."};
+        return error{errc::unreachable,
+                     "the local PostgreSQL server is not running or has no Unix socket",
+                     fmt::format("\"{}\" does not list a socket directory.",
+                                 (data_directory / "postmaster.pid").string()),
+                     "Set postgres.local_conninfo if the server listens on TCP only."};
     return "host=" + quoted(lines[socket_line]) + " port=" + lines[port_line] + " dbname=postgres";
 }
 

@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "platform/files.hpp"
 
 namespace repld::config {
@@ -70,12 +72,12 @@ result<std::vector<upgraded_values>> read_upgraded(const fs::path& state_directo
     const auto text = platform::read_file(file, upgraded_bytes_max);
     auto all = text ? decode_all(*text) : std::nullopt;
     if (all) return std::move(*all);
-    return error{errc::corrupt, "\"" + file.string() + "\" cannot be read",
-                 text ? "It is damaged, or of a later version of repld. It says which values count "
-                        "after an upgrade of PostgreSQL."
+    return error{errc::corrupt, fmt::format("could not read \"{}\"", file.string()),
+                 text ? "The file is corrupt or was written by a newer version of repld. It "
+                        "overrides repld.yaml after a PostgreSQL upgrade."
                       : text.error().message,
-                 "Write data_directory and the service commands of the present PostgreSQL into "
-                 "repld.yaml, and remove that file."};
+                 "Update data_directory and the service commands in repld.yaml for the current "
+                 "PostgreSQL version, then remove the file."};
 }
 
 }  // namespace

@@ -11,6 +11,8 @@
 #include <string_view>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::config {
 
 namespace {
@@ -51,7 +53,7 @@ public:
         refuse_anchor(mark, anchor);
         refuse_tag(mark, tag);
         if (!closed_on_its_line(mark))
-            complain(line_of(mark), "a quoted text must end on the line where it begins");
+            complain(line_of(mark), "a quoted string must end on the line where it begins");
         yaml_node node;
         node.type = yaml_node::kind::scalar;
         node.line = line_of(mark);
@@ -142,7 +144,7 @@ private:
         if (first != entries.end()) {
             add_problem(problems_,
                         {entry.line, path() + entry.key,
-                         "given twice; the first is in line " + std::to_string(first->line)});
+                         fmt::format("duplicate key; first specified on line {}", first->line)});
             return;
         }
         entries.push_back(std::move(entry));
@@ -180,10 +182,9 @@ yaml_document parse_yaml(const std::string& with_mark, std::vector<problem>& pro
     } catch (const YAML::Exception& e) {
         document.syntax_ok = false;
         const bool placed = !e.mark.is_null();
-        const auto place =
-            placed ? " (column " + std::to_string(e.mark.column + 1) + ")" : std::string();
-        add_problem(problems,
-                    {placed ? e.mark.line + 1 : 1, "", "YAML syntax error: " + e.msg + place});
+        const auto place = placed ? fmt::format(" (column {})", e.mark.column + 1) : std::string();
+        add_problem(problems, {placed ? e.mark.line + 1 : 1, "",
+                               fmt::format("YAML syntax error: {}{}", e.msg, place)});
     }
     return document;
 }

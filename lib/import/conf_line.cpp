@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cctype>
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::import {
 namespace {
 
@@ -97,7 +99,7 @@ conf_line parse_conf_line(std::string_view line) {
     skip_blanks(line);
     if (line.empty() || line.front() == '#') return out;
     if (!is_letter(line.front())) {
-        out.problem = "found " + shown(line) + ", expected a parameter name";
+        out.problem = fmt::format("found {}, expected a parameter name", shown(line));
         return out;
     }
     out.key = take_while(line, [](char c) { return is_word(c) || c == '.'; });
@@ -106,7 +108,7 @@ conf_line parse_conf_line(std::string_view line) {
     if (!line.empty() && line.front() == '=') line.remove_prefix(1);
     skip_blanks(line);
     if (line.empty() || line.front() == '#') {
-        out.problem = "found no value, expected one ('' for an empty one)";
+        out.problem = "missing value (use '' for an empty string)";
         return out;
     }
     if (line.front() == '\'') {
@@ -119,9 +121,10 @@ conf_line parse_conf_line(std::string_view line) {
         const auto whole = line;
         out.value = take_while(line, [](char c) { return !is_blank(c) && c != '#'; });
         if (!plain(out.value)) {
-            out.problem = "found " + shown(whole) +
-                          ", expected a value in single quotes: repmgr 5 and later need them "
-                          "around everything but numbers and simple words";
+            out.problem = fmt::format(
+                "found {}, expected a value in single quotes: repmgr 5 and later require them "
+                "except for numbers and simple words",
+                shown(whole));
             return out;
         }
     }
@@ -132,9 +135,10 @@ conf_line parse_conf_line(std::string_view line) {
     }
     skip_blanks(line);
     if (!line.empty() && line.front() != '#')
-        out.problem = "found " + shown(line) +
-                      " behind the value, expected the end of the line (a value with blanks "
-                      "stands in single quotes)";
+        out.problem = fmt::format(
+            "found {} after the value, expected the end of the line (put values with spaces in "
+            "single quotes)",
+            shown(line));
     return out;
 }
 

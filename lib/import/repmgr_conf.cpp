@@ -9,6 +9,8 @@
 #include <iterator>
 #include <system_error>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "config/typed_text.hpp"
 #include "import/conf_line.hpp"
 #include "logging/redact.hpp"
@@ -33,22 +35,23 @@ result<std::string> content_of(const fs::path& file) {
     std::error_code ec;
     const auto status = fs::status(file, ec);
     if (ec || !fs::exists(status))
-        return error{errc::io, "could not read \"" + file.string() + "\"",
-                     "There is no such file, or its folder cannot be searched."};
+        return error{errc::io, fmt::format("could not read \"{}\"", file.string()),
+                     "The file does not exist, or its directory is not accessible."};
     if (!fs::is_regular_file(status))
-        return error{errc::configuration, "\"" + file.string() + "\" is no regular file"};
+        return error{errc::configuration,
+                     fmt::format("\"{}\" is not a regular file", file.string())};
     if (fs::file_size(file, ec) > repmgr_conf::file_size_max || ec)
         return error{errc::configuration,
-                     "\"" + file.string() + "\" is larger than a configuration file can be",
-                     "At most " + std::to_string(repmgr_conf::file_size_max) + " bytes are read."};
+                     fmt::format("configuration file \"{}\" is too large", file.string()),
+                     fmt::format("The maximum size is {} bytes.", repmgr_conf::file_size_max)};
     std::ifstream in(file, std::ios::binary);
     std::string text((std::istreambuf_iterator<char>(in)), std::istreambuf_iterator<char>());
     if (!in.good() && !in.eof())
-        return error{errc::io, "could not read \"" + file.string() + "\"",
+        return error{errc::io, fmt::format("could not read \"{}\"", file.string()),
                      std::strerror(errno) + std::string(".")};
     text = config::plain_text(text);
     if (text.find('\0') != std::string::npos)
-        return error{errc::configuration, "\"" + file.string() + "\" is no text file"};
+        return error{errc::configuration, fmt::format("\"{}\" is not a text file", file.string())};
     return text;
 }
 
@@ -56,8 +59,8 @@ void read_text(const std::string& text, const fs::path& file, int depth, reading
 
 void include_file(const conf_entry& at, const fs::path& file, int depth, reading& to) {
     if (depth >= repmgr_conf::depth_max) {
-        add(to, complaint(at, "files include each other more than " +
-                                  std::to_string(repmgr_conf::depth_max) + " deep"));
+        add(to, complaint(at, fmt::format("includes are nested more than {} deep",
+                                          repmgr_conf::depth_max)));
         return;
     }
     const auto text = content_of(file);
@@ -79,8 +82,8 @@ void include_folder(const conf_entry& at, const fs::path& folder, int depth, rea
             files.push_back(it->path());
     }
     if (ec) {
-        add(to,
-            complaint(at, "could not read folder \"" + folder.string() + "\": " + ec.message()));
+        add(to, complaint(at, fmt::format("could not read directory \"{}\": {}", folder.string(),
+                                          ec.message())));
         return;
     }
     std::sort(files.begin(), files.end());
@@ -135,8 +138,8 @@ std::string lower(std::string text) {
 }
 
 error wrong(const conf_entry& at, const std::string& expected) {
-    return {errc::configuration, "invalid value in \"" + at.file + "\"",
-            complaint(at, "found \"" + at.value + "\", expected " + expected)};
+    return {errc::configuration, fmt::format("invalid value in \"{}\"", at.file),
+            complaint(at, fmt::format("found \"{}\", expected {}", at.value, expected))};
 }
 
 }  // namespace
@@ -164,7 +167,7 @@ result<repmgr_conf> repmgr_conf::parse(const std::string& text, const fs::path& 
     if (!read.problems.empty()) {
         std::string detail;
         for (const auto& problem : read.problems) detail += (detail.empty() ? "" : "\n") + problem;
-        return error{errc::configuration, "\"" + file.string() + "\" contains errors",
+        return error{errc::configuration, fmt::format("\"{}\" contains errors", file.string()),
                      std::move(detail), is_of_repmgr_3(read.entries) ? of_repmgr_3 : ""};
     }
     repmgr_conf conf;
@@ -199,8 +202,7 @@ result<std::optional<long long>> repmgr_conf::integer(std::string_view key, long
     const char* const end = entry->value.data() + entry->value.size();
     const auto [stop, code] = std::from_chars(entry->value.data(), end, value);
     if (code != std::errc{} || stop != end || value < min || value > max)
-        return wrong(*entry, "a whole number from " + std::to_string(min) + " to " +
-                                 std::to_string(max) + ", without a unit");
+        return wrong(*entry, fmt::format("an integer from {} to {}, without a unit", min, max));
     return std::optional(value);
 }
 

@@ -22,9 +22,8 @@ struct conf_entry {
 };
 
 inline constexpr const char* of_repmgr_3 =
-    "This is a file of repmgr 3. Write node_id for node, take out cluster, add data_directory, and "
-    "put "
-    "values with blanks or slashes in single quotes; then import again.";
+    "This file is in repmgr 3 format. Rename node to node_id, remove cluster, add data_directory, "
+    "and put values with spaces or slashes in single quotes; then import again.";
 
 // "FILE:LINE: key: text", the form of every complaint about a file.
 [[nodiscard]] std::string complaint(const conf_entry& at, std::string_view text);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::import {
 namespace {
 
@@ -10,10 +12,10 @@ bool answers(const repmgr_node& node) {
 }
 
 error stale(const repmgr_node& other, const std::string& what) {
-    return {errc::refused, "the PostgreSQL of this host must not become the primary",
-            "Node \"" + other.name + "\" of repmgr " + what + ": its writes would be lost.",
-            "Type \"replctl cluster create\" on the host of the server that clients write to; this "
-            "one joins with \"replctl node join\"."};
+    return {errc::refused, "this host's PostgreSQL server must not become the primary",
+            fmt::format("repmgr node \"{}\" {}, so its writes would be lost.", other.name, what),
+            "Run \"replctl cluster create\" on the host that clients write to, then add this host "
+            "with \"replctl node join\"."};
 }
 
 }  // namespace
@@ -57,9 +59,9 @@ std::optional<error> why_not_leader(const server_facts& own, const std::vector<r
         if (node.role == repmgr_role::witness) {
             if (node.facts && node.facts->started == own.started &&
                 node.facts->system_identifier == own.system_identifier)
-                return error{errc::refused, "the PostgreSQL of this host is the witness of repmgr",
-                             "It has no data of the cluster.",
-                             "Type \"replctl cluster create\" on the primary's host."};
+                return error{errc::refused, "this host's PostgreSQL server is repmgr's witness",
+                             "It does not hold the cluster's data.",
+                             "Run \"replctl cluster create\" on the primary's host."};
             continue;
         }
         if (!node.facts) {
@@ -73,18 +75,20 @@ std::optional<error> why_not_leader(const server_facts& own, const std::vector<r
         if (theirs.system_identifier != own.system_identifier || theirs.started == own.started)
             continue;
         if (theirs.timeline > own.timeline)
-            return stale(node, "has a newer history (timeline " + std::to_string(theirs.timeline) +
-                                   ", here " + std::to_string(own.timeline) + ")");
+            return stale(node, fmt::format("is on a newer timeline ({}; this server is on {})",
+                                           theirs.timeline, own.timeline));
         if (!theirs.in_recovery && theirs.timeline == own.timeline)
-            return stale(node, "is writable as well");
+            return stale(node, "is also writable");
     }
     // A standby that answers may have missed the promotion of a silent one.
     if (silent.empty()) return std::nullopt;
-    return error{errc::refused, "nobody can say whether this PostgreSQL is still the primary",
-                 "Of repmgr's table do not answer, and may have been promoted: " + silent + ".",
-                 "Start them, or let repld's OS user connect to them. If they are gone for good: "
-                 "\"replctl cluster create" +
-                     options + "\"."};
+    return error{
+        errc::refused, "could not verify that this PostgreSQL server is still the primary",
+        fmt::format("These nodes in repmgr.nodes are unreachable and may have been promoted: {}.",
+                    silent),
+        fmt::format("Start them, or allow repld's operating system user to connect to them. If "
+                    "they are permanently lost, run \"replctl cluster create{}\".",
+                    options)};
 }
 
 }  // namespace repld::import

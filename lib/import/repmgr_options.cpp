@@ -7,103 +7,97 @@ namespace {
 
 // The same sentence serves several parameters.
 constexpr std::string_view backup =
-    "A command that restores from Barman can be postgres.clone_command of repld.yaml; without it a "
-    "clone is copied from a member.";
+    "To clone from Barman, set postgres.clone_command in repld.yaml; by default, repld clones from "
+    "a member.";
 constexpr std::string_view fenced =
-    "A primary without a majority stops by itself; nothing has to count its standbys.";
+    "A primary that loses its majority fences itself, so standbys need not be counted.";
 constexpr std::string_view password =
-    "repld keeps the password of its role in a password file of its own on every host.";
+    "repld stores its role's password in its own password file on every host.";
 constexpr std::string_view probe =
-    "repld keeps a connection open and writes through it, so that a hung disk is noticed as well.";
-constexpr std::string_view patient = "A node rejoins by itself, for as long as it takes.";
-constexpr std::string_view service = "Run in place of pg_ctl.";
+    "repld writes over a persistent connection, which also detects a hung disk.";
+constexpr std::string_view patient = "Nodes rejoin automatically, without a time limit.";
+constexpr std::string_view service = "Used instead of pg_ctl.";
 constexpr std::string_view lag =
-    "\"cluster show\" tells the lag in bytes and seconds; the limit for an alarm is your "
-    "monitoring's.";
-constexpr std::string_view archiving = "repld does not watch archiving; your monitoring does.";
+    "\"cluster show\" reports lag in bytes and seconds; set alert thresholds in your monitoring.";
+constexpr std::string_view archiving = "Set alert thresholds for archiving in your monitoring.";
 constexpr std::string_view lease =
-    "reconnect_attempts times reconnect_interval is how long repmgrd waits; repld waits for the "
-    "end "
-    "of the lease.";
-constexpr std::string_view bdr = "repmgr itself has dropped BDR.";
-constexpr std::string_view tests_only = "It served tests only.";
+    "repmgrd waits for reconnect_attempts times reconnect_interval; repld waits for the lease to "
+    "expire.";
+constexpr std::string_view bdr = "repmgr itself no longer supports BDR.";
+constexpr std::string_view tests_only = "Only used for testing.";
 
 std::vector<option_row> carried_over() {
     return {
-        {"node_id", fate::file, "node.id", "The number stays the same."},
-        {"node_name", fate::file, "node.name", "The name stays the same, in lower case."},
+        {"node_id", fate::file, "node.id", "Unchanged."},
+        {"node_name", fate::file, "node.name", "Converted to lower case."},
         {"conninfo", fate::file, "postgres.conninfo",
-         "The address stays; user and database are repld's own, so that nothing of repmgr is "
-         "touched."},
-        {"data_directory", fate::file, "postgres.data_directory", "The data stay where they are."},
+         "Same address, but repld uses its own role and database and leaves repmgr's alone."},
+        {"data_directory", fate::file, "postgres.data_directory", "The data stays in place."},
         {"location", fate::file, "node.location",
-         "Of equal candidates one in the primary's location wins."},
+         "Among equal candidates, one in the primary's location is preferred."},
         {"priority", fate::file, "node.priority",
-         "Of equal candidates the highest wins; 0 is never promoted by itself."},
+         "Among equal candidates, the highest priority wins; 0 is never promoted automatically."},
         {"pg_bindir", fate::file, "postgres.bin_directory",
-         "Left out, the programs are found from the version of the data directory."},
+         "If omitted, it is derived from the version of the data directory."},
         {"service_start_command", fate::file, "postgres.service.start", service},
         {"service_stop_command", fate::file, "postgres.service.stop", service},
         {"service_restart_command", fate::file, "postgres.service.restart", service},
         {"service_reload_command", fate::file, "postgres.service.reload", service},
         {"log_level", fate::file, "log.level",
-         "NOTICE and INFO are \"info\"; ERROR and above are \"error\"."},
+         "NOTICE and INFO become \"info\"; ERROR and above become \"error\"."},
         {"event_notification_command", fate::file, "hooks.event",
-         "The placeholders are the same, the names of the events are repld's."},
+         "Same placeholders, but with repld's event names."},
         {"event_notifications", fate::file, "hooks.events",
-         "Each name becomes that of repld's nearest event."},
+         "Each name is mapped to the closest repld event."},
         {"failover", fate::setting, "failover",
-         "Either automatic or manual, for the whole cluster and not per node."},
+         "Automatic or manual; applies to the whole cluster, not per node."},
         {"monitoring_history", fate::setting, "history",
-         "The table is repld.monitoring_history, with the columns of repmgr's."},
+         "Written to repld.monitoring_history, with the same columns as in repmgr."},
         {"reconnect_attempts", fate::setting, "lease_duration", lease},
         {"reconnect_interval", fate::setting, "lease_duration", lease},
         {"recovery_min_apply_delay", fate::server, "",
-         "A delayed standby stays delayed and is not promoted by itself; for clones to come: "
-         "postgres.standby."},
+         "A delayed standby stays delayed and is not promoted automatically; for future clones, "
+         "use postgres.standby."},
         {"archive_cleanup_command", fate::server, "",
-         "It stays in the configuration of the standby that has it."},
-        {"restore_command", fate::server, "",
-         "It stays in the configuration of the servers that have it."},
+         "Remains in the standby's PostgreSQL configuration."},
+        {"restore_command", fate::server, "", "Remains in each server's PostgreSQL configuration."},
     };
 }
 
 std::vector<option_row> of_commands() {
     return {
         {"config_directory", fate::nothing, "",
-         "repld asks the server and needs no path of postgresql.conf."},
+         "repld asks the server for the location of postgresql.conf."},
         {"service_promote_command", fate::nothing, "",
-         "repld promotes by itself, so that it knows the moment and the timeline."},
+         "repld promotes the server itself, to control the timing and the timeline."},
         {"replication_user", fate::nothing, "",
-         "The role of postgres.conninfo, made by \"cluster create\", streams as well."},
-        {"replication_type", fate::nothing, "", "There is physical replication only."},
+         "The role in postgres.conninfo, created by \"cluster create\", is also used for "
+         "replication."},
+        {"replication_type", fate::nothing, "", "repld manages physical replication only."},
         {"use_replication_slots", fate::nothing, "",
-         "repld always uses slots of its own, and bounds the WAL that they keep by "
-         "slot_retention."},
+         "repld always uses its own slots; slot_retention limits the WAL they retain."},
         {"witness_sync_interval", fate::nothing, "",
-         "A witness holds the agreed state itself; there is nothing to copy."},
+         "A witness stores the cluster state itself; there is nothing to copy."},
         {"log_facility", fate::nothing, "",
-         "repld writes to stderr, which systemd keeps in the journal."},
+         "repld logs to stderr, which systemd sends to the journal."},
         {"log_file", fate::nothing, "",
-         "repld writes to stderr, which systemd keeps in the journal; nothing has to be rotated."},
+         "repld logs to stderr, which systemd sends to the journal; no rotation is needed."},
         {"log_status_interval", fate::nothing, "",
-         "repld logs changes only; \"daemon status\" and \"cluster show\" tell the state at any "
-         "time."},
-        {"repmgr_bindir", fate::nothing, "", "No host runs commands on another one."},
+         "repld logs only changes; \"daemon status\" and \"cluster show\" report the current "
+         "state."},
+        {"repmgr_bindir", fate::nothing, "", "repld does not run commands on other hosts."},
         {"use_primary_conninfo_password", fate::nothing, "", password},
         {"passfile", fate::nothing, "", password},
         {"pg_ctl_options", fate::nothing, "",
-         "Options of the server belong into postgresql.conf, or into the command of "
-         "postgres.service.start."},
+         "Put server options in postgresql.conf or in postgres.service.start."},
         {"pg_basebackup_options", fate::nothing, "",
-         "repld clones with pg_basebackup and options that it knows to be safe; your server's "
-         "files are kept."},
-        {"rsync_options", fate::nothing, "", "repld copies nothing with rsync."},
-        {"ssh_options", fate::nothing, "",
-         "The daemons talk to each other over TLS; there is no SSH."},
+         "repld runs pg_basebackup with fixed, safe options and keeps the host's configuration "
+         "files."},
+        {"rsync_options", fate::nothing, "", "repld does not use rsync."},
+        {"ssh_options", fate::nothing, "", "The daemons communicate over TLS, not SSH."},
         {"tablespace_mapping", fate::nothing, "",
-         "A clone puts tablespaces where its source has them; \"node join\" and \"standby clone\" "
-         "have --tablespace-mapping."},
+         "A clone keeps the source's tablespace paths; to change them, pass --tablespace-mapping "
+         "to \"node join\" or \"standby clone\"."},
         {"pg_backupapi_backup_id", fate::nothing, "", backup},
         {"pg_backupapi_host", fate::nothing, "", backup},
         {"pg_backupapi_node_name", fate::nothing, "", backup},
@@ -112,16 +106,16 @@ std::vector<option_row> of_commands() {
         {"barman_host", fate::nothing, "", backup},
         {"barman_config", fate::nothing, "", backup},
         {"primary_follow_timeout", fate::nothing, "",
-         "Every standby learns of the new primary from the agreed state and follows at once."},
+         "Standbys learn of the new primary from the cluster state and follow it immediately."},
         {"standby_follow_timeout", fate::nothing, "",
-         "Following is verified by a streaming WAL receiver, and tried again until it is so."},
+         "repld retries until the WAL receiver is streaming."},
         {"standby_follow_restart", fate::nothing, "",
-         "A standby follows by reload; PostgreSQL 13 and newer need no restart for it."},
+         "Standbys change their upstream with a reload; PostgreSQL 13 and later need no restart."},
         {"shutdown_check_timeout", fate::nothing, "",
-         "A stop that takes too long is not waited for beyond the lease."},
+         "repld does not wait for a slow shutdown beyond the end of the lease."},
         {"standby_reconnect_timeout", fate::nothing, "", patient},
         {"wal_receive_check_timeout", fate::nothing, "",
-         "A candidate is compared by the position of its last WAL record on disk."},
+         "Candidates are compared by their last WAL record on disk."},
         {"node_rejoin_timeout", fate::nothing, "", patient},
         {"archive_ready_warning", fate::nothing, "", archiving},
         {"archive_ready_critical", fate::nothing, "", archiving},
@@ -135,56 +129,53 @@ std::vector<option_row> of_commands() {
 std::vector<option_row> of_the_daemon() {
     return {
         {"promote_check_timeout", fate::nothing, "",
-         "A promotion has a deadline inside the lease; one that hangs is fenced and the next "
-         "candidate tried."},
-        {"promote_check_interval", fate::nothing, "", "repld watches the promotion as it happens."},
+         "A promotion that hangs past its deadline is fenced, and the next candidate is tried."},
+        {"promote_check_interval", fate::nothing, "", "repld monitors the promotion continuously."},
         {"connection_check_type", fate::nothing, "", probe},
         {"connection_check_query", fate::nothing, "", probe},
         {"reconnect_loop_sync", fate::nothing, "",
-         "Hosts do not need to act at the same moment: the majority decides."},
+         "Nodes need not act at the same time, because a majority decides."},
         {"promote_command", fate::nothing, "",
-         "repld promotes by itself once a majority has agreed."},
-        {"follow_command", fate::nothing, "", "repld follows by itself."},
+         "repld promotes the server itself once a majority agrees."},
+        {"follow_command", fate::nothing, "", "Standbys follow the new primary automatically."},
         {"promote_delay", fate::nothing, "", tests_only},
         {"failover_delay", fate::nothing, "", tests_only},
         {"primary_notification_timeout", fate::nothing, "",
-         "Every standby learns of the new primary from the agreed state."},
+         "Standbys learn of the new primary from the cluster state."},
         {"repmgrd_standby_startup_timeout", fate::nothing, "",
-         "repld waits for a server that makes progress, however long its recovery takes."},
+         "repld waits as long as recovery makes progress."},
         {"monitor_interval_secs", fate::nothing, "",
-         "The death of the postmaster is noticed in milliseconds; heartbeat_interval is for "
-         "everything else."},
-        {"degraded_monitoring_timeout", fate::nothing, "", "repld never gives up."},
-        {"async_query_timeout", fate::nothing, "", "Every query has a deadline of its own."},
+         "A postmaster crash is detected within milliseconds; heartbeat_interval covers other "
+         "failures."},
+        {"degraded_monitoring_timeout", fate::nothing, "", "repld never stops monitoring."},
+        {"async_query_timeout", fate::nothing, "", "Every query has its own timeout."},
         {"repmgrd_pid_file", fate::nothing, "",
-         "systemd knows the process; there is no file of it."},
+         "systemd tracks the process; there is no PID file."},
         {"repmgrd_exit_on_inactive_node", fate::nothing, "",
-         "There are no inactive records: a member is a member until it is removed."},
+         "There are no inactive records: a node remains a member until it is removed."},
         {"standby_disconnect_on_failover", fate::nothing, "",
-         "Always done: a standby stops receiving WAL before it votes."},
+         "Always on: a standby stops its WAL receiver before it votes."},
         {"sibling_nodes_disconnect_timeout", fate::nothing, "",
          "A node that still receives WAL from the old primary does not vote."},
         {"primary_visibility_consensus", fate::nothing, "",
-         "Always so: without a majority of the voters nobody is promoted."},
+         "Always on: no node is promoted without a majority of the voters."},
         {"always_promote", fate::nothing, "",
-         "A candidate that is behind is never promoted; \"max_lag\" says how much may be lost in "
-         "asynchronous mode."},
+         "The most advanced candidate is promoted; max_lag limits the loss in asynchronous mode."},
         {"failover_validation_command", fate::nothing, "",
-         "hooks.before_promotion is such a command; it has the placeholders of the other hooks."},
+         "Use hooks.before_promotion, which takes the same placeholders as the other hooks."},
         {"election_rerun_interval", fate::nothing, "",
-         "An election that fails is tried again, with growing pauses."},
+         "A failed election is retried with increasing delays."},
         {"child_nodes_check_interval", fate::nothing, "", fenced},
         {"child_nodes_connected_min_count", fate::nothing, "", fenced},
         {"child_nodes_disconnect_min_count", fate::nothing, "", fenced},
         {"child_nodes_disconnect_timeout", fate::nothing, "", fenced},
         {"child_nodes_disconnect_command", fate::nothing, "",
-         "A primary without a majority stops by itself, and repld-guard sees to it."},
+         "A primary that loses its majority fences itself; repld-guard enforces this."},
         {"child_nodes_connected_include_witness", fate::nothing, "",
          "A witness is a voter like any other."},
-        {"repmgrd_service_start_command", fate::nothing, "",
-         "systemd starts repld: \"systemctl start repld\"."},
+        {"repmgrd_service_start_command", fate::nothing, "", "Use \"systemctl start repld\"."},
         {"repmgrd_service_stop_command", fate::nothing, "",
-         "systemd stops repld: \"systemctl stop repld\"; PostgreSQL goes on running."},
+         "Use \"systemctl stop repld\"; PostgreSQL keeps running."},
     };
 }
 

@@ -6,6 +6,8 @@
 #include <limits>
 #include <set>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "config/problem.hpp"
 #include "core/settings.hpp"
 #include "core/units.hpp"
@@ -14,13 +16,13 @@ namespace repld::import {
 namespace {
 
 error bad_cluster(std::string detail, std::string hint) {
-    return {errc::configuration, "this repmgr cluster cannot be imported as it is",
-            std::move(detail), std::move(hint)};
+    return {errc::configuration, "cannot import this repmgr cluster", std::move(detail),
+            std::move(hint)};
 }
 
 constexpr const char* register_again =
-    "Bring repmgr's table up to date (\"repmgr primary register --force\", \"repmgr standby "
-    "register --force\"), then import again.";
+    "Update repmgr.nodes with \"repmgr primary register --force\" or \"repmgr standby register "
+    "--force\", then import again.";
 
 result<repmgr_node> node_of_file(const repmgr_conf& conf) {
     repmgr_node node;
@@ -31,13 +33,13 @@ result<repmgr_node> node_of_file(const repmgr_conf& conf) {
     std::string missing;
     for (const char* key : {"node_id", "node_name", "conninfo", "data_directory"})
         if (conf.text(key).empty())
-            missing += (missing.empty() ? "" : "\n") + conf.file() + ": " + key +
-                       ": missing, expected since repmgr requires it";
+            missing += fmt::format("{}{}: {}: missing, but required by repmgr",
+                                   missing.empty() ? "" : "\n", conf.file(), key);
     if (!missing.empty())
-        return error{errc::configuration, "\"" + conf.file() + "\" contains errors",
+        return error{errc::configuration, fmt::format("\"{}\" contains errors", conf.file()),
                      std::move(missing),
                      conf.of_version_3() ? of_repmgr_3
-                                         : "Is this the repmgr.conf of a host of the cluster?"};
+                                         : "Check that this is the repmgr.conf of a cluster node."};
     node.id = static_cast<int>(**id);
     node.name = conf.text("node_name");
     node.conninfo = conf.text("conninfo");
@@ -51,14 +53,14 @@ result<void> check_table(const repmgr_node& local, const std::vector<repmgr_node
     const auto here = std::find_if(nodes.begin(), nodes.end(),
                                    [&](const auto& node) { return node.id == local.id; });
     if (here == nodes.end())
-        return bad_cluster(complaint(*conf.find("node_id"), "node " + std::to_string(local.id) +
-                                                                " is not in repmgr.nodes"),
-                           "Give the repmgr.conf and the database of one and the same cluster.");
+        return bad_cluster(complaint(*conf.find("node_id"),
+                                     fmt::format("node {} is not in repmgr.nodes", local.id)),
+                           "Use the repmgr.conf and the database of the same cluster.");
     if (here->name != local.name)
-        return bad_cluster(
-            complaint(*conf.find("node_name"),
-                      "found \"" + local.name + "\", and repmgr.nodes has \"" + here->name + "\""),
-            register_again);
+        return bad_cluster(complaint(*conf.find("node_name"),
+                                     fmt::format("found \"{}\", but repmgr.nodes has \"{}\"",
+                                                 local.name, here->name)),
+                           register_again);
     std::string primaries;
     int count = 0;
     for (const auto& node : nodes) {
@@ -66,17 +68,19 @@ result<void> check_table(const repmgr_node& local, const std::vector<repmgr_node
         primaries += (count++ == 0 ? "\"" : ", \"") + node.name + "\"";
     }
     if (count != 1)
-        return bad_cluster(count == 0 ? "repmgr.nodes names no active primary."
-                                      : "repmgr.nodes names several primaries: " + primaries + ".",
-                           register_again);
+        return bad_cluster(
+            count == 0 ? "repmgr.nodes lists no active primary."
+                       : fmt::format("repmgr.nodes lists several primaries: {}.", primaries),
+            register_again);
     for (const auto& node : nodes) {
         if (!node.facts || node.role == repmgr_role::witness) continue;
         if (node.role == repmgr_role::primary && !node.active) continue;
         if (node.facts->in_recovery == (node.role == repmgr_role::primary))
-            return bad_cluster("repmgr.nodes calls node \"" + node.name + "\" a " +
-                                   to_string(node.role) + ", and its server is " +
-                                   (node.facts->in_recovery ? "a standby." : "writable."),
-                               register_again);
+            return bad_cluster(
+                fmt::format("repmgr.nodes lists node \"{}\" as a {}, but its server is {}.",
+                            node.name, to_string(node.role),
+                            node.facts->in_recovery ? "a standby" : "writable"),
+                register_again);
     }
     return {};
 }
@@ -111,7 +115,7 @@ std::vector<option_report> report_options(const repmgr_conf& conf,
         const auto near = config::nearest(entry.key, known);
         warnings.push_back(complaint(
             entry, "repmgr has no such parameter" +
-                       (near.empty() ? "" : "; did you mean \"" + std::string(near) + "\"?")));
+                       (near.empty() ? "" : fmt::format("; did you mean \"{}\"?", near))));
     }
     return list;
 }
@@ -119,33 +123,38 @@ std::vector<option_report> report_options(const repmgr_conf& conf,
 void warn_of_servers(const std::vector<repmgr_node>& nodes, std::vector<std::string>& warnings) {
     int servers = 0;
     for (const auto& node : nodes) {
-        const std::string name = "node \"" + node.name + "\"";
+        const std::string& name = node.name;
         if (node.former_primary && node.facts)
             warnings.push_back(
-                name +
-                " was replaced as the primary and is still writable: stop its "
-                "PostgreSQL now, since the writes of clients there will be set aside");
+                fmt::format("node \"{}\" was replaced as the primary but is still writable: stop "
+                            "its PostgreSQL now, because writes to it will not reach the cluster",
+                            name));
         else if (!node.active && !node.former_primary)
-            warnings.push_back(name + " is inactive in repmgr.nodes: settle that before it joins");
+            warnings.push_back(fmt::format(
+                "node \"{}\" is inactive in repmgr.nodes: fix that before it joins", name));
         if (node.role == repmgr_role::witness) continue;
         ++servers;
         if (!node.silence.empty())
-            warnings.push_back(name + " did not answer (" + node.silence +
-                               "): its data directory is taken to be the one of this host");
+            warnings.push_back(fmt::format(
+                "node \"{}\" is unreachable ({}): assuming the same data directory as on this host",
+                name, node.silence));
         if (!node.facts) continue;
         if (!node.facts->rewindable)
-            warnings.push_back(name +
-                               " has neither data checksums nor wal_log_hints: after a "
-                               "failover it can be cloned, not rewound");
+            warnings.push_back(
+                fmt::format("node \"{}\" has neither data checksums nor wal_log_hints: after a "
+                            "failover it must be re-cloned instead of rewound",
+                            name));
         if (node.facts->version < 130000)
-            warnings.push_back(name + " runs a PostgreSQL before 13, which repld does not know");
+            warnings.push_back(fmt::format(
+                "node \"{}\" runs an unsupported version: repld requires PostgreSQL 13 or later",
+                name));
     }
     for (const auto& node : nodes)
         if (node.facts && node.role != repmgr_role::witness && node.facts->slots_free < servers - 1)
-            warnings.push_back("node \"" + node.name + "\" has room for " +
-                               std::to_string(std::max(0, node.facts->slots_free)) +
-                               " more replication slots, and repld needs one for each other "
-                               "server: drop unused ones, or raise max_replication_slots");
+            warnings.push_back(
+                fmt::format("node \"{}\" has {} free replication slots, but repld needs one for "
+                            "each other server: drop unused slots or raise max_replication_slots",
+                            node.name, std::max(0, node.facts->slots_free)));
     const bool witness = std::any_of(nodes.begin(), nodes.end(), [](const auto& node) {
         return node.role == repmgr_role::witness;
     });
@@ -160,27 +169,27 @@ result<void> judge(const host_file& file, const config::conninfo_check& check) {
     auto outcome = config::parse(file.yaml, check);
     if (outcome.problems.empty()) return {};
     error e = config::to_error(file.file_name, std::move(outcome.problems));
-    e.message = "node \"" + file.node + "\" of repmgr cannot be a node of repld as it is";
+    e.message = fmt::format("cannot import repmgr node \"{}\"", file.node);
     return e;
 }
 
 // Which cluster-wide settings follow from repmgr.conf and from the primary.
 std::string place(const conf_entry& entry) {
-    return entry.file + ":" + std::to_string(entry.line);
+    return fmt::format("{}:{}", entry.file, entry.line);
 }
 
 result<chosen_setting> choose_failover(const repmgr_conf& conf) {
     const auto* entry = conf.find("failover");
     if (entry == nullptr)
         return chosen_setting{"failover", "manual",
-                              "repmgr.conf does not say, and repmgr's default is manual; \"replctl "
-                              "cluster settings failover automatic\" whenever you like"};
+                              "not set in repmgr.conf, and repmgr's default is manual; to change "
+                              "it, run \"replctl cluster settings failover automatic\""};
     std::string value = entry->value;
     for (char& c : value) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
     if (value != "automatic" && value != "manual")
-        return error{
-            errc::configuration, "invalid value in \"" + entry->file + "\"",
-            complaint(*entry, "found \"" + entry->value + "\", expected automatic or manual")};
+        return error{errc::configuration, fmt::format("invalid value in \"{}\"", entry->file),
+                     complaint(*entry, fmt::format("found \"{}\", expected automatic or manual",
+                                                   entry->value))};
     return chosen_setting{"failover", value, "as in " + place(*entry)};
 }
 
@@ -198,24 +207,24 @@ result<std::vector<chosen_setting>> choose_lease(const repmgr_conf& conf) {
     if (!*attempts && !*interval)
         return std::vector<chosen_setting>{
             {"lease_duration", default_lease,
-             "repmgr.conf keeps repmgr's 6 attempts every 10 s, a minute; nobody is promoted "
-             "while the primary's lease lasts, so that repld's default is safe"}};
+             "repmgr.conf uses the default of 6 attempts every 10 s; repld's shorter default is "
+             "safe, because no node is promoted before the primary's lease expires"}};
     const long long product = attempts->value_or(6) * interval->value_or(10);
     const long long seconds = std::clamp(product, 1LL, 60LL);
     const duration lease = std::chrono::seconds(seconds);
-    std::string reason = "reconnect_attempts " + std::to_string(attempts->value_or(6)) +
-                         " times reconnect_interval " + std::to_string(interval->value_or(10)) +
-                         " s";
-    if (seconds != product) reason += ", within the limits of 1 s and 60 s";
+    std::string reason = fmt::format("reconnect_attempts {} times reconnect_interval {} s",
+                                     attempts->value_or(6), interval->value_or(10));
+    if (seconds != product) reason += ", limited to between 1 s and 60 s";
     if (lease > usual.lease_duration)
-        reason += "; " + default_lease +
-                  " is as safe and shortens a failover, but a silence of the network that is "
-                  "longer then costs the primary its lease";
+        reason += fmt::format(
+            "; {} is equally safe and fails over faster, but any longer network outage then causes "
+            "a failover",
+            default_lease);
     std::vector<chosen_setting> list{{"lease_duration", format_duration(lease), reason}};
     if (lease < usual.lease_duration) {
         const auto sixth = std::chrono::duration_cast<std::chrono::milliseconds>(lease) / 6;
         list.push_back({"heartbeat_interval", format_duration(sixth),
-                        "a sixth of the lease, the relation of the defaults"});
+                        "one sixth of the lease, as with the defaults"});
     }
     return list;
 }
@@ -268,8 +277,8 @@ result<move_plan> plan_move(const repmgr_conf& conf, const std::vector<repmgr_no
         if (!file) return file.error();
         if (const auto right = judge(*file, check); !right) return right.error();
         if (!names.insert(file->node).second)
-            return bad_cluster("Two nodes would have the name \"" + file->node + "\".",
-                               "Names under repld are in lower case: rename one of them.");
+            return bad_cluster(fmt::format("Two nodes would have the name \"{}\".", file->node),
+                               "repld uses lower-case node names. Rename one of the nodes.");
         const bool local = conf.text("node_id") == std::to_string(node.id);
         file->former_primary = node.former_primary;
         file->address = seen_address(node, *chosen, local);
@@ -298,10 +307,10 @@ result<std::vector<chosen_setting>> choose_settings(const repmgr_conf& conf,
         if (node.role != repmgr_role::primary || !node.facts) continue;
         const unsigned count = waited_for(node.facts->synchronous_standby_names);
         if (count > 0)
-            list.push_back({"synchronous", std::to_string(count),
-                            "the primary has synchronous_standby_names = '" +
-                                node.facts->synchronous_standby_names +
-                                "'; from now on repld writes that parameter"});
+            list.push_back({"synchronous", fmt::to_string(count),
+                            fmt::format("the primary has synchronous_standby_names = '{}'; repld "
+                                        "will manage this parameter",
+                                        node.facts->synchronous_standby_names)});
     }
     // They must be accepted by the cluster, each alone and all together.
     cluster_settings all;

@@ -3,6 +3,8 @@
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::import {
 namespace {
 
@@ -49,8 +51,9 @@ result<repmgr_node> node_of(const postgres::row_set& rows, std::size_t row) {
     const auto role = role_of(type);
     if (!role)
         return error{
-            errc::configuration, "node \"" + node.name + "\" cannot be imported",
-            "Its type in repmgr.nodes is \"" + type + "\"; expected primary, standby or witness."};
+            errc::configuration, fmt::format("cannot import node \"{}\"", node.name),
+            fmt::format("Its type in repmgr.nodes is \"{}\"; expected primary, standby or witness.",
+                        type)};
     node.role = *role;
     if (const auto upstream = rows.number(row, "upstream_node_id"))
         node.upstream = static_cast<int>(*upstream);
@@ -97,10 +100,11 @@ task<result<std::vector<repmgr_node>>> read_table(std::string conninfo, duration
     if (!rows) {
         const std::string& state = rows.error().sqlstate;
         if (state == "42P01" || state == "42703" || state == "3F000")
-            co_return error{errc::configuration,
-                            "the database has no table repmgr.nodes of repmgr 4.0 or newer",
-                            rows.error().message,
-                            "Give the database of repmgr, as in --connection \"dbname=repmgr\"."};
+            co_return error{
+                errc::configuration,
+                "the database has no repmgr.nodes table from repmgr 4.0 or later",
+                rows.error().message,
+                "Specify repmgr's database, for example --connection \"dbname=repmgr\"."};
         co_return rows.error();
     }
     std::vector<repmgr_node> nodes;
@@ -110,10 +114,11 @@ task<result<std::vector<repmgr_node>>> read_table(std::string conninfo, duration
         nodes.push_back(std::move(*node));
     }
     if (nodes.empty())
-        co_return error{errc::configuration,
-                        "the table repmgr.nodes is empty",
-                        {},
-                        "Register the nodes with repmgr first, or import each host's file alone."};
+        co_return error{
+            errc::configuration,
+            "the table repmgr.nodes is empty",
+            {},
+            "Register the nodes with repmgr first, or import each host's file separately."};
     for (auto& node : nodes) co_await ask_server(node, limit);
     co_return nodes;
 }
@@ -125,7 +130,7 @@ task<result<server_facts>> ask_server_of_repmgr(std::string conninfo, duration l
     if (!opened) co_return opened.error();
     const auto rows = co_await (*opened)->query(facts_query, {}, limit);
     if (!rows) co_return rows.error();
-    if (rows->empty()) co_return error{errc::protocol, "it answered with nothing"};
+    if (rows->empty()) co_return error{errc::protocol, "the query returned no rows"};
     co_return facts_of(*rows);
 }
 

@@ -2,6 +2,8 @@
 // restarted, and up to the creation of the cluster there is a way back.
 #include <algorithm>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "import/repmgr_plan.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "schema/hba_lines.hpp"
@@ -11,9 +13,9 @@ namespace {
 
 constexpr const char* every_host = "every host";
 constexpr const char* joins_with_data =
-    "The data directory is a copy of this cluster already, so that nothing is cloned: only the WAL "
-    "receiver connects anew, by reload.";
-constexpr const char* data_hosts = "every host with data";
+    "The data directory already belongs to this cluster, so nothing is cloned; a reload reconnects "
+    "the WAL receiver.";
+constexpr const char* data_hosts = "every data host";
 constexpr const char* witness_host = "the witness";
 constexpr const char* drop_ins = "/usr/share/doc/repld/systemd/";
 
@@ -29,8 +31,7 @@ std::string bracketed(const std::string& host) {
 }
 
 move_step place_files(const move_plan& plan, const std::string& local) {
-    move_step step{
-        "Put each file into its place and have it judged", "here, then every host", {}, {}};
+    move_step step{"Install and validate the configuration files", "here, then every host", {}, {}};
     for (const auto& file : plan.files) {
         if (file.node == local || plan.files.size() == 1)
             step.commands.push_back("install -D -m 0644 " + file.file_name +
@@ -42,8 +43,8 @@ move_step place_files(const move_plan& plan, const std::string& local) {
     step.commands.push_back("chown postgres: /etc/repld");
     step.commands.push_back("replctl config check");
     step.text =
-        "\"replctl import repmgr --output DIR\" writes the files. The folder /etc/repld must be "
-        "there and belong to the user of repld, which keeps the cluster key in it.";
+        "\"replctl import repmgr --output DIR\" writes the files. /etc/repld must exist and be "
+        "owned by the user that runs repld, which stores the cluster key there.";
     return step;
 }
 
@@ -53,50 +54,50 @@ std::vector<move_step> make_witness_user(const move_plan& plan) {
         return file.role == repmgr_role::witness;
     });
     if (!witness) return {};
-    return {{"Make the user of repld on the witness",
+    return {{"Create the repld user on the witness",
              witness_host,
              {"adduser --system --group --home /var/lib/repld --no-create-home repld",
               "chown repld: /etc/repld"},
-             "There it runs as \"repld\", not as \"postgres\"."}};
+             "On a witness, repld runs as \"repld\", not as \"postgres\"."}};
 }
 
 move_step open_hba(const move_plan& plan) {
     std::vector<std::string> hosts;
     for (const auto& file : plan.files)
         if (file.role != repmgr_role::witness) hosts.push_back(file.address);
-    move_step step{"Let repld's role in: pg_hba.conf", data_hosts, {}, {}};
+    move_step step{"Allow repld's role in pg_hba.conf", data_hosts, {}, {}};
     for (const auto& line : schema::hba_lines("repld", "repld", hosts))
         step.commands.push_back("# " + line);
     step.commands.emplace_back("psql -d postgres -c 'SELECT pg_reload_conf()'");
     step.text =
-        "These lines (without \"# \") go above every line that would match first. They have "
-        "addresses, since /etc/hosts of Debian gives a host's own name to 127.0.1.1. A witness "
-        "needs none.";
+        "Add these lines (without \"# \") above any other line that would match. They use IP "
+        "addresses because Debian's /etc/hosts maps a host's own name to 127.0.1.1. A witness "
+        "needs no entry.";
     return step;
 }
 
 move_step stop_repmgrd(const repmgr_conf& conf) {
     std::string stop = conf.text("repmgrd_service_stop_command");
     if (stop.empty()) stop = "systemctl stop repmgrd";
-    return {"Stop repmgrd everywhere, and keep it from starting",
+    return {"Stop and disable repmgrd on every host",
             "one host, then every host",
             {"repmgr -f " + conf.file() + " service pause", stop, "systemctl disable repmgrd",
              "! pgrep -x repmgrd"},
-            "The last command fails where one still runs, started by hand: end it, or it promotes "
-            "a standby beside repld. From here on nobody fails over until the cluster is created. "
-            "The way back until then: "
-            "stop repld, start repmgrd, \"repmgr service unpause\"."};
+            "The last command fails if a manually started repmgrd is still running; stop it, or it "
+            "may promote a standby behind repld's back. There is no automatic failover until the "
+            "cluster is created. To roll back before that: stop repld, start repmgrd, and run "
+            "\"repmgr service unpause\"."};
 }
 
 move_step create_cluster(const move_plan& plan, const host_file* primary) {
     std::string command = "replctl cluster create";
     for (const auto& setting : plan.settings)
         command += " --set " + setting.key + "=" + setting.value;
-    return {"Let repld adopt the primary; it goes on running",
-            primary != nullptr ? primary->node : "the host of the primary",
-            {command + " --dry-run", command},
-            "It makes the role, the database and the schema \"repld\"; nothing of repmgr is "
-            "touched."};
+    return {
+        "Create the cluster from the running primary",
+        primary != nullptr ? primary->node : "the host of the primary",
+        {command + " --dry-run", command},
+        "This creates the role, database and schema \"repld\", and leaves repmgr's objects alone."};
 }
 
 std::vector<move_step> join_all(const move_plan& plan, const host_file* primary) {
@@ -105,7 +106,7 @@ std::vector<move_step> join_all(const move_plan& plan, const host_file* primary)
         primary != nullptr ? bracketed(primary->host) + ":7432" : "PRIMARY:7432";
     const std::string source = primary != nullptr ? primary->node : "the host of the primary";
     if (primary == nullptr)
-        return {{"Let every other host join with the data that it has",
+        return {{"Join every other host with its existing data",
                  source + ", then the other, for each",
                  {"replctl cluster token", "replctl node join " + address + " --token TOKEN"},
                  joins_with_data}};
@@ -113,22 +114,24 @@ std::vector<move_step> join_all(const move_plan& plan, const host_file* primary)
         for (const auto& file : plan.files) {
             if (&file == primary || (file.role == repmgr_role::witness) != witnesses) continue;
             if (file.former_primary) {
-                list.push_back({"Bring the former primary \"" + file.node + "\" back as a standby",
-                                source + ", then " + file.node,
-                                {"replctl cluster token",
-                                 "replctl node join " + address + " --token TOKEN --replace"},
-                                "Its writes since it was replaced are not in the cluster: its data "
-                                "directory is set aside, not deleted, and the data are cloned."});
+                list.push_back(
+                    {fmt::format("Rejoin the former primary \"{}\" as a standby", file.node),
+                     source + ", then " + file.node,
+                     {"replctl cluster token",
+                      "replctl node join " + address + " --token TOKEN --replace"},
+                     "Writes it accepted after it was replaced are not in the cluster. Its data "
+                     "directory is moved aside, not deleted, and the node is re-cloned."});
                 continue;
             }
             const std::string join = witnesses ? "witness join " : "node join ";
             list.push_back(
-                {witnesses ? "Let witness \"" + file.node + "\" join"
-                           : "Let \"" + file.node + "\" join with the data that it has",
+                {witnesses ? fmt::format("Join witness \"{}\"", file.node)
+                           : fmt::format("Join \"{}\" with its existing data", file.node),
                  source + ", then " + file.node,
                  {"replctl cluster token", "replctl " + join + address + " --token TOKEN"},
-                 witnesses ? "Its PostgreSQL is of no more use; stop it when the move is over."
-                           : joins_with_data});
+                 witnesses
+                     ? "Its PostgreSQL server is no longer needed; stop it after the migration."
+                     : joins_with_data});
         }
     }
     return list;
@@ -148,10 +151,11 @@ std::vector<move_step> cascade(const std::vector<repmgr_node>& nodes, const move
             continue;
         const std::string upstream = name_of(*node.upstream);
         if (upstream.empty()) continue;
-        list.push_back({"Let \"" + name_of(node.id) + "\" stream from \"" + upstream + "\" again",
-                        name_of(node.id),
-                        {"replctl standby follow --upstream " + upstream},
-                        "It joined as a standby of the primary."});
+        list.push_back(
+            {fmt::format("Make \"{}\" stream from \"{}\" again", name_of(node.id), upstream),
+             name_of(node.id),
+             {"replctl standby follow --upstream " + upstream},
+             "It joined as a standby of the primary."});
     }
     return list;
 }
@@ -171,9 +175,10 @@ std::vector<move_step> ask_before_start(const repmgr_conf& conf) {
                         "/repld.conf -t /etc/systemd/system/" + unit,
                     "systemctl daemon-reload"};
     }
-    return {{"Let the unit of PostgreSQL ask repld before it starts the server", data_hosts,
+    return {{"Add repld's start check to PostgreSQL's systemd unit", data_hosts,
              std::move(commands),
-             "It counts from the next start. systemd/README.md has the details, and other units."}};
+             "This takes effect at the next start. See systemd/README.md for details and other "
+             "units."}};
 }
 
 std::string quoted(const std::string& name) {
@@ -188,12 +193,13 @@ move_step drop_slots(const std::vector<repmgr_node>& nodes) {
         if (!node.slot_name.empty()) names += (names.empty() ? "" : ", ") + quoted(node.slot_name);
     const std::string which =
         names.empty() ? "slot_name LIKE 'repmgr\\_slot\\_%'" : "slot_name IN (" + names + ")";
-    return {"Drop repmgr's replication slots: nobody reads them, and they keep WAL for ever",
-            data_hosts,
-            {"psql -d postgres -c \"SELECT pg_drop_replication_slot(slot_name) FROM "
-             "pg_replication_slots WHERE NOT active AND " +
-             which + "\""},
-            "repld has a slot for each server already."};
+    return {
+        "Drop repmgr's replication slots, which are now unused and would retain WAL indefinitely",
+        data_hosts,
+        {"psql -d postgres -c \"SELECT pg_drop_replication_slot(slot_name) FROM "
+         "pg_replication_slots WHERE NOT active AND " +
+         which + "\""},
+        "repld already has its own slot for each server."};
 }
 
 std::string identifier(const std::string& name) {
@@ -210,17 +216,17 @@ move_step remove_repmgr(const repmgr_conf& conf, const std::string& where) {
         role = own->get("user").value_or(role);
         database = own->get("dbname").value_or(role);
     }
-    move_step step{"Later, when nothing needs repmgr any more", where, {}, {}};
+    move_step step{"Later: remove repmgr", where, {}, {}};
     if (database == role)
         step.commands = {"psql -d postgres -c \"DROP DATABASE " + identifier(database) + "\"",
                          "psql -d postgres -c \"DROP ROLE " + identifier(role) + "\""};
     else
         step.commands = {"psql -d " + database + " -c \"DROP EXTENSION repmgr CASCADE\""};
     step.text =
-        "Its role is a superuser: take its lines out of every pg_hba.conf as well. Take repmgr out "
-        "of shared_preload_libraries on every host; that counts from the next restart and is in no "
-        "hurry, but the package must stay installed until then. \"replctl doctor\" names the "
-        "rest.";
+        "repmgr's role is a superuser, so also remove its lines from every pg_hba.conf. Remove "
+        "repmgr from shared_preload_libraries on every host; this takes effect at the next "
+        "restart, and the package must stay installed until then. \"replctl doctor\" lists "
+        "anything that remains.";
     return step;
 }
 
@@ -234,7 +240,7 @@ std::vector<move_step> make_steps(const repmgr_conf& conf, const std::vector<rep
     for (const auto& file : plan.files)
         if (std::to_string(file.id) == id) local = file.node;
     std::vector<move_step> list;
-    list.push_back({"See that every node runs and streams before anything is changed",
+    list.push_back({"Check that every node is running and streaming",
                     "any host",
                     {"repmgr -f " + conf.file() + " cluster show"},
                     {}});
@@ -242,7 +248,7 @@ std::vector<move_step> make_steps(const repmgr_conf& conf, const std::vector<rep
     for (auto& step : make_witness_user(plan)) list.push_back(std::move(step));
     list.push_back(open_hba(plan));
     list.push_back(stop_repmgrd(conf));
-    list.push_back({"Start repld; it waits for a cluster and touches nothing",
+    list.push_back({"Start repld; it stays idle until it is in a cluster",
                     every_host,
                     {"systemctl enable --now repld", "replctl daemon status"},
                     "On a witness the unit is repld-witness."});
@@ -250,7 +256,8 @@ std::vector<move_step> make_steps(const repmgr_conf& conf, const std::vector<rep
     for (auto& step : join_all(plan, primary)) list.push_back(std::move(step));
     for (auto& step : cascade(nodes, plan, primary)) list.push_back(std::move(step));
     for (auto& step : ask_before_start(conf)) list.push_back(std::move(step));
-    list.push_back({"See the cluster", "any host", {"replctl cluster show", "replctl doctor"}, {}});
+    list.push_back(
+        {"Verify the cluster", "any host", {"replctl cluster show", "replctl doctor"}, {}});
     const auto slots = conf.boolean("use_replication_slots");
     const bool named = std::any_of(nodes.begin(), nodes.end(),
                                    [](const auto& node) { return !node.slot_name.empty(); });

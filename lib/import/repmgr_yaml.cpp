@@ -4,6 +4,8 @@
 #include <cctype>
 #include <iterator>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "config/command_line.hpp"
 #include "config/endpoint.hpp"
 #include "import/repmgr_plan.hpp"
@@ -34,8 +36,8 @@ std::string nearest_name(const std::string& given, bool lower_case) {
 std::string source_of(const repmgr_conf& conf, const repmgr_node& node) {
     const auto* entry = conf.find("conninfo");
     if (entry != nullptr && conf.text("node_name") == node.name && entry->value == node.conninfo)
-        return entry->file + ":" + std::to_string(entry->line) + ": conninfo";
-    return "repmgr.nodes, node \"" + node.name + "\": conninfo";
+        return fmt::format("{}:{}: conninfo", entry->file, entry->line);
+    return fmt::format("repmgr.nodes, node \"{}\": conninfo", node.name);
 }
 
 struct address {
@@ -46,9 +48,10 @@ struct address {
 result<address> address_of(const repmgr_conf& conf, const repmgr_node& node,
                            std::vector<std::string>& warnings) {
     const auto wrong = [&](const std::string& what) {
-        return error{errc::configuration, "the address of node \"" + node.name + "\" is not known",
+        return error{errc::configuration,
+                     fmt::format("could not determine the address of node \"{}\"", node.name),
                      source_of(conf, node) + ": " + what,
-                     "Under repld, too, a conninfo says how other hosts reach the server."};
+                     "The conninfo must specify the host at which other nodes reach the server."};
     };
     auto parsed = postgres::conninfo::parse(node.conninfo);
     if (!parsed)
@@ -56,11 +59,14 @@ result<address> address_of(const repmgr_conf& conf, const repmgr_node& node,
                      (parsed.error().detail.empty() ? "" : ": " + parsed.error().detail));
     std::string host = parsed->get("host").value_or(parsed->get("hostaddr").value_or(""));
     if (host.empty() || host.front() == '/' || host.front() == '@')
-        return wrong(host.empty() ? "found no host, expected a name or an address"
-                                  : "found the socket directory \"" + host +
-                                        "\", expected a name or an address");
+        return wrong(
+            host.empty()
+                ? "found no host, expected a name or an address"
+                : fmt::format("found the socket directory \"{}\", expected a name or an address",
+                              host));
     if (const auto comma = host.find(','); comma != std::string::npos) {
-        warnings.push_back(source_of(conf, node) + ": of several hosts the first is taken");
+        warnings.push_back(
+            fmt::format("{}: several hosts are listed; using the first", source_of(conf, node)));
         host.resize(comma);
         parsed->set("host", host);
         parsed->remove("hostaddr");
@@ -68,8 +74,8 @@ result<address> address_of(const repmgr_conf& conf, const repmgr_node& node,
             parsed->set("port", port->substr(0, port->find(',')));
     }
     if (parsed->has("password") || parsed->has("passfile"))
-        warnings.push_back(source_of(conf, node) +
-                           ": the password is left out; repld's role gets one of its own");
+        warnings.push_back(fmt::format(
+            "{}: the password is not imported; repld's role gets its own", source_of(conf, node)));
     for (const char* key : {"user", "dbname", "password", "passfile", "connect_timeout",
                             "application_name", "fallback_application_name", "replication"})
         parsed->remove(key);
@@ -89,7 +95,7 @@ std::string log_level_of(const repmgr_conf& conf, std::vector<std::string>& warn
         return "error";
     warnings.push_back(
         complaint(*conf.find("log_level"),
-                  "repmgr has no level \"" + level + "\"; the file uses the default, \"info\""));
+                  fmt::format("repmgr has no level \"{}\"; using the default, \"info\"", level)));
     return {};
 }
 
@@ -99,16 +105,16 @@ std::string postgres_part(const repmgr_conf& conf, const repmgr_node& node, cons
     std::string directory = conf.text("data_directory");
     if (node.facts && !node.facts->data_directory.empty()) {
         if (local && node.facts->data_directory != directory)
-            warnings.push_back(complaint(*conf.find("data_directory"),
-                                         "found \"" + directory + "\", and the server says \"" +
-                                             node.facts->data_directory + "\", which is taken"));
+            warnings.push_back(complaint(
+                *conf.find("data_directory"),
+                fmt::format("found \"{}\", but the server reports \"{}\"; using the latter",
+                            directory, node.facts->data_directory)));
         directory = node.facts->data_directory;
     }
     std::string text = "\npostgres:\n  data_directory: " + yaml_scalar(directory) + "\n";
     if (const std::string bin = conf.text("pg_bindir"); !bin.empty())
         text += "  bin_directory: " + yaml_scalar(bin) + "\n";
-    text +=
-        "  # The role and the database are repld's own; \"replctl cluster create\" makes them.\n";
+    text += "  # \"replctl cluster create\" creates this role and database.\n";
     text += "  conninfo: " + yaml_scalar(at.conninfo.to_string()) + "\n";
     std::string service;
     for (const char* what : {"start", "stop", "restart", "reload"}) {
@@ -204,22 +210,27 @@ result<host_file> make_host_file(const repmgr_conf& conf, const repmgr_node& nod
     file.role = node.role;
     file.file_name = file.node + ".repld.yaml";
     if (file.node != node.name)
-        warnings.push_back("node \"" + node.name + "\" of repmgr is \"" + file.node +
-                           "\" under repld: lower-case letters, digits, \"_\" and \"-\"");
+        warnings.push_back(
+            fmt::format("node \"{}\" is renamed to \"{}\": repld allows lower-case letters, "
+                        "digits, \"_\" and \"-\"",
+                        node.name, file.node));
     const std::string location = nearest_name(node.location, false);
     if (location != node.location)
-        warnings.push_back("location \"" + node.location + "\" of node \"" + node.name +
-                           "\" is \"" + location + "\" under repld: letters, digits, \"_-.\"");
+        warnings.push_back(
+            fmt::format("location \"{}\" of node \"{}\" is renamed to \"{}\": only letters, digits "
+                        "and \"_-.\" are kept",
+                        node.location, node.name, location));
     const int priority = std::min(node.priority, priority_max);
     if (priority != node.priority)
-        warnings.push_back("priority " + std::to_string(node.priority) + " of node \"" + node.name +
-                           "\" is " + std::to_string(priority) + " under repld, the highest");
+        warnings.push_back(fmt::format("priority {} of node \"{}\" is reduced to the maximum, {}",
+                                       node.priority, node.name, priority));
     const bool witness = node.role == repmgr_role::witness;
     std::string& text = file.yaml;
-    text = "# repld.yaml of node \"" + file.node + "\", for host " + file.host +
-           ": /etc/repld/repld.yaml there.\n# Made by \"replctl import repmgr\" from " +
-           conf.file() + ".\nnode:\n  id: " + std::to_string(node.id) +
-           "\n  name: " + yaml_scalar(file.node) + "\n";
+    text = fmt::format(
+        "# Configuration of node \"{}\". Install it on {} as /etc/repld/repld.yaml.\n"
+        "# Generated by \"replctl import repmgr\" from {}.\n"
+        "node:\n  id: {}\n  name: {}\n",
+        file.node, file.host, conf.file(), node.id, yaml_scalar(file.node));
     if (witness) text += "  role: witness\n";
     text += "  location: " + yaml_scalar(location) + "\n";
     if (!witness) {
@@ -246,7 +257,8 @@ std::string hooks_part(const repmgr_conf& conf, std::vector<std::string>& warnin
     if (command == nullptr || command->value.empty()) return {};
     const bool by_shell = needs_shell(command->value);
     if (const auto judged = config::accept_hook(command->value, by_shell); !judged) {
-        warnings.push_back(complaint(*command, "left out: " + judged.error().message));
+        warnings.push_back(
+            complaint(*command, fmt::format("not imported: {}", judged.error().message)));
         return {};
     }
     std::string wanted, unknown;
@@ -263,12 +275,12 @@ std::string hooks_part(const repmgr_conf& conf, std::vector<std::string>& warnin
         at = end;
     }
     if (!unknown.empty())
-        warnings.push_back(
-            complaint(*conf.find("event_notifications"), "repld has no such events: " + unknown));
+        warnings.push_back(complaint(*conf.find("event_notifications"),
+                                     fmt::format("repld has no such events: {}", unknown)));
     if (wanted.empty() && !unknown.empty()) return {};
     warnings.push_back(complaint(
         *command,
-        "%e is a name of repld's (docs/reference.md): change a command that compares it"));
+        "%e expands to repld's event names (docs/reference.md); update scripts that compare it"));
     std::string text = "\nhooks:\n  event: " + yaml_scalar(command->value) + "\n";
     if (!wanted.empty()) text += "  events: " + wanted + "\n";
     if (by_shell) text += "  shell: on\n";

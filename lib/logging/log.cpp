@@ -12,6 +12,8 @@
 #include <nlohmann/json.hpp>
 #include <span>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "core/hex.hpp"
 #include "logging/line_sink.hpp"
 
@@ -72,7 +74,8 @@ private:
         if (!lines_.has_room(report_size_max)) return;
         const auto dropped = lines_.take_dropped();
         if (dropped == 0) return;
-        auto text = std::to_string(dropped) + " log lines were lost because nobody read them";
+        auto text =
+            fmt::format("{} log lines were dropped because the log output was blocked", dropped);
         if (format_ == format::json) text = "\"msg\":\"" + text + "\"";
         write(spdlog::details::log_msg("", spdlog::level::warn, text));
     }
@@ -104,8 +107,8 @@ std::unique_ptr<spdlog::formatter> line_formatter(format f, int descriptor) {
 
 std::string shown(std::string_view text) {
     if (text.size() <= logger::text_max) return redact(text);
-    return redact(text.substr(0, logger::text_max)) + " ... (cut, " + std::to_string(text.size()) +
-           " bytes)";
+    return fmt::format("{} ... (truncated, {} bytes)", redact(text.substr(0, logger::text_max)),
+                       text.size());
 }
 
 std::string json_string(std::string_view text) {

@@ -26,3 +26,4 @@ target_link_libraries(repld_net
   PUBLIC repld_options repld_core repld_async repld_platform Boost::headers nlohmann_json::nlohmann_json OpenSSL::SSL OpenSSL::Crypto
          Threads::Threads)
 target_precompile_headers(repld_net PRIVATE [["async/asio.hpp"]] <nlohmann/json.hpp>)
+target_link_libraries(repld_net PRIVATE spdlog::spdlog)  # for its fmt

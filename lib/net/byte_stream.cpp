@@ -1,13 +1,15 @@
 #include "net/byte_stream.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::net {
 
 repld::error stream_error(const boost::system::error_code& code, const std::string& address) {
     repld::error e{.code = errc::unreachable,
-                   .message = "connection to " + address + " was lost",
+                   .message = fmt::format("connection to {} was lost", address),
                    .detail = code.message()};
     if (code == asio::error::eof) {
-        e.message = "connection was closed by " + address;
+        e.message = fmt::format("connection was closed by {}", address);
         e.detail.clear();
     }
     return e;

@@ -5,6 +5,8 @@
 #include <optional>
 #include <vector>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/deadline.hpp"
 #include "async/name_resolver.hpp"
 #include "net/at_exit.hpp"
@@ -53,11 +55,14 @@ struct call_target {
 result<void> check_shown(const tls_stream& tls, const call_target& to) {
     const auto& shown = tls.shown();
     if (!shown || shown->names(to.host) || shown->names(to.name)) return {};
-    const std::string node = to.name.empty() ? "" : "the node \"" + to.name + "\" nor ";
-    return repld::error{.code = errc::refused,
-                        .message = tls.address() + " shows the certificate of another host",
-                        .detail = "It is made for " + shown->listed_names() + ", and not for " +
-                                  node + "\"" + to.host + "\"."};
+    const std::string expected = to.name.empty()
+                                     ? fmt::format("\"{}\"", to.host)
+                                     : fmt::format("node \"{}\" or \"{}\"", to.name, to.host);
+    return repld::error{
+        .code = errc::refused,
+        .message = fmt::format("{} presented the certificate of another host", tls.address()),
+        .detail = fmt::format("The certificate was issued for {}, not for {}.",
+                              shown->listed_names(), expected)};
 }
 
 // The connection after TLS and hello.
@@ -68,8 +73,9 @@ task<result<std::shared_ptr<connection>>> open(asio::any_io_executor executor,
     if (!made) co_return made.error();
     const auto tls = *made;
     async::deadline guard(executor, left(to.end, setup_limit), [tls] { tls->close(); });
-    const repld::error late{.code = errc::timed_out,
-                            .message = tls->address() + " did not complete the handshake in time"};
+    const repld::error late{
+        .code = errc::timed_out,
+        .message = fmt::format("TLS handshake with {} timed out", tls->address())};
     auto secured = co_await tls->handshake();
     if (secured) secured = check_shown(*tls, to);
     if (!secured) {
@@ -109,7 +115,7 @@ task<result<std::shared_ptr<connection>>> open_by_any(asio::any_io_executor exec
     }
     if (why) co_return std::move(*why);
     co_return repld::error{.code = errc::configuration,
-                           .message = "there is neither a cluster key nor a certificate here"};
+                           .message = "this host has neither a cluster key nor a certificate"};
 }
 
 }  // namespace

@@ -9,6 +9,8 @@
 #include <cstdio>
 #include <ctime>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "core/hex.hpp"
 #include "core/plain_text.hpp"
 
@@ -139,22 +141,29 @@ std::string why_refused(X509_STORE_CTX* judged, const std::string& authorities) 
     const certificate shown(std::shared_ptr<X509>(own, [](X509*) {}));
     const certificate refused(
         std::shared_ptr<X509>(current == nullptr ? own : current, [](X509*) {}));
-    const std::string subject = "The certificate of " + refused.listed_names();
+    const std::string subject = refused.listed_names();
     switch (code) {
-        case X509_V_ERR_CERT_HAS_EXPIRED: return subject + " has expired on " + refused.end() + ".";
+        case X509_V_ERR_CERT_HAS_EXPIRED:
+            return fmt::format("The certificate of {} expired on {}.", subject, refused.end());
         case X509_V_ERR_CERT_NOT_YET_VALID:
-            return subject + " counts from " + moment_text(X509_get0_notBefore(refused.handle())) +
-                   " on; is the clock of this host right?";
+            return fmt::format(
+                "The certificate of {} is not valid before {}; check this host's clock.", subject,
+                moment_text(X509_get0_notBefore(refused.handle())));
         case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
         case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
         case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
         case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
         case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
-            return "The certificate of " + shown.listed_names() +
-                   " was signed by no authority in \"" + authorities + "\".";
+            return fmt::format("The certificate of {} is not signed by any CA in \"{}\".",
+                               shown.listed_names(), authorities);
         case X509_V_ERR_INVALID_PURPOSE:
-            return subject + " is not one of a server: its extended key usage lacks serverAuth.";
-        default: return subject + " is not accepted: " + X509_verify_cert_error_string(code) + ".";
+            return fmt::format(
+                "The certificate of {} is not a server certificate: its extended key usage lacks "
+                "serverAuth.",
+                subject);
+        default:
+            return fmt::format("The certificate of {} failed verification: {}.", subject,
+                               X509_verify_cert_error_string(code));
     }
 }
 

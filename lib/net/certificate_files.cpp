@@ -10,6 +10,8 @@
 #include <cerrno>
 #include <cstring>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "net/certificate.hpp"
 #include "net/tls_context.hpp"
 #include "platform/files.hpp"
@@ -22,7 +24,7 @@ constexpr std::size_t pem_bytes_max = std::size_t{1024} * 1024;
 repld::error bad_pem(const char* kind, const std::string& path, std::string detail,
                      std::string hint = {}) {
     return repld::error{.code = errc::configuration,
-                        .message = std::string("cannot use ") + kind + " file \"" + path + "\"",
+                        .message = fmt::format("cannot use {} file \"{}\"", kind, path),
                         .detail = std::move(detail),
                         .hint = std::move(hint)};
 }
@@ -40,11 +42,13 @@ result<std::string> read_pem(const char* kind, const std::string& path) {
     if (kind == private_key_kind) {
         const bool of_root = status.st_uid == 0;
         if (!of_root && ::geteuid() != 0 && status.st_uid != ::geteuid())
-            return bad_pem(kind, path, "It belongs neither to this user nor to root.",
+            return bad_pem(kind, path, "It must be owned by this user or by root.",
                            "Change the owner of the file.");
         if ((status.st_mode & (of_root ? 027U : 077U)) != 0)
-            return bad_pem(kind, path, "Others have access to it.",
-                           "Run \"chmod 0600 " + path + "\"; root's file may have mode 0640.");
+            return bad_pem(
+                kind, path, "It has group or world access.",
+                fmt::format("Run \"chmod 0600 {}\". A file owned by root may have mode 0640.",
+                            path));
     }
     auto text = platform::read_file(path, pem_bytes_max);
     if (!text) return bad_pem(kind, path, text.error().message + ": " + text.error().detail);
@@ -100,7 +104,7 @@ std::string why_not_accepted(own_certificate& own, validity times) {
         X509_STORE_CTX_new(), X509_STORE_CTX_free);
     STACK_OF(X509)* between = sk_X509_new_null();
     for (const auto& one : own.between) sk_X509_push(between, one.handle());
-    std::string why = "OpenSSL cannot judge it.";
+    std::string why = "OpenSSL could not verify it.";
     if (X509_STORE_CTX_init(context.get(), own.authorities.get(), own.shown.handle(), between) ==
         1) {
         X509_STORE_CTX_set_purpose(context.get(), X509_PURPOSE_SSL_SERVER);
@@ -115,8 +119,10 @@ std::string why_not_accepted(own_certificate& own, validity times) {
     ERR_clear_error();
     if (!why.empty()) return why;
     if (!own.shown.names(own.files.node) && !own.shown.names(own.files.host))
-        return "It is made for " + own.shown.listed_names() + ", and names neither the node \"" +
-               own.files.node + "\" nor the host \"" + own.files.host + "\" (peer.advertise).";
+        return fmt::format(
+            "It was issued for {}, which matches neither node \"{}\" nor host \"{}\" "
+            "(peer.advertise).",
+            own.shown.listed_names(), own.files.node, own.files.host);
     return {};
 }
 
@@ -131,10 +137,11 @@ result<own_certificate_ptr> make_certificate(certificate_files files, certificat
     const auto believed = certificates_in(texts.authorities);
     if (believed.empty())
         return bad_pem(authorities_kind, files.authorities,
-                       "It holds no certificates in PEM form.");
+                       "It contains no certificates in PEM format.");
     auto shown = certificates_in(texts.certificate);
     if (shown.empty())
-        return bad_pem(certificate_kind, files.certificate, "It holds no certificate in PEM form.");
+        return bad_pem(certificate_kind, files.certificate,
+                       "It contains no certificate in PEM format.");
     const auto reader = reader_of(texts.private_key);
     const std::shared_ptr<EVP_PKEY> key(
         PEM_read_bio_PrivateKey(reader.get(), nullptr, repld_no_passphrase, nullptr),
@@ -143,12 +150,13 @@ result<own_certificate_ptr> make_certificate(certificate_files files, certificat
     if (!key)
         return bad_pem(
             private_key_kind, files.private_key,
-            "It holds no private key in PEM form that can be read without a passphrase.");
+            "It contains no private key in PEM format that can be read without a passphrase.");
     const bool fits = X509_check_private_key(shown.front().handle(), key.get()) == 1;
     ERR_clear_error();
     if (!fits)
-        return bad_pem(private_key_kind, files.private_key,
-                       "It does not belong to the certificate in \"" + files.certificate + "\".");
+        return bad_pem(
+            private_key_kind, files.private_key,
+            fmt::format("It does not match the certificate in \"{}\".", files.certificate));
     const auto made = std::make_shared<own_certificate>(
         own_certificate{std::move(files), std::move(texts), shown.front(),
                         std::vector<certificate>(shown.begin() + 1, shown.end()), shown.front(),
@@ -158,14 +166,14 @@ result<own_certificate_ptr> make_certificate(certificate_files files, certificat
     // Finds further faults, such as a key that is too short.
     if (const auto tried = make_tls_acceptor({}, made); !tried)
         return bad_pem(certificate_kind, made->files.certificate,
-                       "OpenSSL refuses it: " + tried.error().detail + ".");
+                       fmt::format("OpenSSL rejects it: {}.", tried.error().detail));
     if (const auto tried = try_handshake(made); !tried) {
         const std::string& why = tried.error().detail;
-        return bad_pem(
-            certificate_kind, made->files.certificate,
-            "A TLS 1.3 handshake with it fails: " + why + (why.ends_with('.') ? "" : "."),
-            "Use an ECDSA (P-256, P-384, P-521), Ed25519 or RSA key, and a certificate "
-            "signed with SHA-256 or stronger.");
+        return bad_pem(certificate_kind, made->files.certificate,
+                       fmt::format("A TLS 1.3 handshake with it fails: {}{}", why,
+                                   why.ends_with('.') ? "" : "."),
+                       "Use an ECDSA (P-256, P-384, P-521), Ed25519 or RSA key, and a certificate "
+                       "signed with SHA-256 or stronger.");
     }
     return own_certificate_ptr(made);
 }
@@ -173,7 +181,7 @@ result<own_certificate_ptr> make_certificate(certificate_files files, certificat
 result<void> check_certificate(const own_certificate& here, const std::string& theirs,
                                const std::string& node, const std::string& host) {
     auto shown = certificates_in(theirs);
-    std::string why = "It is not in PEM form.";
+    std::string why = "It is not in PEM format.";
     if (!shown.empty()) {
         own_certificate judged = here;
         judged.shown = shown.front();
@@ -184,7 +192,7 @@ result<void> check_certificate(const own_certificate& here, const std::string& t
     }
     if (why.empty()) return {};
     return repld::error{.code = errc::refused,
-                        .message = "the certificate of \"" + node + "\" would be refused",
+                        .message = fmt::format("the certificate of \"{}\" would be refused", node),
                         .detail = std::move(why)};
 }
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <vector>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/spawn.hpp"
 
 namespace repld::net {
@@ -90,12 +92,12 @@ result<void> connection::post(const envelope& e) {
 result<void> connection::post(envelope_type type, const std::string& text) {
     if (why_closed_ || finishing_) {
         return repld::error{.code = errc::unreachable,
-                            .message = "connection to " + address() + " is closed"};
+                            .message = fmt::format("connection to {} is closed", address())};
     }
     if (text.size() > limits_.send_bytes_max) {
-        return repld::error{.code = errc::refused,
-                            .message = "message of " + std::to_string(text.size()) +
-                                       " bytes is too large to be sent"};
+        return repld::error{
+            .code = errc::refused,
+            .message = fmt::format("message of {} bytes is too large to be sent", text.size())};
     }
     posted_at_ = clock::now();
     // The loop is awake now. Planned anew from here, the check of a link in use never wakes it.
@@ -104,7 +106,8 @@ result<void> connection::post(envelope_type type, const std::string& text) {
     make_room(frame.bytes.size());
     if (queue_bytes_ + frame.bytes.size() > limits_.queue_bytes_max) {
         close(repld::error{.code = errc::unreachable,
-                           .message = address() + " does not read what it is sent"});
+                           .message = fmt::format(
+                               "send queue for {} is full: the peer is not reading", address())});
         return *why_closed_;
     }
     queue_bytes_ += frame.bytes.size();
@@ -248,8 +251,9 @@ void connection::end_batch() {
 task<void> connection::linger() {
     queue_wake_.expires_after(linger_limit);
     co_await queue_wake_.async_wait(as_result);
-    close(write_failure_.value_or(repld::error{
-        .code = errc::unreachable, .message = "connection to " + address() + " was closed"}));
+    close(write_failure_.value_or(
+        repld::error{.code = errc::unreachable,
+                     .message = fmt::format("connection to {} was closed", address())}));
 }
 
 // What has come while the link was held back is not read yet.
@@ -281,20 +285,19 @@ void connection::forgive_stall(clock::time_point planned) {
 
 void connection::check(clock::time_point now) {
     const auto text = [](duration d) {
-        return std::to_string(std::chrono::duration_cast<std::chrono::milliseconds>(d).count()) +
-               " ms";
+        return fmt::format("{} ms", d / std::chrono::milliseconds(1));
     };
     if (now >= idle_end()) {
-        close(repld::error{
-            .code = errc::unreachable,
-            .message = "nothing received from " + address() + " for " + text(limits_.idle_limit)});
+        close(repld::error{.code = errc::unreachable,
+                           .message = fmt::format("nothing received from {} for {}", address(),
+                                                  text(limits_.idle_limit))});
         return;
     }
     const auto write_limit = std::max(write_limit_min, limits_.idle_limit);
     if (write_progress_at_ && now >= *write_progress_at_ + write_limit) {
-        close(
-            repld::error{.code = errc::unreachable,
-                         .message = address() + " has not read anything for " + text(write_limit)});
+        close(repld::error{.code = errc::unreachable,
+                           .message = fmt::format("{} has not read anything for {}", address(),
+                                                  text(write_limit))});
         return;
     }
     if (now >= next_ping() && !finishing_) {

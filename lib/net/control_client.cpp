@@ -8,6 +8,8 @@
 #include <optional>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/spawn.hpp"
 #include "net/control_server.hpp"
 #include "net/limits.hpp"
@@ -36,9 +38,9 @@ result<void> check_listener(local::socket& socket, const std::string& path, uid_
         return {};
     return repld::error{
         .code = errc::refused,
-        .message = "the socket \"" + path + "\" is not that of repld",
-        .detail = "It belongs to user id " + std::to_string(peer.uid) + "; nothing was sent.",
-        .hint = "Only the user of repld may be able to write to paths.run: chmod 0700."};
+        .message = fmt::format("socket \"{}\" does not belong to repld", path),
+        .detail = fmt::format("It is owned by user ID {}. Nothing was sent.", peer.uid),
+        .hint = "Make paths.run writable only by the user that runs repld (chmod 0700)."};
 }
 
 }  // namespace
@@ -60,10 +62,11 @@ void await_control(const std::string& path, duration limit) {
 task<result<json>> call_control_async(asio::any_io_executor executor, std::string path,
                                       json request, duration limit, progress_sink on_progress,
                                       uid_t daemon_user) {
-    repld::error failed{.code = errc::unreachable,
-                        .message = "could not connect to repld at \"" + path + "\"",
-                        .detail = "The path is empty or too long for a Unix socket.",
-                        .hint = "Check that repld runs, and paths.run in its configuration."};
+    repld::error failed{
+        .code = errc::unreachable,
+        .message = fmt::format("could not connect to repld at \"{}\"", path),
+        .detail = "The path is empty or too long for a Unix socket.",
+        .hint = "Check that repld is running, and check paths.run in its configuration."};
     if (path.empty() || path.size() > control_path_bytes_max) co_return failed;
     local::socket socket(executor);
     // A Unix socket connects at once or not at all: a full queue is an error, not a wait.
@@ -98,10 +101,12 @@ result<json> call_control(const std::string& path, json request, duration limit,
                                    std::move(on_progress), daemon_user, answer));
         context.run();
     } catch (const std::exception& failure) {
-        return repld::error{
-            .code = errc::internal, .message = "could not talk to repld", .detail = failure.what()};
+        return repld::error{.code = errc::internal,
+                            .message = "could not communicate with repld",
+                            .detail = failure.what()};
     }
-    if (!*answer) return repld::error{.code = errc::internal, .message = "could not talk to repld"};
+    if (!*answer)
+        return repld::error{.code = errc::internal, .message = "could not communicate with repld"};
     return std::move(**answer);
 }
 

@@ -10,6 +10,8 @@
 #include <optional>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/spawn.hpp"
 #include "net/at_exit.hpp"
 #include "net/limits.hpp"
@@ -24,7 +26,7 @@ using local = asio::local::stream_protocol;
 repld::error path_error(errc code, const std::string& path, std::string detail,
                         std::string hint = {}) {
     return repld::error{.code = code,
-                        .message = "could not listen on socket \"" + path + "\"",
+                        .message = fmt::format("could not listen on socket \"{}\"", path),
                         .detail = std::move(detail),
                         .hint = std::move(hint)};
 }
@@ -47,10 +49,10 @@ result<void> clear_path(const asio::any_io_executor& executor, const std::string
         return path_error(errc::io, path, std::strerror(errno));
     }
     if (!S_ISSOCK(status.st_mode)) {
-        return path_error(errc::refused, path, "A file that is not a socket is in the way.");
+        return path_error(errc::refused, path, "The path exists and is not a socket.");
     }
     if (somebody_answers(executor, path)) {
-        return path_error(errc::refused, path, "Another daemon answers there.",
+        return path_error(errc::refused, path, "Another daemon is listening on it.",
                           "Stop the other repld, or give this one its own paths.run.");
     }
     if (::unlink(path.c_str()) != 0 && errno != ENOENT) {
@@ -131,13 +133,12 @@ boost::system::error_code control_core::bind(const std::string& path) {
 
 result<void> control_core::listen(const std::string& path) {
     if (acceptor_.is_open() || stopped_) {
-        return path_error(errc::internal, path, "The server has been started already.");
+        return path_error(errc::internal, path, "The control server is already running.");
     }
     if (path.empty() || path.size() > control_path_bytes_max) {
-        return path_error(
-            errc::configuration, path,
-            "The path has more than " + std::to_string(control_path_bytes_max) + " bytes.",
-            "Choose a shorter paths.run.");
+        return path_error(errc::configuration, path,
+                          fmt::format("The path is longer than {} bytes.", control_path_bytes_max),
+                          "Choose a shorter paths.run.");
     }
     if (auto cleared = clear_path(executor_, path); !cleared) return cleared;
     if (const auto code = bind(path); code) return path_error(errc::io, path, code.message());
@@ -152,7 +153,8 @@ bool control_core::is_found() const {
 }
 
 result<void> control_core::listen_again() {
-    if (stopped_ || path_.empty()) return path_error(errc::internal, path_, "It never listened.");
+    if (stopped_ || path_.empty())
+        return path_error(errc::internal, path_, "The control server is not running.");
     const auto path = path_;
     if (auto cleared = clear_path(executor_, path); !cleared) return cleared;
     // The loop that accepts connections continues with the new socket.
@@ -181,7 +183,8 @@ task<void> control_core::accept_loop(std::shared_ptr<control_core> self) {
         if (self->stopped_) break;
         if (code) {
             if (code != asio::error::operation_aborted)
-                self->complain("could not accept a control connection: " + code.message());
+                self->complain(
+                    fmt::format("could not accept a control connection: {}", code.message()));
             self->accept_pause_.expires_after(accept_retry);
             co_await self->accept_pause_.async_wait(as_result);
             continue;
@@ -208,11 +211,11 @@ task<void> control_core::serve(std::shared_ptr<control_core> self, local::socket
     self->connections_.push_back(stream);
     const at_exit leave([&] { self->connections_.remove(stream); });
     if (!user || (user->uid != ::geteuid() && user->uid != 0)) {
-        self->complain("refused a control connection of user " +
-                       (user ? std::to_string(user->uid) : std::string("unknown")));
+        self->complain(fmt::format("refused a control connection from user {}",
+                                   user ? fmt::to_string(user->uid) : "unknown"));
         const repld::error no{.code = errc::refused,
                               .message = "permission denied",
-                              .detail = "Only the user that runs repld, and root, may talk to it."};
+                              .detail = "Only root and the user that runs repld may connect."};
         const envelope refuse{.type = envelope_type::refuse, .id = 0, .body = encode_error(no)};
         static_cast<void>(stream->post(refuse));
         stream->finish();

@@ -3,6 +3,8 @@
 #include <array>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::net {
 namespace {
 
@@ -50,7 +52,7 @@ std::string too_much(std::string_view text, std::size_t values_max) {
             default: break;
         }
         if (values > values_max)
-            return "The JSON text has more than " + std::to_string(values_max) + " values.";
+            return fmt::format("The JSON text has more than {} values.", values_max);
     }
     return {};
 }
@@ -125,7 +127,7 @@ result<envelope> decode_envelope(std::string_view text, std::size_t values_max) 
     }
     if (*version != envelope_version) {
         return repld::error{.code = errc::protocol,
-                            .message = "unknown message version " + version->dump(),
+                            .message = fmt::format("unknown message version {}", version->dump()),
                             .detail = {},
                             .hint = "Upgrade repld on the host with the older version."};
     }
@@ -134,7 +136,7 @@ result<envelope> decode_envelope(std::string_view text, std::size_t values_max) 
     if (!type) {
         return repld::error{.code = errc::protocol,
                             .message = "unknown message type",
-                            .detail = "The type is \"" + type_name.substr(0, 40) + "\".",
+                            .detail = fmt::format("The type is \"{}\".", type_name.substr(0, 40)),
                             .hint = "Upgrade repld on the host with the older version."};
     }
     const auto id = whole.find("id");

@@ -1,5 +1,7 @@
 #include "net/frame.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::net {
 namespace {
 
@@ -37,10 +39,10 @@ result<std::optional<std::string>> frame_decoder::next() {
         length = (length << 8U) | static_cast<unsigned char>(buffer_[consumed_ + i]);
     }
     if (length == 0 || length > payload_bytes_max_) {
-        broken_ = repld::error{
-            .code = errc::protocol,
-            .message = "invalid frame length " + std::to_string(length),
-            .detail = "A frame has 1 to " + std::to_string(payload_bytes_max_) + " bytes here."};
+        broken_ = repld::error{.code = errc::protocol,
+                               .message = fmt::format("invalid frame length {}", length),
+                               .detail = fmt::format("The length must be between 1 and {} bytes.",
+                                                     payload_bytes_max_)};
         buffer_.clear();
         consumed_ = 0;
         return *broken_;

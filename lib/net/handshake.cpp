@@ -1,24 +1,27 @@
 #include "net/handshake.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::net {
 namespace {
 
 repld::error unexpected(const envelope& e) {
     return repld::error{.code = errc::protocol,
-                        .message = std::string("unexpected message of type ") + to_string(e.type),
+                        .message = fmt::format("unexpected message of type {}", to_string(e.type)),
                         .detail = "The connection has not been accepted yet."};
 }
 
 std::string versions_of(const hello& h) {
-    if (h.protocol == h.protocol_oldest) return "protocol " + std::to_string(h.protocol);
-    return "protocols " + std::to_string(h.protocol_oldest) + " to " + std::to_string(h.protocol);
+    if (h.protocol == h.protocol_oldest) return fmt::format("protocol {}", h.protocol);
+    return fmt::format("protocols {} to {}", h.protocol_oldest, h.protocol);
 }
 
 result<void> check_version(const hello& own, const hello& other) {
     if (common_protocol(own, other)) return {};
     return repld::error{.code = errc::refused,
-                        .message = "peer " + versions_of(other) + " is not supported by repld here",
-                        .detail = "This daemon speaks " + versions_of(own) + ".",
+                        .message = fmt::format("peer {} is not supported by this version of repld",
+                                               versions_of(other)),
+                        .detail = fmt::format("This daemon supports {}.", versions_of(own)),
                         .hint = "Upgrade repld on the host with the older version."};
 }
 

@@ -5,6 +5,8 @@
 #include <limits>
 #include <optional>
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::net {
 namespace {
 
@@ -129,10 +131,10 @@ result<hello> decode_hello(const json& body) {
     hello_reader read(body);
     hello_fields(h, read);
     if (read.bad_field()) {
-        return repld::error{
-            .code = errc::protocol,
-            .message = "malformed hello",
-            .detail = "Field \"" + *read.bad_field() + "\" is missing or has the wrong kind."};
+        return repld::error{.code = errc::protocol,
+                            .message = "malformed hello",
+                            .detail = fmt::format("Field \"{}\" is missing or has the wrong type.",
+                                                  *read.bad_field())};
     }
     if (h.client && h.node != 0) {
         return repld::error{.code = errc::protocol,

@@ -67,10 +67,11 @@ result<http_request> read_http_request(std::string_view received) {
     boost::system::error_code code;
     parser.put(boost::asio::const_buffer(received.data(), received.size()), code);
     if (code) return no_request(code.message());
-    if (!parser.is_header_done()) return no_request("Its head is not whole.");
+    if (!parser.is_header_done()) return no_request("The header is incomplete.");
     const auto& head = parser.get();
     const std::string_view target(head.target().data(), head.target().size());
-    if (target.empty() || target.front() != '/') return no_request("Its target is no path.");
+    if (target.empty() || target.front() != '/')
+        return no_request("The request target is not a path.");
     const std::size_t mark = target.find('?');
     const auto accept = head[http::field::accept];
     http_request request;

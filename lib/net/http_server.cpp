@@ -9,6 +9,8 @@
 #include <list>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/deadline.hpp"
 #include "async/spawn.hpp"
 #include "net/at_exit.hpp"
@@ -83,7 +85,8 @@ private:
 
 result<void> http_core::listen(const std::string& host, std::uint16_t port) {
     if (acceptor_.is_open() || stopped_) {
-        return repld::error{.code = errc::internal, .message = "cannot listen for HTTP (again)"};
+        return repld::error{.code = errc::internal,
+                            .message = "the HTTP server was already started"};
     }
     if (auto taken = listen_on(acceptor_, host, port); !taken) return taken;
     static_cast<void>(::setsockopt(acceptor_.native_handle(), IPPROTO_TCP, TCP_DEFER_ACCEPT,
@@ -109,7 +112,7 @@ task<void> http_core::accept_loop(std::shared_ptr<http_core> self) {
         auto [code, accepted] = co_await self->acceptor_.async_accept(as_result);
         if (self->stopped_) break;
         if (code)
-            self->complain("could not accept an HTTP connection: " + code.message());
+            self->complain(fmt::format("could not accept an HTTP connection: {}", code.message()));
         else
             self->take(std::move(accepted));
         for (std::size_t taken = 1; !code && taken < accept_batch; ++taken) {
@@ -128,7 +131,7 @@ void http_core::take(asio::ip::tcp::socket accepted) {
     auto socket = std::make_shared<asio::ip::tcp::socket>(std::move(accepted));
     open_.push_back(socket);
     if (open_.size() > http_connections_max) {
-        complain("too many HTTP connections; the oldest is closed");
+        complain("too many HTTP connections; closing the oldest");
         close_socket(*open_.front());
         open_.pop_front();
     }
@@ -157,17 +160,16 @@ task<std::string> http_core::answer(std::shared_ptr<http_core> self, std::string
     if (!request) co_return http_answer_text(plain_answer(400, one_line(request.error())), {});
     const std::string& method = request->method;
     if (method != "GET" && method != "HEAD" && method != "OPTIONS")
-        co_return http_answer_text(plain_answer(405, "Requests here only read."), method);
+        co_return http_answer_text(plain_answer(405, "This interface is read-only."), method);
     // No request may end the daemon, even if it meets a defect.
     try {
         const http_answer found = co_await self->handler_(*request);
         co_return http_answer_text(found, method);
     } catch (const std::exception& failure) {
-        self->complain("could not answer HTTP request \"" + request->path +
-                       "\": " + failure.what());
+        self->complain(
+            fmt::format("could not handle HTTP request \"{}\": {}", request->path, failure.what()));
     }
-    co_return http_answer_text(plain_answer(500, "This is a defect of repld; see its log."),
-                               method);
+    co_return http_answer_text(plain_answer(500, "Internal error; see the repld log."), method);
 }
 
 task<void> http_core::serve(std::shared_ptr<http_core> self, socket_ptr socket) {

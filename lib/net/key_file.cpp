@@ -15,6 +15,8 @@
 #include <string_view>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "core/hex.hpp"
 
 namespace repld::net {
@@ -53,7 +55,7 @@ repld::error system_error(errc code, std::string message, int number) {
 
 repld::error bad_file(const std::string& path, std::string detail, std::string hint) {
     return repld::error{.code = errc::configuration,
-                        .message = "cannot use cluster key file \"" + path + "\"",
+                        .message = fmt::format("cannot use cluster key file \"{}\"", path),
                         .detail = std::move(detail),
                         .hint = std::move(hint)};
 }
@@ -61,13 +63,14 @@ repld::error bad_file(const std::string& path, std::string detail, std::string h
 result<void> check_ownership(const std::string& path, const struct stat& status) {
     if (!S_ISREG(status.st_mode)) return bad_file(path, "It is not a regular file.", {});
     if ((status.st_mode & 077U) != 0) {
-        return bad_file(
-            path, "Group or others have access to it.",
-            "Run \"chmod 0600 " + path + "\", and make a new key if it may have leaked.");
+        return bad_file(path, "It has group or world access.",
+                        fmt::format("Run \"chmod 0600 {}\". If the key may have leaked, rotate it "
+                                    "with \"replctl cluster key\".",
+                                    path));
     }
     // Root may use the files of repld's user.
     if (status.st_uid != ::geteuid() && status.st_uid != 0 && ::geteuid() != 0) {
-        return bad_file(path, "It belongs neither to this user nor to root.",
+        return bad_file(path, "It must be owned by this user or by root.",
                         "Change the owner of the file.");
     }
     return {};
@@ -108,14 +111,14 @@ result<void> write_key(const std::string& path, const cluster_key& key) {
     const file_handle file(
         ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600));
     if (!file.valid()) {
-        return system_error(errc::io, "could not create file \"" + path + "\"", errno);
+        return system_error(errc::io, fmt::format("could not create file \"{}\"", path), errno);
     }
     secret_text text;
     write_hex(key.bytes(), text.chars.data());
     text.size = 2 * cluster_key_bytes;
     text.chars[text.size++] = '\n';
     if (!write_all(file.get(), text.chars.data(), text.size) || ::fsync(file.get()) != 0) {
-        return system_error(errc::io, "could not write file \"" + path + "\"", errno);
+        return system_error(errc::io, fmt::format("could not write file \"{}\"", path), errno);
     }
     return {};
 }
@@ -125,11 +128,11 @@ result<void> give_name(const std::string& temporary, const std::string& path) {
     if (::link(temporary.c_str(), path.c_str()) == 0) return {};
     if (errno == EEXIST) {
         return repld::error{.code = errc::refused,
-                            .message = "cluster key file \"" + path + "\" exists already",
+                            .message = fmt::format("cluster key file \"{}\" already exists", path),
                             .detail = {},
-                            .hint = "Move it away if this host is to get another key."};
+                            .hint = "To give this host a different key, move the file away."};
     }
-    return system_error(errc::io, "could not create file \"" + path + "\"", errno);
+    return system_error(errc::io, fmt::format("could not create file \"{}\"", path), errno);
 }
 
 std::string identity_of(const cluster_key::bytes_type& key) {
@@ -174,11 +177,12 @@ result<cluster_key> load_cluster_key(const std::string& path) {
             return bad_file(path, "It does not exist.",
                             "Copy the file from another host, or use a join token.");
         }
-        return system_error(errc::io, "could not open cluster key file \"" + path + "\"", number);
+        return system_error(errc::io, fmt::format("could not open cluster key file \"{}\"", path),
+                            number);
     }
     struct stat status {};
     if (::fstat(file.get(), &status) != 0) {
-        return system_error(errc::io, "could not examine file \"" + path + "\"", errno);
+        return system_error(errc::io, fmt::format("could not stat file \"{}\"", path), errno);
     }
     if (auto checked = check_ownership(path, status); !checked) return checked.error();
     secret_text text;
@@ -186,7 +190,8 @@ result<cluster_key> load_cluster_key(const std::string& path) {
         const auto count =
             ::read(file.get(), text.chars.data() + text.size, text.chars.size() - text.size);
         if (count < 0 && errno == EINTR) continue;
-        if (count < 0) return system_error(errc::io, "could not read file \"" + path + "\"", errno);
+        if (count < 0)
+            return system_error(errc::io, fmt::format("could not read file \"{}\"", path), errno);
         if (count == 0) break;
         text.size += static_cast<std::size_t>(count);
     }
@@ -204,7 +209,8 @@ result<void> save_cluster_key(const std::string& path, const cluster_key& key) {
     if (!saved) return saved;
     const file_handle directory(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (!directory.valid() || ::fsync(directory.get()) != 0) {
-        return system_error(errc::io, "could not flush folder \"" + folder + "\"", errno);
+        return system_error(errc::io, fmt::format("could not fsync directory \"{}\"", folder),
+                            errno);
     }
     return {};
 }

@@ -3,6 +3,8 @@
 // evicts the oldest, so that idle strangers cannot lock a peer out.
 #include <algorithm>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/deadline.hpp"
 #include "async/spawn.hpp"
 #include "net/at_exit.hpp"
@@ -30,17 +32,19 @@ constexpr duration dial_poll = std::chrono::milliseconds(5);
 constexpr std::size_t copies_per_peer_max = 8;
 
 repld::error already_running(node_id node) {
-    return {errc::refused, "node " + std::to_string(node) + " is already running elsewhere",
-            "This host looks like a copy of that node's machine.",
-            "Stop repld on the copy. If the original is gone for good, restart repld on the copy.",
-            error_kind::another_installation};
+    return {
+        errc::refused, fmt::format("node {} is already running elsewhere", node),
+        "This host looks like a copy of that node's machine.",
+        "Stop repld on the copy. If the original is permanently lost, restart repld on the copy.",
+        error_kind::another_installation};
 }
 
 }  // namespace
 
 result<void> mesh_core::listen(const std::string& host, std::uint16_t port) {
     if (acceptor_.is_open() || stopped_) {
-        return repld::error{.code = errc::internal, .message = "the mesh cannot listen (again)"};
+        return repld::error{.code = errc::internal,
+                            .message = "the peer listener was already started"};
     }
     if (auto made = renew_acceptor(); !made) return made;
     if (auto taken = listen_on(acceptor_, host, port); !taken) return taken;
@@ -76,15 +80,15 @@ task<void> mesh_core::accept_loop(self_ptr self) {
             // No descriptor or memory was free, or the client went away. Neither is a reason to
             // end.
             self->log_.limited("accept " + code.message(), log_level::warning,
-                               "could not accept a connection: " + code.message());
+                               fmt::format("could not accept a connection: {}", code.message()));
             self->accept_pause_.expires_after(accept_retry);
             co_await self->accept_pause_.async_wait(as_result);
             continue;
         }
         if (self->is_full()) {
             self->log_.limited("too many", log_level::warning,
-                               "refused a connection: " + std::to_string(inbound_connections_max) +
-                                   " are open already");
+                               fmt::format("refused a connection: the limit of {} is reached",
+                                           inbound_connections_max));
             continue;
         }
         if (const auto renewed = self->renew_acceptor(); !renewed)
@@ -100,7 +104,7 @@ void mesh_core::add_unauthenticated(const std::shared_ptr<tls_stream>& stream) {
     unauthenticated_.push_back(stream);
     if (unauthenticated_.size() <= inbound_unauthenticated_max) return;
     log_.limited("unauthenticated", log_level::warning,
-                 "too many connections wait for their handshake; the oldest is closed");
+                 "too many pending handshakes; closing the oldest connection");
     unauthenticated_.front()->close();
     unauthenticated_.pop_front();
 }
@@ -114,7 +118,7 @@ result<void> mesh_core::judge(const tls_stream& tls) const {
     auto judged = callbacks_.judge_certificate(*tls.shown());
     if (judged) return judged;
     auto why = std::move(judged).error();
-    why.message = "refused " + tls.address() + ": " + why.message;
+    why.message = fmt::format("refused {}: {}", tls.address(), why.message);
     return why;
 }
 
@@ -199,9 +203,9 @@ task<void> mesh_core::serve_client(self_ptr self, std::shared_ptr<connection> st
         if (!received) break;
         if (self->stopped_) continue;  // the stream is closed and says so next
         if (received->type != envelope_type::request) {
-            stream->close(repld::error{
-                .code = errc::protocol,
-                .message = std::string("unexpected message of type ") + to_string(received->type)});
+            stream->close(repld::error{.code = errc::protocol,
+                                       .message = fmt::format("unexpected message of type {}",
+                                                              to_string(received->type))});
             continue;
         }
         rpc->handle(std::move(*received));
@@ -228,8 +232,8 @@ task<void> mesh_core::welcome(self_ptr self, early_caller caller) {
     const auto tls = caller.tls;
     if (self->stopped_ || self->is_full()) {
         self->log_.limited("too many", log_level::warning,
-                           "refused a connection: " + std::to_string(inbound_connections_max) +
-                               " are open already");
+                           fmt::format("refused a connection: the limit of {} is reached",
+                                       inbound_connections_max));
         caller.stream->close(
             repld::error{.code = errc::unreachable, .message = "too many connections"});
         co_return;
@@ -311,8 +315,8 @@ duration mesh_core::next_redial(peer_state& peer, const repld::error& why) {
 void mesh_core::note_dial_failure(peer_state& peer, const repld::error& why) {
     peer.last_failure = one_line(why);
     peer.failure_kind = why.kind;
-    log_.limited("dial " + std::to_string(peer.id) + why.message, log_level::info,
-                 "could not reach node " + std::to_string(peer.id) + ": " + peer.last_failure);
+    log_.limited(fmt::format("dial {}{}", peer.id, why.message), log_level::info,
+                 fmt::format("could not reach node {}: {}", peer.id, peer.last_failure));
 }
 
 task<result<void>> mesh_core::dial(self_ptr self, peer_ptr peer, std::string host,
@@ -336,7 +340,7 @@ task<result<void>> mesh_core::dial(self_ptr self, peer_ptr peer, std::string hos
     if (proofs.empty())
         co_return repld::error{.code = errc::configuration,
                                .message = "there is no cluster key yet"};
-    repld::error last{.code = errc::unreachable, .message = "no address for " + host};
+    repld::error last{.code = errc::unreachable, .message = fmt::format("no address for {}", host)};
     for (const auto& address : *addresses) {
         bool answered = false;
         for (const auto& proof : proofs) {
@@ -383,8 +387,9 @@ task<result<void>> mesh_core::open_link(self_ptr self, peer_ptr peer, tcp_socket
     peer->opening = tls;
     self->track(tls);
     async::deadline guard(self->executor_, self->settings_.setup_limit, [tls] { tls->close(); });
-    const repld::error late{.code = errc::timed_out,
-                            .message = tls->address() + " did not complete the handshake in time"};
+    const repld::error late{
+        .code = errc::timed_out,
+        .message = fmt::format("TLS handshake with {} timed out", tls->address())};
 
     auto secured = co_await tls->handshake();
     if (secured && tls->shown() && !self->stopped_) secured = self->judge(*tls);
@@ -419,7 +424,7 @@ task<result<void>> mesh_core::open_link(self_ptr self, peer_ptr peer, tcp_socket
         co_return why;
     }
     if (self->stopped_ || peer->removed) {
-        stream->close(repld::error{.code = errc::unreachable, .message = "not a peer any more"});
+        stream->close(repld::error{.code = errc::unreachable, .message = "no longer a peer"});
         co_return result<void>{};
     }
     auto link = self->add_link(std::move(stream), outcome.accepted(), std::move(origin));
@@ -480,8 +485,9 @@ task<result<void>> mesh_core::refuse_copy(self_ptr self, hello caller, std::stri
         is_copy = co_await responds(link, deadline);
         // The original may only be slow. If it is dead, its link ends within the idle limit.
         if (!is_copy && link->listed && !listed && link->stream->open())
-            co_return repld::error{errc::refused, "node " + std::to_string(peer->id) +
-                                                      " is still connected from another address"};
+            co_return repld::error{
+                errc::refused,
+                fmt::format("node {} is still connected from another address", peer->id)};
     }
     if (!is_copy) co_return result<void>{};
     if (peer->copies.size() >= copies_per_peer_max) peer->copies.erase(peer->copies.begin());

@@ -4,6 +4,8 @@
 #include <set>
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/spawn.hpp"
 #include "net/peer_mesh.hpp"
 #include "net/shared_port.hpp"
@@ -35,7 +37,7 @@ task<result<json>> call_over(std::shared_ptr<peer_link> link, node_id peer, json
                              duration limit, progress_sink on_progress) {
     if (!link) {
         co_return repld::error{.code = errc::unreachable,
-                               .message = "node " + std::to_string(peer) + " is not connected"};
+                               .message = fmt::format("node {} is not connected", peer)};
     }
     co_return co_await rpc_endpoint::call(link->rpc, std::move(request), limit,
                                           std::move(on_progress));
@@ -146,8 +148,8 @@ bool mesh_core::post(node_id peer, const std::string& text) {
     if (!link) return false;
     auto posted = link->stream->post(envelope_type::message, text);
     if (!posted && posted.error().code == errc::refused) {
-        log_.say(log_level::error, "could not send to node " + std::to_string(peer) + ": " +
-                                       one_line(posted.error()));
+        log_.say(log_level::error,
+                 fmt::format("could not send to node {}: {}", peer, one_line(posted.error())));
     }
     return posted.has_value();
 }
@@ -230,7 +232,7 @@ void mesh_core::drop_peer(const peer_ptr& peer) {
     }
     if (const auto stream = peer->opening.lock()) stream->close();
     for (const auto& link : std::exchange(peer->links, {})) {
-        link->stream->close(closed("node " + std::to_string(peer->id) + " is not a peer any more"));
+        link->stream->close(closed(fmt::format("node {} is no longer a peer", peer->id)));
     }
     check_down(peer);
 }
@@ -250,17 +252,17 @@ mesh_core::link_ptr mesh_core::add_link(std::shared_ptr<connection> stream, hell
         peer_link{.stream = std::move(stream), .rpc = std::move(rpc), .remote = std::move(remote)});
     link->certified = origin.shown.has_value();
     link->listed = peer->is_listed_at(origin.address);
-    log_.say(log_level::info,
-             "link to node " + std::to_string(peer->id) + " is up (" +
-                 (origin.way == link_origin::direction::inbound ? "from " : "to ") +
-                 origin.address + ")");
+    log_.say(
+        log_level::info,
+        fmt::format("link to node {} is up ({} {})", peer->id,
+                    origin.way == link_origin::direction::inbound ? "from" : "to", origin.address));
     peer->redial = settings_.redial_min;
     peer->last_failure.clear();
     peer->failure_kind = error_kind::other;
     if (const auto address = address_of(origin.address)) peer->proven = address;
     replace_older(peer, link);
     if (peer->removed) {  // by a callback of replace_older
-        link->stream->close(closed("node " + std::to_string(peer->id) + " is not a peer any more"));
+        link->stream->close(closed(fmt::format("node {} is no longer a peer", peer->id)));
         return link;
     }
     peer->links.push_back(link);
@@ -276,7 +278,7 @@ void mesh_core::replace_older(const peer_ptr& peer, const link_ptr& newest) {
     for (const auto& link : std::vector<link_ptr>(peer->links)) {
         if (link->remote.boot != newest->remote.boot) {
             std::erase(peer->links, link);
-            link->stream->close(closed("node " + std::to_string(peer->id) + " was restarted"));
+            link->stream->close(closed(fmt::format("node {} was restarted", peer->id)));
         } else if (callbacks_.own_hello().node < peer->id) {
             start_drain(link);
         }
@@ -285,7 +287,7 @@ void mesh_core::replace_older(const peer_ptr& peer, const link_ptr& newest) {
     while (peer->links.size() >= links_per_peer_max) {
         const auto oldest = peer->links.front();
         peer->links.erase(peer->links.begin());
-        oldest->stream->close(closed("too many links to node " + std::to_string(peer->id)));
+        oldest->stream->close(closed(fmt::format("too many links to node {}", peer->id)));
     }
 }
 
@@ -301,7 +303,7 @@ void mesh_core::check_down(const peer_ptr& peer) {
     peer->up = false;
     peer->wake.cancel();
     if (stopped_) return;
-    log_.say(log_level::info, "link to node " + std::to_string(peer->id) + " is down");
+    log_.say(log_level::info, fmt::format("link to node {} is down", peer->id));
     if (callbacks_.on_link) callbacks_.on_link(peer->id, false, peer->last_hello);
 }
 
@@ -356,18 +358,17 @@ result<void> mesh_core::deliver(const link_ptr& link, envelope e) {
         case envelope_type::refuse: break;
     }
     return repld::error{.code = errc::protocol,
-                        .message = std::string("unexpected message of type ") + to_string(e.type)};
+                        .message = fmt::format("unexpected message of type {}", to_string(e.type))};
 }
 
 void mesh_core::remove_link(const link_ptr& link, const repld::error& why) {
     link->rpc->fail_all(why);
     const auto id = link->remote.node;
     if (why.code == errc::protocol && !stopped_) {
-        log_.limited("protocol " + std::to_string(id) + why.message, log_level::warning,
-                     "closed link to node " + std::to_string(id) + ": " + one_line(why));
+        log_.limited(fmt::format("protocol {}{}", id, why.message), log_level::warning,
+                     fmt::format("closed link to node {}: {}", id, one_line(why)));
     } else {
-        log_.say(log_level::debug,
-                 "end of a link to node " + std::to_string(id) + ": " + one_line(why));
+        log_.say(log_level::debug, fmt::format("link to node {} ended: {}", id, one_line(why)));
     }
     const auto found = peers_.find(id);
     if (found == peers_.end()) return;
@@ -385,19 +386,17 @@ result<void> mesh_core::check_hello(const hello& other, const link_origin& origi
     const auto own = callbacks_.own_hello();
     const bool inbound = origin.way == link_origin::direction::inbound;
     if (other.boot == own.boot && !other.client) {
-        return refuse("the connection leads back to the daemon that made it",
-                      "Check the addresses of the peers.");
+        return refuse("the daemon connected to itself", "Check the addresses of the peers.");
     }
     if (!other.client) {
         if (other.node == 0) return refuse("the daemon at this address has no node id yet", {});
         if (other.node == own.node) {
-            return refuse("node id " + std::to_string(own.node) + " is used by two daemons",
+            return refuse(fmt::format("node id {} is used by two daemons", own.node),
                           "Give each node its own node.id.");
         }
     }
     if (!inbound && (other.client || other.node != expected)) {
-        return refuse("node " + std::to_string(other.node) + " answers where node " +
-                          std::to_string(expected) + " was expected",
+        return refuse(fmt::format("found node {} at the address of node {}", other.node, expected),
                       "Check the addresses of the peers.");
     }
     return callbacks_.admit(other, origin);
@@ -437,23 +436,24 @@ void mesh_log::limited(const std::string& key, log_level level, std::string text
 
 void mesh_log::refused(const refusal& given, const std::string& address, node_id expected) {
     const auto id = given.node != 0 ? given.node : expected;
-    const auto peer = id != 0 ? "node " + std::to_string(id) + " at " + address : address;
+    const auto peer = id != 0 ? fmt::format("node {} at {}", id, address) : address;
     const auto key = id != 0 ? std::to_string(id) : host_of(address);
     switch (given.by) {
         case refusal::side::here:
             limited("here " + key + given.why.message, log_level::warning,
-                    "refused " + peer + ": " + one_line(given.why));
+                    fmt::format("refused {}: {}", peer, one_line(given.why)));
             return;
         case refusal::side::there:
             limited("there " + key + given.why.message, log_level::warning,
-                    peer + " refused this node: " + one_line(given.why));
+                    fmt::format("{} refused this node: {}", peer, one_line(given.why)));
             return;
         case refusal::side::nobody: {
             const bool strange =
                 given.why.code == errc::protocol || given.why.code == errc::refused;
-            limited("broken " + key + given.why.message,
-                    strange ? log_level::warning : log_level::debug,
-                    "no link with " + peer + ": " + one_line(given.why));
+            limited(
+                "broken " + key + given.why.message,
+                strange ? log_level::warning : log_level::debug,
+                fmt::format("could not establish a link with {}: {}", peer, one_line(given.why)));
             return;
         }
     }

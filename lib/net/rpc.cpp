@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/spawn.hpp"
 #include "net/at_exit.hpp"
 
@@ -29,8 +31,9 @@ task<result<json>> request_service::answer(std::shared_ptr<request_service> self
                                            request_origin origin, progress_sink progress) {
     if (!self->handler_ || self->running_ >= requests_running_max) {
         co_return repld::error{.code = errc::refused,
-                               .message = self->handler_ ? "too many requests are running"
-                                                         : "requests are not answered here"};
+                               .message = self->handler_
+                                              ? "too many requests are running"
+                                              : "this endpoint does not accept requests"};
     }
     ++self->running_;
     const at_exit done([&] { --self->running_; });
@@ -41,7 +44,8 @@ task<result<json>> request_service::answer(std::shared_ptr<request_service> self
     } catch (const std::exception& thrown) {
         failure = thrown.what();
     }
-    if (!self->silent_) log_to(self->log_, log_level::error, "request failed: " + failure);
+    if (!self->silent_)
+        log_to(self->log_, log_level::error, fmt::format("request failed: {}", failure));
     co_return repld::error{
         .code = errc::internal, .message = "request failed", .detail = std::move(failure)};
 }
@@ -67,10 +71,11 @@ task<result<json>> rpc_endpoint::call(std::shared_ptr<rpc_endpoint> self, json r
     const at_exit forget([&] { self->waiting_.erase(id); });
     co_await waiting->timer.async_wait(as_result);
     if (waiting->outcome) co_return std::move(*waiting->outcome);
-    co_return repld::error{.code = errc::timed_out,
-                           .message = "no answer from " + self->link_->address() + " within " +
-                                      std::to_string(limit / std::chrono::milliseconds(1)) + " ms",
-                           .detail = "The operation may go on there."};
+    co_return repld::error{
+        .code = errc::timed_out,
+        .message = fmt::format("no response from {} within {} ms", self->link_->address(),
+                               limit / std::chrono::milliseconds(1)),
+        .detail = "The operation may still be running there."};
 }
 
 void rpc_endpoint::handle(envelope e) {
@@ -98,7 +103,7 @@ void rpc_endpoint::handle_request(envelope e) {
     if (!service_ || serving_ >= requests_per_connection_max) {
         respond(e.id, repld::error{.code = errc::refused,
                                    .message = service_ ? "too many requests on one connection"
-                                                       : "requests are not answered here"});
+                                                       : "this endpoint does not accept requests"});
         return;
     }
     ++serving_;

@@ -8,6 +8,8 @@
 #include <unordered_map>
 #include <vector>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/deadline.hpp"
 #include "async/spawn.hpp"
 #include "net/at_exit.hpp"
@@ -73,7 +75,8 @@ private:
 
 result<void> port_core::listen(const std::string& host, std::uint16_t port) {
     if (acceptor_.is_open() || stopped_)
-        return repld::error{.code = errc::internal, .message = "the port cannot listen (again)"};
+        return repld::error{.code = errc::internal,
+                            .message = "the shared port was already opened"};
     find_key keys =
         [weak = weak_from_this()](std::string_view identity) -> std::optional<secret_bytes> {
         const auto self = weak.lock();
@@ -132,7 +135,7 @@ std::shared_ptr<mesh_core> port_core::mesh_with(const std::string& identity) {
 // Null: the key was taken back a moment ago.
 std::shared_ptr<mesh_core> port_core::mesh_for(const std::string& identity, const envelope& first) {
     result<hello> caller =
-        repld::error{.code = errc::protocol, .message = "the other side has not said hello"};
+        repld::error{.code = errc::protocol, .message = "the peer did not send a hello message"};
     if (first.type == envelope_type::hello) caller = decode_hello(first.body);
     auto any = mesh_with(identity);
     if (!any || !caller || any->is_cluster_of(*caller)) return any;
@@ -168,7 +171,7 @@ task<void> port_core::accept_loop(self_ptr self) {
         if (self->stopped_) break;
         if (code) {
             self->log_.limited("accept " + code.message(), log_level::warning,
-                               "could not accept a connection: " + code.message());
+                               fmt::format("could not accept a connection: {}", code.message()));
             self->accept_pause_.expires_after(accept_retry);
             co_await self->accept_pause_.async_wait(as_result);
             continue;
@@ -188,7 +191,7 @@ void port_core::add_stranger(const std::shared_ptr<tls_stream>& stream) {
     if (strangers_.size() <= inbound_unauthenticated_max + strangers_per_mesh * meshes_.size())
         return;
     log_.limited("strangers", log_level::warning,
-                 "too many connections wait for their handshake; the oldest is closed");
+                 "too many pending handshakes; closing the oldest connection");
     strangers_.front()->close();
     strangers_.pop_front();
 }
@@ -220,7 +223,8 @@ task<void> port_core::serve(self_ptr self, asio::ip::tcp::socket socket) {
     }
     const auto mesh = self->stopped_ ? nullptr : self->mesh_for(tls->psk_identity(), *first);
     if (!mesh) {
-        stream->close(repld::error{.code = errc::unreachable, .message = "nobody is called here"});
+        stream->close(
+            repld::error{.code = errc::unreachable, .message = "no such cluster on this port"});
         co_return;
     }
     early_caller caller(tls, std::move(stream), std::move(*first));

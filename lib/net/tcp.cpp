@@ -5,6 +5,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "async/deadline.hpp"
 #include "net/byte_stream.hpp"
 
@@ -47,9 +49,9 @@ result<asio::ip::address> listen_address(const std::string& host) {
     if (!code) return address;
     return repld::error{
         .code = errc::configuration,
-        .message = "invalid listen address \"" + host + "\"",
+        .message = fmt::format("invalid listen address \"{}\"", host),
         .detail = {},
-        .hint = "Give a numeric address, \"localhost\", or \"*\" for all addresses."};
+        .hint = "Use a numeric address, \"localhost\", or \"*\" for all addresses."};
 }
 
 boost::system::error_code open_acceptor(asio::ip::tcp::acceptor& acceptor,
@@ -101,8 +103,8 @@ task<result<void>> connect_tcp(tcp_socket_ptr socket, asio::ip::tcp::endpoint en
         co_return result<void>{};
     }
     co_return repld::error{.code = errc::unreachable,
-                           .message = "could not connect to " + to_string(endpoint),
-                           .detail = guard.fired() ? "No answer in time." : code.message()};
+                           .message = fmt::format("could not connect to {}", to_string(endpoint)),
+                           .detail = guard.fired() ? "Connection timed out." : code.message()};
 }
 
 result<void> listen_on(asio::ip::tcp::acceptor& acceptor, const std::string& host,
@@ -114,13 +116,12 @@ result<void> listen_on(asio::ip::tcp::acceptor& acceptor, const std::string& hos
         code = open_acceptor(acceptor, {asio::ip::address_v4::any(), port});
     }
     if (!code) return {};
-    return repld::error{
-        .code = errc::io,
-        .message = "could not listen on \"" + host + ":" + std::to_string(port) + "\"",
-        .detail = code.message(),
-        .hint = code == asio::error::address_in_use
-                    ? "Another repld or another program uses this port."
-                    : ""};
+    return repld::error{.code = errc::io,
+                        .message = fmt::format("could not listen on \"{}:{}\"", host, port),
+                        .detail = code.message(),
+                        .hint = code == asio::error::address_in_use
+                                    ? "Is another repld or another program already using this port?"
+                                    : ""};
 }
 
 std::uint16_t port_of(const asio::ip::tcp::acceptor& acceptor) {

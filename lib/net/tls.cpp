@@ -13,6 +13,7 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
+#include <spdlog/fmt/fmt.h>
 
 #include "async/asio.hpp"
 #include "net/tls_context.hpp"
@@ -284,14 +285,14 @@ private:
         }
         // The other end has proved nothing.
         return repld::error{.code = errc::refused,
-                            .message = "TLS handshake with " + address_ + " failed",
-                            .detail = "The other side did not use the cluster key."};
+                            .message = fmt::format("TLS handshake with {} failed", address_),
+                            .detail = "The peer did not use the cluster key."};
     }
 
     [[nodiscard]] repld::error failure(const error_code& code) const {
         if (code.category() == tls_reasons()) {
             return repld::error{.code = errc::protocol,
-                                .message = "TLS connection to " + address_ + " failed",
+                                .message = fmt::format("TLS connection to {} failed", address_),
                                 .detail = code.message()};
         }
         return stream_error(code, address_);
@@ -302,23 +303,26 @@ private:
         const bool alert = code.category() == tls_reasons();
         return repld::error{
             .code = alert ? errc::refused : errc::unreachable,
-            .message = address_ + (alert ? " refuses the certificate of this node"
-                                         : " has hung up; does it refuse this node's certificate?"),
-            .detail = "Its log has the reason."};
+            .message =
+                alert ? fmt::format("{} rejected this node's certificate", address_)
+                      : fmt::format(
+                            "{} closed the connection, possibly rejecting this node's certificate",
+                            address_),
+            .detail = "See that node's log for the reason."};
     }
 
     [[nodiscard]] repld::error handshake_error(const error_code& code) const {
         if (code.category() != tls_reasons()) return failure(code);
         if (const std::string why = certificate_fault(); !why.empty())
             return repld::error{.code = errc::refused,
-                                .message = "TLS handshake with " + address_ + " failed",
+                                .message = fmt::format("TLS handshake with {} failed", address_),
                                 .detail = why};
         repld::error e{.code = errc::refused,
-                       .message = "TLS handshake with " + address_ + " failed",
+                       .message = fmt::format("TLS handshake with {} failed", address_),
                        .detail = code.message(),
                        .hint = "Compare the cluster key files of both hosts."};
         if (server_ && notes_.asked && !notes_.found) {
-            e.detail = "The other side uses unknown key \"" + printable(notes_.identity) + "\".";
+            e.detail = fmt::format("The peer uses unknown key \"{}\".", printable(notes_.identity));
         }
         return e;
     }
@@ -327,10 +331,10 @@ private:
     [[nodiscard]] std::string certificate_fault() const {
         if (!notes_.certificate.empty()) return notes_.certificate;
         if (notes_.stranger)
-            return "The other side is no repld, or has neither key nor certificate.";
+            return "The peer is not repld, or has neither a cluster key nor a certificate.";
         if (notes_.asked || !notes_.own_identity.empty() || !has_certificate_) return {};
-        return server_ ? "The other side has shown no certificate."
-                       : "The other side accepts no certificates.";
+        return server_ ? "The peer presented no certificate."
+                       : "The peer does not accept certificates.";
     }
 
     std::string address_;

@@ -313,7 +313,8 @@ result<void> try_handshake(const own_certificate_ptr& own) {
         }
         if (SSL_is_init_finished(server.get()) == 1) return {};
     }
-    return repld::error{errc::internal, "could not set up TLS", "the handshake does not finish"};
+    return repld::error{errc::internal, "could not set up TLS",
+                        "The test handshake did not complete."};
 }
 
 }  // namespace repld::net

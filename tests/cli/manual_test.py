@@ -102,7 +102,7 @@ class Manual(unittest.TestCase):
     def test_settings_of_the_reference(self):
         """docs/reference.md has every key and setting with the default that the programs have."""
         entries = dict(re.findall(r"^\.TP\n(\S+)\n(.*)$", plain("repld.yaml.5"), re.M))
-        defaults = {key: (re.findall(r"Default: (.*?)\.(?: In the example|$)", text) or [""])[0]
+        defaults = {key: (re.findall(r"Default: (.*?)\.(?: Example|$)", text) or [""])[0]
                     for key, text in entries.items()
                     if not any(other.startswith(key + ".") for other in entries)}
         text = (REPOSITORY / "docs/reference.md").read_text(encoding="utf-8")

@@ -55,15 +55,17 @@ TEST_CASE("a date with an hour, with and without seconds") {
     const middle_europe zone;
     CHECK(local_moment_text(at("2027-01-10 02:30", evening)) == "2027-01-10 02:30:00 CET");
     CHECK(local_moment_text(at("2027-07-10T02:30:15", evening)) == "2027-07-10 02:30:15 CEST");
-    CHECK(detail("2026-12-31 02:30", evening) == "It has passed.");
-    CHECK(detail("2027-02-30 02:30", evening) == "There is no such hour on that day here.");
+    CHECK(detail("2026-12-31 02:30", evening) == "That time is in the past.");
+    CHECK(detail("2027-02-30 02:30", evening) ==
+          "That date and time do not exist in this host's time zone.");
 }
 
 TEST_CASE("an hour that a day does not have is not guessed") {
     const middle_europe zone;
     const duration now = midnight_before_march_change;
     REQUIRE(local_moment_text(now) == "2027-03-28 00:00:00 CET");
-    CHECK(detail("2027-03-28 02:30", now) == "There is no such hour on that day here.");
+    CHECK(detail("2027-03-28 02:30", now) ==
+          "That date and time do not exist in this host's time zone.");
     CHECK(local_moment_text(at("03:30", now)) == "2027-03-28 03:30:00 CEST");
 }
 

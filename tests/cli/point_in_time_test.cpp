@@ -84,14 +84,14 @@ TEST_CASE("a WAL position, or the name of a restore point") {
 
 TEST_CASE("what looks like a time and is none is no name either") {
     const berlin here;
-    CHECK(why_not("2027-02-30 12:00") == "There is no such day.");
-    CHECK(why_not("2027-13-01 12:00") == "It is neither a time nor a WAL position.");
-    CHECK(why_not("2027-02-31") == "There is no such day.");
-    CHECK(why_not("2027-2-32") == "It is neither a time nor a WAL position.");
-    CHECK(why_not("25:00") == "It is neither a time nor a WAL position.");
-    CHECK(why_not("0/0") == "0/0 is no WAL position.");
-    CHECK(why_not("") == "It is empty.");
-    CHECK(why_not("2027-03-28 02:30") == "The clocks were put forward over it that day.");
+    CHECK(why_not("2027-02-30 12:00") == "That date does not exist.");
+    CHECK(why_not("2027-13-01 12:00") == "The value is neither a valid time nor an LSN.");
+    CHECK(why_not("2027-02-31") == "That date does not exist.");
+    CHECK(why_not("2027-2-32") == "The value is neither a valid time nor an LSN.");
+    CHECK(why_not("25:00") == "The value is neither a valid time nor an LSN.");
+    CHECK(why_not("0/0") == "0/0 is not a valid LSN.");
+    CHECK(why_not("") == "The value is empty.");
+    CHECK(why_not("2027-03-28 02:30") == "That time was skipped by a daylight saving time change.");
     CHECK(why_not("2027-01-01 12:00 EST").find("\"EST\" is not this host's time zone") == 0);
 }
 
@@ -129,11 +129,11 @@ TEST_CASE("a zone of the tz database") {
 
 TEST_CASE("an ambiguous time is refused, and a name can be forced") {
     const berlin here;
-    CHECK(why_not("2026-10-25 02:30").find("It occurred twice") == 0);
+    CHECK(why_not("2026-10-25 02:30").find("That time occurred twice") == 0);
     for (const char* text : {"yesterday", "now", "last Monday", "March 1 14:05", "an hour ago",
                              "2 hours", "1.5 hours ago"}) {
         INFO(text);
-        CHECK(why_not(text) == "It is neither a time nor a WAL position.");
+        CHECK(why_not(text) == "The value is neither a valid time nor an LSN.");
     }
     CHECK(parse_point_in_time("name:yesterday", new_year_evening)->restore_point == "yesterday");
     CHECK_FALSE(parse_point_in_time("2026-03-01-1405", new_year_evening));

@@ -53,13 +53,13 @@ TEST_CASE("what moves all the time is no change", "[cli]") {
 }
 
 TEST_CASE("a failover is told from the first moment to the last", "[cli]") {
-    CHECK(after([](json& s) { s["leader"] = nullptr; }) == lines{"n1 leads no longer"});
+    CHECK(after([](json& s) { s["leader"] = nullptr; }) == lines{"n1 is no longer the leader"});
     CHECK(after([](json& s) {
               s["leader"] = "n2";
               s["term"] = 4;
-          }) == lines{"n2 leads (before: n1), term 4"});
+          }) == lines{"n2 is the leader (previously n1), term 4"});
     CHECK(after([](json& s) { s["quorum"]["has_quorum"] = false; }) ==
-          lines{"no majority of the voters is reached"});
+          lines{"quorum lost: no majority of voters is reachable"});
     CHECK(after([](json& s) {
               s["nodes"][1]["role"] = "primary";
               s["nodes"][1]["upstream"] = nullptr;
@@ -69,16 +69,15 @@ TEST_CASE("a failover is told from the first moment to the last", "[cli]") {
 }
 
 TEST_CASE("nodes come, go, fall silent and say why", "[cli]") {
-    CHECK(after([](json& s) { s["nodes"][1]["reachable"] = false; }) ==
-          lines{"n2 is not reached any more"});
+    CHECK(after([](json& s) { s["nodes"][1]["reachable"] = false; }) == lines{"n2 is unreachable"});
     CHECK(after([](json& s) {
               s["nodes"][1]["state"] = "rewinding";
               s["nodes"][1]["reason"] = "left the history";
           }) == lines{"n2: state running -> rewinding (left the history)"});
-    CHECK(after([](json& s) { s["nodes"].erase(1); }) == lines{"n2 is not a member any more"});
+    CHECK(after([](json& s) { s["nodes"].erase(1); }) == lines{"n2 left the cluster"});
     CHECK(after([](json& s) {
               s["nodes"].push_back({{"name", "n3"}});
-          }) == lines{"n3 is a member now"});
+          }) == lines{"n3 joined the cluster"});
 }
 
 TEST_CASE("pause, operations and warnings begin and end", "[cli]") {
@@ -95,7 +94,7 @@ TEST_CASE("pause, operations and warnings begin and end", "[cli]") {
     const auto ended = changes_between(before, shown());
     REQUIRE(ended.size() == 2);
     CHECK(ended[0].rfind("ended: ", 0) == 0);
-    CHECK(ended[1] == "over: old");
+    CHECK(ended[1] == "resolved: old");
 }
 
 TEST_CASE("a switchover that waits is told of, and its end unless it begins", "[cli]") {
@@ -105,7 +104,8 @@ TEST_CASE("a switchover that waits is told of, and its end unless it begins", "[
                                     {"to", "n2"},
                                     {"by", "ann@n1"},
                                     {"waits_until", "\"n2\" can take over"}}};
-    const std::string text = "switchover from n1 to n2 by ann@n1, waits until \"n2\" can take over";
+    const std::string text =
+        "switchover from n1 to n2 by ann@n1, waiting until \"n2\" can take over";
     CHECK(changes_between(shown(), waits) == lines{text});
     CHECK(changes_between(waits, waits).empty());
     CHECK(changes_between(waits, shown()) == lines{"ended: " + text});

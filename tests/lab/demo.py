@@ -59,7 +59,7 @@ def make_cluster(lab):
     lab["n1"].start_server()
     for host in lab.hosts.values():
         lab.start_daemon(host)
-    say("n1, n2, n3: a fresh initdb each, n1 runs; w has no PostgreSQL; repld runs on all four")
+    say("n1, n2, n3: freshly initialized, only n1 is started; w has no PostgreSQL; repld runs on all four")
     sets = " ".join(f"--set {key}={value}" for key, value in SETTINGS.items())
     say(paint(f"({sets})", "2"))
     command(lab["n1"], "replctl cluster create", lambda: lab.create("n1", **SETTINGS))
@@ -114,7 +114,7 @@ def cut_off(lab):
         say("skipped: this machine allows no network namespaces (try as root, or outside of a container)")
         return
     primary = lab.primary()
-    say(f"a client on every host writes to that host's own server, so {primary.name} is written to all the time")
+    say(f"a client on every host writes to its local server, so {primary.name} keeps receiving writes")
     say()
     with lab.writers() as record:
         wait_for(lambda: len(record.acknowledged()) > 300, 20, "the clients write")
@@ -132,11 +132,11 @@ def cut_off(lab):
     gap = record.longest_gap(since=moment)
     figure(f"{primary.name}, cut off: last acknowledged write", f"{(last - moment) / 1e9:+.3f} s")
     figure(f"{new.name}, new primary: first acknowledged write", f"{(first - moment) / 1e9:+.3f} s")
-    figure("nobody acknowledged anything in between; longest gap", paint(f"{gap.seconds:.3f} s", "1;32"))
+    figure("no overlap between the two primaries; longest gap", paint(f"{gap.seconds:.3f} s", "1;32"))
     after = len(record.acknowledged(primary.name, since=moment))
     figure(f"writes {primary.name} acknowledged after the cut", after)
-    figure("of all acknowledged writes, lost (asynchronous mode)", len(record.lost(new)))
-    figure(f"cable back in: {primary.name} streams from {new.name} again after", f"{back:.1f} s")
+    figure("acknowledged writes lost (asynchronous mode)", len(record.lost(new)))
+    figure(f"network restored: {primary.name} streams from {new.name} after", f"{back:.1f} s")
     show(new)
 
 
@@ -158,8 +158,8 @@ def switch_over(lab):
 
 
 def run(arguments):
-    places = {"root": "each on a host of its own (a network namespace)",
-              "user": "each on a host of its own (a network namespace, made without root)",
+    places = {"root": "each in its own network namespace",
+              "user": "each in its own unprivileged network namespace",
               "loopback": "on loopback addresses (this machine allows no namespaces)"}
     version = os.path.basename(os.path.dirname(find_bin_dir()))
     print(paint(f"repld: three PostgreSQL {version} servers and a witness, {places[sandbox.mode()]}", "1"))
@@ -182,15 +182,15 @@ def run(arguments):
     finally:
         if not kept:
             lab.close(keep=sandbox.keep_on_failure())
-            print("\nall ended, nothing left behind" if not sandbox.keep_on_failure() else "\nall ended")
+            print("\nall processes stopped and files removed" if not sandbox.keep_on_failure() else "\nall processes stopped")
 
 
 def keep():
     folder = sandbox.directory()
     title("The cluster stays up")
-    for words, what in (("show", "how it is"), ("psql n1", "SQL on a host"), ("log n1", "the log of its daemon"),
+    for words, what in (("show", "cluster status"), ("psql n1", "SQL on a host"), ("log n1", "the log of its daemon"),
                         ("ctl n1 cluster event", "any replctl command"), ("shell n1", "a shell on the host"),
-                        ("end", "ends everything and removes the files")):
+                        ("end", "stop everything and remove the files")):
         say(f"{folder}/lab {words:<22} {paint(what, '2')}")
     with open(os.path.join(folder, "keep"), "w", encoding="ascii"):
         return True
@@ -198,7 +198,7 @@ def keep():
 
 def main():
     parser = argparse.ArgumentParser(description="Shows a cluster surviving a killed and a cut-off primary.")
-    parser.add_argument("--keep", action="store_true", help="leave the cluster standing")
+    parser.add_argument("--keep", action="store_true", help="leave the cluster running")
     parser.add_argument("--runs", type=int, default=5, help="how often the postmaster is killed (5)")
     arguments = parser.parse_args()
     if not sandbox.mode():

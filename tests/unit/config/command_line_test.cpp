@@ -16,7 +16,7 @@ TEST_CASE("a command line has the words that a shell would find") {
     CHECK(split("a \"b c\" 'd \"e\\' f\\ g ''") == words{"a", "b c", "d \"e\\", "f g", ""});
     CHECK(split("a --x=\"1 2\"3 \"\\\"\\n\"") == words{"a", "--x=1 23", "\"\\n"});
     CHECK(split("a $HOME * > b; c") == words{"a", "$HOME", "*", ">", "b;", "c"});
-    CHECK(split("a 'b") == words{"expected a command whose quotes are closed, one ' is open"});
+    CHECK(split("a 'b") == words{"expected a command with balanced quotes, but a ' is not closed"});
     CHECK(split(" ") == words{"expected a command"});
 }
 

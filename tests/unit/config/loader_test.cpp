@@ -102,18 +102,17 @@ TEST_CASE("all problems are told at once, in the order of the file") {
         "log: {level: loud}\n"
         "max_lag: 1MB\n");
     REQUIRE(problems.size() == 8);
-    CHECK(problems[0] ==
-          "1: node.name: missing, expected a name that no other node of the cluster has");
+    CHECK(problems[0] == "1: node.name: missing, expected a name that is unique in the cluster");
     CHECK(problems[1] == "2: node.id: found \"none\", expected an integer from 1 to 2147483647");
     CHECK(problems[2] == "3: node.nmae: unknown key, did you mean \"name\"?");
     CHECK(problems[3] == "4: postgres: found a list, expected a mapping");
     CHECK(problems[4] ==
           "6: peer.advertise: found \"10.0.0.11\", expected host:port, for example 10.0.0.11:7432");
-    CHECK(problems[5] == "7: peer.listen: found a mapping, expected a text");
+    CHECK(problems[5] == "7: peer.listen: found a mapping, expected a string");
     CHECK(problems[6] ==
           "8: log.level: found \"loud\", expected \"debug\", \"info\", \"warning\" or \"error\"");
     CHECK(problems[7] ==
-          "9: max_lag: this is a setting of the whole cluster, expected it in \"replctl cluster "
+          "9: max_lag: this is a cluster setting; set it with \"replctl cluster "
           "settings max_lag VALUE\"");
 }
 

@@ -104,7 +104,7 @@ TEST_CASE("lines that nobody read are counted in the log") {
         (void)p.read();
         log.info("b");
         const auto text = p.read();
-        const auto at = text.find(" log lines were lost");
+        const auto at = text.find(" log lines were dropped");
         REQUIRE(at != std::string::npos);
         std::istringstream lines(text);
         std::string line;

@@ -37,21 +37,22 @@ TEST_CASE("what is wrong with a pooler is told by its number") {
     CHECK(told("poolers: {console: x}\n") ==
           "9: poolers: expected a list, each entry with a console");
     CHECK(told("poolers:\n  - console: a\n  - databases: [b]\n") ==
-          "11: poolers[2].console: missing, expected a connection string of PgBouncer's admin "
+          "11: poolers[2].console: missing, expected a connection string for PgBouncer's admin "
           "console");
     CHECK(told("poolers: [{console: a, databases: b}]\n") ==
           "9: poolers[1].databases: expected a list of names such as [app, shop]");
     CHECK(told("poolers: [{console: a, pause_limit: 2min}]\n") ==
-          "9: poolers[1].pause_limit: found \"2min\", expected a time from 100ms to 1min");
+          "9: poolers[1].pause_limit: found \"2min\", expected a duration from 100ms to 1min");
     CHECK(told("poolers: [{console: a, when_busy: wait}]\n") ==
           "9: poolers[1].when_busy: found \"wait\", expected \"continue\" or \"abort\"");
     CHECK(told("poolers: [{console: a, route_command: '%d'}]\n") ==
-          "9: poolers[1].route_command: found \"%d\", expected %h, %p, %n or %% where it has a %");
+          "9: poolers[1].route_command: found \"%d\", expected only the placeholders %h, %p, %n "
+          "and %%");
 }
 
 TEST_CASE("the postgres section belongs to data nodes, and only to them") {
     CHECK(problem_after("name: n1", "name: n1\n  role: witness")
-              .starts_with("5: postgres: found a section, expected none"));
+              .starts_with("5: postgres: not allowed if node.role is"));
     const std::string witness = "node: {id: 1, name: w, role: witness}\npeer: {listen: 'w:1'}\n";
     CHECK(problems_of(witness).empty());
     CHECK_FALSE(parse(witness).value.postgres);
@@ -89,7 +90,7 @@ TEST_CASE("the guard is on unless it is switched off, and has no place on a witn
         "node:\n  id: 9\n  name: w\n  role: witness\npeer:\n  listen: 10.0.0.9:7432\n"
         "guard:\n  enabled: on\n");
     REQUIRE(witness.size() == 1);
-    CHECK(witness.front().find("guard: found a section, expected none") != std::string::npos);
+    CHECK(witness.front().find("guard: not allowed if node.role is") != std::string::npos);
 }
 
 TEST_CASE("what a standby is to do is judged as far as it can be") {
@@ -98,15 +99,15 @@ TEST_CASE("what a standby is to do is judged as far as it can be") {
                              "  conninfo: host=10.0.0.11 dbname=repld\n" + lines);
     };
     CHECK(within("  clone_command: restore\n") ==
-          "7: postgres.clone_command: found \"restore\", expected a command with %d where the "
-          "folder to restore to belongs");
+          "7: postgres.clone_command: found \"restore\", expected a command containing %d, the "
+          "target directory");
     CHECK(
         within("  fence_command: power-off n2\n") ==
         "7: postgres.fence_command: found \"power-off n2\", expected a command with %n or %i, the "
         "name or id of the node to fence");
-    CHECK(within("  fence_command: power-off %n %h\n").find("%n, %i or %%") != std::string::npos);
+    CHECK(within("  fence_command: power-off %n %h\n").find("%n, %i and %%") != std::string::npos);
     CHECK(within("  standby: {recovery_min_apply_delay: 5}\n") ==
-          "7: postgres.standby.recovery_min_apply_delay: found \"5\", expected a time such as "
+          "7: postgres.standby.recovery_min_apply_delay: found \"5\", expected a duration such as "
           "\"1h\", at most 24d");
     CHECK(within("  standby: {primary_conninfo: host=x}\n").find("unknown key") !=
           std::string::npos);
@@ -129,10 +130,10 @@ TEST_CASE("a backup tool is judged with its commands") {
           "7: postgres.backup.tool: found \"tar\", expected \"pgbackrest\", \"barman\" or "
           "\"command\"");
     CHECK(within("{name: main}").find("postgres.backup.tool: missing") != std::string::npos);
-    CHECK(within("{tool: barman, wal: cp %f %p}").find("only the tool \"command\"") !=
+    CHECK(within("{tool: barman, wal: cp %f %p}").find("only if backup.tool is \"command\"") !=
           std::string::npos);
     CHECK(within("{tool: command, list: ls, wal: cp %f %p, restore: cp -a %b /data}")
-              .find("%d, the folder") != std::string::npos);
+              .find("%d (target directory)") != std::string::npos);
     CHECK(
         within("{tool: command, restore: cp %b %d, wal: cp %f %p}").find("backup.list: missing") !=
         std::string::npos);
@@ -142,10 +143,10 @@ TEST_CASE("hooks that could not run are told") {
     const auto within = [](const std::string& lines) {
         return problem_after("peer:", "hooks:\n  " + lines + "\npeer:");
     };
-    CHECK(within("promotion: up %x").find("expected %n, %e") != std::string::npos);
-    CHECK(within("event: tell \"%d").find("one \" is open") != std::string::npos);
+    CHECK(within("promotion: up %x").find("placeholders %n, %e") != std::string::npos);
+    CHECK(within("event: tell \"%d").find("a \" is not closed") != std::string::npos);
     CHECK(within("event: sh -c 'echo %d'").find("set hooks.shell") != std::string::npos);
-    CHECK(within("events: promoted").find("beside hooks.event") != std::string::npos);
+    CHECK(within("events: promoted").find("requires hooks.event") != std::string::npos);
     CHECK(within("limit: 2h").find("at most 1h") != std::string::npos);
     CHECK(within("scope: all").find("\"node\" or \"cluster\"") != std::string::npos);
 }

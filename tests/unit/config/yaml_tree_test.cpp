@@ -33,7 +33,7 @@ TEST_CASE("a tree knows the line of everything") {
 TEST_CASE("what makes a file mean something else is a problem with its line") {
     using row = std::tuple<const char*, int, const char*>;
     for (const auto& [text, line, part] :
-         {row{"a: 1\nb: 2\na: 3\n", 3, "given twice; the first is in line 1"},
+         {row{"a: 1\nb: 2\na: 3\n", 3, "duplicate key; first specified on line 1"},
           row{"a: &x 1\nb: 2\n", 1, "anchors"}, row{"a: 1\n---\nb: 2\n", 2, "second document"},
           row{"a: 1\nb: !!str 2\n", 2, "tags"}, row{"? [x]\n: 1\n", 1, "a key must be"},
           row{"a: 1\nb: [1, 2\n", 3, "syntax error"}, row{"a: 1\n\tb: 2\n", 2, "syntax error"},

@@ -55,7 +55,7 @@ TEST_CASE("a file that includes itself ends") {
     const auto file = dir.write("repmgr.conf", "include 'repmgr.conf'\n");
     const auto conf = repmgr_conf::load(file);
     REQUIRE_FALSE(conf.has_value());
-    CHECK(conf.error().detail.find("include each other") != std::string::npos);
+    CHECK(conf.error().detail.find("includes are nested") != std::string::npos);
 }
 
 TEST_CASE("a file that is not there, a folder and a binary are refused") {

@@ -63,7 +63,7 @@ TEST_CASE("a server that was replaced leads no new cluster") {
     const auto stale = why_not_leader(*nodes[0].facts, nodes);
     REQUIRE(stale);
     CHECK(stale->code == errc::refused);
-    CHECK(stale->detail.find("\"n2\" of repmgr has a newer history") != std::string::npos);
+    CHECK(stale->detail.find("\"n2\" is on a newer timeline") != std::string::npos);
     CHECK_FALSE(why_not_leader(*nodes[1].facts, nodes));
 
     // Its own table, from before the failover, names it as the only primary.
@@ -83,7 +83,7 @@ TEST_CASE("a server that was replaced leads no new cluster") {
 TEST_CASE("of two that write on one timeline neither is taken, nor one that nobody knows of") {
     auto nodes = after_a_failover();
     nodes[0].facts->timeline = 2;
-    CHECK(why_not_leader(*nodes[1].facts, nodes)->detail.find("writable as well") !=
+    CHECK(why_not_leader(*nodes[1].facts, nodes)->detail.find("also writable") !=
           std::string::npos);
     nodes[0].facts.reset();
     nodes[2].facts.reset();
@@ -119,9 +119,9 @@ TEST_CASE("lines of pg_hba.conf have addresses that servers have seen") {
     nodes[1].facts->address = "127.0.1.1";  // Debian's /etc/hosts, on n2 itself
     nodes[1].facts->client = "127.0.0.1";
     const auto plan = plan_of(nodes);
-    CHECK(where_is(plan, " 10.0.0.11/32 ") == "every host with data");
-    CHECK(where_is(plan, " 10.0.0.12/32 ") == "every host with data");
-    CHECK(where_is(plan, " n3 ") == "every host with data");
+    CHECK(where_is(plan, " 10.0.0.11/32 ") == "every data host");
+    CHECK(where_is(plan, " 10.0.0.12/32 ") == "every data host");
+    CHECK(where_is(plan, " n3 ") == "every data host");
     CHECK(where_is(plan, " 127.").empty());
 }
 
@@ -129,7 +129,7 @@ TEST_CASE("the plan names the unit's drop-in, the witness's user and the role of
     auto nodes = after_a_failover();
     nodes.push_back(server(4, repmgr_role::witness, true, 1));
     const auto plan = plan_of(nodes);
-    CHECK(where_is(plan, "postgresql@.service.d/repld.conf") == "every host with data");
+    CHECK(where_is(plan, "postgresql@.service.d/repld.conf") == "every data host");
     CHECK(where_is(plan, "chown repld: /etc/repld") == "the witness");
     CHECK(where_is(plan, "DROP ROLE \\\"repmgr\\\"") == "n2");
     CHECK(!where_is(plan, "pgrep -x repmgrd").empty());

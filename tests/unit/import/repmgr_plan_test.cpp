@@ -113,7 +113,7 @@ TEST_CASE("quotes, colons and secrets in values do no harm") {
     CHECK_FALSE(conninfo->has("password"));
     CHECK(config::to_string(read.value.peer.advertise) == "[fd00::12]:7432");
     CHECK(plan->files[1].yaml.find("a b") == std::string::npos);
-    CHECK(says(plan->warnings, "password is left out"));
+    CHECK(says(plan->warnings, "password is not imported"));
 }
 
 TEST_CASE("names that repld does not know are changed and told") {
@@ -252,7 +252,7 @@ TEST_CASE("what somebody should know beforehand is told") {
     nodes[2].upstream = 2;
     plan = plan_move(conf_of(), nodes, check);
     REQUIRE(plan.has_value());
-    CHECK(says(plan->warnings, "did not answer"));
+    CHECK(says(plan->warnings, "is unreachable"));
     const auto again = std::find_if(plan->steps.begin(), plan->steps.end(), [](const auto& step) {
         return step.title.find("stream from \"n2\" again") != std::string::npos;
     });
@@ -275,7 +275,7 @@ TEST_CASE("the command for events comes along, with a shell where it needs one")
     CHECK(plain.event == "/opt/tell %n %e %s \"%t\" \"it's %d\"");
     CHECK_FALSE(plain.shell);
     CHECK(plain.events.empty());
-    CHECK(says(told, "%e is a name of repld's"));
+    CHECK(says(told, "%e expands to repld's event names"));
     const auto [some, unknown] = hooks_of(
         tell + "event_notifications='repmgrd_failover_promote, standby_promote,nonsense'\n");
     CHECK(some.events == std::vector<std::string>{"promoted"});
@@ -283,7 +283,7 @@ TEST_CASE("the command for events comes along, with a shell where it needs one")
     CHECK(hooks_of("event_notification_command='echo %d >> /tmp/events'\n").first.shell);
     const auto [none, why] = hooks_of("event_notification_command='/opt/tell %x'\n");
     CHECK(none.event.empty());
-    CHECK(says(why, "left out"));
+    CHECK(says(why, "not imported"));
 }
 
 TEST_CASE("a log level that repmgr does not know keeps the default, with a warning") {

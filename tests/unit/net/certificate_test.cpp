@@ -111,21 +111,21 @@ TEST_CASE("what other hosts would refuse is refused with the file and the cause"
     };
     const auto expired = made({.begins = -48h, .ends = -24h});
     CHECK(has(expired, "certificate file \"/site/n1.crt\""));
-    CHECK(has(expired, "The certificate of n1, 127.0.0.1 has expired on 20"));
+    CHECK(has(expired, "The certificate of n1, 127.0.0.1 expired on 20"));
     CHECK(has(made({.begins = 24h, .ends = 48h}), "clock"));
     CHECK(has(made({.usage = "clientAuth"}), "serverAuth"));
     CHECK(has(made({.names = "DNS:db7.example.com"}),
-              "It is made for db7.example.com, and names neither the node \"n1\" nor the host "
+              "It was issued for db7.example.com, which matches neither node \"n1\" nor host "
               "\"127.0.0.1\""));
 
     auto foreign = other.issue();
     foreign.authorities = site.pem();
     CHECK(has(fault_of(make_certificate(files_of_n1(), foreign)),
-              "signed by no authority in \"/site/ca.crt\""));
+              "not signed by any CA in \"/site/ca.crt\""));
     auto mixed = site.issue();
     mixed.private_key = site.issue().private_key;
     CHECK(has(fault_of(make_certificate(files_of_n1(), mixed)),
-              "private key file \"/site/n1.key\"\nDETAIL: It does not belong to the certificate in "
+              "private key file \"/site/n1.key\"\nDETAIL: It does not match the certificate in "
               "\"/site/n1.crt\""));
     auto cut_off = site.issue();
     cut_off.certificate.resize(cut_off.certificate.size() / 2);
@@ -150,7 +150,7 @@ TEST_CASE("an authority may be one that another one has signed") {
     // The root is believed, and the host shows the one between.
     auto texts = databases.issue();
     texts.authorities = root.pem();
-    CHECK(has(fault_of(make_certificate(files_of_n1(), texts)), "signed by no authority"));
+    CHECK(has(fault_of(make_certificate(files_of_n1(), texts)), "not signed by any CA"));
     texts.certificate += databases.pem();
     const auto whole = make_certificate(files_of_n1(), texts);
     REQUIRE(whole);
@@ -187,7 +187,7 @@ TEST_CASE("a copy of what was accepted before may be used after its end, and for
     auto foreign = authority("Other CA").issue(late);
     foreign.authorities = site.pem();
     CHECK(has(fault_of(make_certificate(files_of_n1(), foreign, validity::ignored)),
-              "signed by no authority"));
+              "not signed by any CA"));
     // A host that joins is judged by the calendar.
     CHECK_FALSE(check_certificate(**made, site.issue(late).certificate, "n1", "127.0.0.1"));
 }
@@ -201,7 +201,7 @@ TEST_CASE("the files are read; only this user, or root's group, may read the pri
     const mode_t mode = GENERATE(as<mode_t>{}, 0644, 0604, 0660, 0620);
     ::chmod(files.names.private_key.c_str(), mode);
     CHECK(has(fault_of(load_certificate(files.names)),
-              "\"" + files.names.private_key + "\"\nDETAIL: Others have access to it."));
+              "\"" + files.names.private_key + "\"\nDETAIL: It has group or world access."));
     ::chmod(files.names.private_key.c_str(), 0640);
     CHECK(load_certificate(files.names).has_value() == (::geteuid() == 0));
     ::unlink(files.names.certificate.c_str());
@@ -217,10 +217,10 @@ TEST_CASE("the certificate of another host is judged before it is needed") {
     const auto misnamed = check_certificate(*here, theirs, "n3", "10.0.0.13");
     REQUIRE_FALSE(misnamed);
     CHECK(misnamed.error().message == "the certificate of \"n3\" would be refused");
-    CHECK(has(misnamed.error().detail, "It is made for n2"));
+    CHECK(has(misnamed.error().detail, "It was issued for n2"));
     const auto foreign = check_certificate(
         *here, authority("Other CA").issue({.names = "DNS:n2"}).certificate, "n2", "10.0.0.12");
     REQUIRE_FALSE(foreign);
-    CHECK(has(foreign.error().detail, "signed by no authority in \"/site/ca.crt\""));
+    CHECK(has(foreign.error().detail, "not signed by any CA in \"/site/ca.crt\""));
     CHECK_FALSE(check_certificate(*here, "", "n2", "10.0.0.12"));
 }

@@ -60,7 +60,7 @@ TEST_CASE("where certificates are refused the key goes on, and the cause is told
     test_node b(loop, {.id = 2, .certificate = other.make({.names = "DNS:n1"}, site.pem())});
     b.set_peers({&a});
     REQUIRE(loop.until([&] { return a.linked_to(2) && b.linked_to(1); }, 2s));
-    CHECK(a.logged("The certificate of n1 was signed by no authority in \"/site/ca.crt\"",
+    CHECK(a.logged("The certificate of n1 is not signed by any CA in \"/site/ca.crt\"",
                    log_level::warning) == 1);
     CHECK_FALSE(linked_by_certificates(a, 2));
 }
@@ -83,7 +83,7 @@ TEST_CASE("a renewed certificate counts for new connections, and no link is lost
     };
     const auto asked = ask();
     REQUIRE_FALSE(asked);  // nothing answers requests there: the connection was accepted
-    CHECK(asked.error().message == "requests are not answered here");
+    CHECK(asked.error().message == "this endpoint does not accept requests");
     CHECK(a.linked_to(2));
     CHECK(a.changes == std::vector<std::pair<node_id, bool>>{{2, true}});
 }
@@ -109,7 +109,7 @@ TEST_CASE("a certificate of no member is refused without a word, before this nod
     REQUIRE(loop.until([&] { return a.logged("names no member", log_level::warning) == 1; }));
     const auto admitted = ask("DNS:n1, DNS:n2");
     REQUIRE_FALSE(admitted);
-    CHECK(admitted.error().message == "requests are not answered here");
+    CHECK(admitted.error().message == "this endpoint does not accept requests");
 }
 
 TEST_CASE("a server with the certificate of another host is not believed") {
@@ -122,5 +122,5 @@ TEST_CASE("a server with the certificate of another host is not believed") {
     REQUIRE_FALSE(asked);
     CHECK(asked.error().code == errc::refused);
     CHECK(asked.error().detail ==
-          "It is made for n1, and not for the node \"n7\" nor \"127.0.0.1\".");
+          "The certificate was issued for n1, not for node \"n7\" or \"127.0.0.1\".");
 }

@@ -66,9 +66,10 @@ TEST_CASE("an address that leads back to the daemon itself is refused clearly") 
     event_loop loop;
     test_node a(loop, {.id = 1});
     a.mesh->set_peers({{.node = 2, .host = "127.0.0.1", .port = a.mesh->port()}});
-    REQUIRE(loop.until([&] { return a.logged("leads back", log_level::warning) > 0; }));
-    REQUIRE(loop.until(
-        [&] { return a.mesh->links()[0].last_failure.find("leads back") != std::string::npos; }));
+    REQUIRE(loop.until([&] { return a.logged("connected to itself", log_level::warning) > 0; }));
+    REQUIRE(loop.until([&] {
+        return a.mesh->links()[0].last_failure.find("connected to itself") != std::string::npos;
+    }));
     CHECK(a.changes.empty());
 }
 
@@ -80,7 +81,7 @@ TEST_CASE("another node than the expected one, and a second daemon with our id, 
     SECTION("other id") {
         a.mesh->set_peers({{.node = 2, .host = "127.0.0.1", .port = b.mesh->port()}});
         REQUIRE(loop.until([&] {
-            return a.logged("node 3 answers where node 2 was expected", log_level::warning) > 0;
+            return a.logged("found node 3 at the address of node 2", log_level::warning) > 0;
         }));
     }
     SECTION("our id") {

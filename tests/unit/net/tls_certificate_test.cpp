@@ -85,18 +85,17 @@ TEST_CASE("certificates of another authority are refused on both ends") {
         const auto& why = both->server_done->error();
         CHECK(why.code == errc::refused);
         CHECK(why.detail ==
-              "The certificate of n1, stranger was signed by no authority in \"/site/ca.crt\".");
+              "The certificate of n1, stranger is not signed by any CA in \"/site/ca.crt\".");
         const auto heard = first_word(loop, *both);
         CHECK(heard.message.find("certificate") != std::string::npos);
-        CHECK(to_string(heard).find("authority") == std::string::npos);
+        CHECK(to_string(heard).find("any CA") == std::string::npos);
     }
     SECTION("the server's") {
         const auto both =
             shake_hands(loop, site.make(), only(test_key()), other.make({}, site.pem()));
         REQUIRE_FALSE(both->client_done->has_value());
         CHECK(both->client_done->error().code == errc::refused);
-        CHECK(both->client_done->error().detail.find("signed by no authority") !=
-              std::string::npos);
+        CHECK(both->client_done->error().detail.find("not signed by any CA") != std::string::npos);
     }
 }
 
@@ -107,7 +106,7 @@ TEST_CASE("a certificate that has expired since it was loaded is refused") {
     std::this_thread::sleep_for(2100ms);
     const auto both = shake_hands(loop, brief, only(test_key()), site.make());
     REQUIRE_FALSE(both->server_done->has_value());
-    CHECK(both->server_done->error().detail.find("has expired on 20") != std::string::npos);
+    CHECK(both->server_done->error().detail.find("expired on 20") != std::string::npos);
 }
 
 TEST_CASE("members that know each other's certificates accept them after their end") {
@@ -135,17 +134,17 @@ TEST_CASE("members that know each other's certificates accept them after their e
         deceived->met[2].begin += 3600;
         const auto both = shake_hands(loop, first, {}, deceived);
         REQUIRE_FALSE(both->server_done->has_value());
-        CHECK(both->server_done->error().detail.find("has expired on 20") != std::string::npos);
+        CHECK(both->server_done->error().detail.find("expired on 20") != std::string::npos);
     }
     SECTION("only the newest of a member is known: a stolen one of earlier days is refused") {
         const auto both = shake_hands(loop, first, {}, knowing(site.make(), second));
         REQUIRE_FALSE(both->server_done->has_value());
-        CHECK(both->server_done->error().detail.find("has expired on 20") != std::string::npos);
+        CHECK(both->server_done->error().detail.find("expired on 20") != std::string::npos);
     }
     SECTION("the server's is judged in the same way") {
         const auto refused = shake_hands(loop, site.make(), {}, first);
         REQUIRE_FALSE(refused->client_done->has_value());
-        CHECK(refused->client_done->error().detail.find("has expired on 20") != std::string::npos);
+        CHECK(refused->client_done->error().detail.find("expired on 20") != std::string::npos);
         CHECK(shake_hands(loop, knowing(site.make(), first), {}, first)->client_done->has_value());
     }
     SECTION("one that counts from tomorrow on: the clock of this host went back") {
@@ -173,7 +172,7 @@ TEST_CASE("a known certificate is refused when its authority is believed no more
     const auto old = site.make({}, next.pem());
     const auto both = shake_hands(loop, old, {}, knowing(next.make(), old));
     REQUIRE_FALSE(both->server_done->has_value());
-    CHECK(both->server_done->error().detail.find("signed by no authority") != std::string::npos);
+    CHECK(both->server_done->error().detail.find("not signed by any CA") != std::string::npos);
 }
 
 TEST_CASE("a certificate alone does not get into a node that has none") {
@@ -182,7 +181,7 @@ TEST_CASE("a certificate alone does not get into a node that has none") {
     REQUIRE_FALSE(both->client_done->has_value());
     REQUIRE_FALSE(both->server_done->has_value());
     CHECK(both->client_done->error().code == errc::refused);
-    CHECK(both->client_done->error().detail == "The other side accepts no certificates.");
+    CHECK(both->client_done->error().detail == "The peer does not accept certificates.");
 }
 
 TEST_CASE("a stranger is refused before this node signs anything or shows its names") {
@@ -200,7 +199,7 @@ TEST_CASE("a stranger is refused before this node signs anything or shows its na
     const auto done = loop.wait(server->handshake());
     REQUIRE_FALSE(done);
     CHECK(done.error().code == errc::refused);
-    CHECK(done.error().detail.find("no repld") != std::string::npos);
+    CHECK(done.error().detail.find("not repld") != std::string::npos);
     server->close();
     REQUIRE(loop.until([&] { return good->has_value(); }));
     CHECK_FALSE(**good);
