@@ -279,11 +279,11 @@ int run_folder(const std::filesystem::path& folder) {
 
 int main(int argc, char** argv) {
     take_systemd_environment();
-    CLI::App app{"repld: keeps one PostgreSQL primary alive"};
+    CLI::App app{"repld: automatic failover for PostgreSQL"};
     std::string file;
     app.add_option("--config,-f", file,
                    "configuration file (default: $REPLD_CONFIG, then /etc/repld/repld.yaml); or a "
-                   "folder, whose *.yaml each configure the witness of one cluster");
+                   "directory with one *.yaml file per cluster to witness");
     pid_t reloaded = 0;
     app.add_option("--reload", reloaded,
                    "make the running repld with this process id reload its configuration; fails "

@@ -67,11 +67,11 @@ def test_the_replaced_primary_is_not_adopted(lab):
     lab.start_daemon(one)
     for words in (["--dry-run"], [], ["--lost", "n2"]):   # n2 answers any command
         refused = one.replctl("cluster", "create", *words, check=False)
-        assert refused.code == 2 and '"n2"' in refused.err and "newer history" in refused.err, refused
+        assert refused.code == 2 and '"n2"' in refused.err and "newer timeline" in refused.err, refused
     # While it is silent: n3 has never heard of its timeline.
     lab["n2"].stop_server()
     refused = one.replctl("cluster", "create", check=False)
-    assert refused.code == 2 and "do not answer" in refused.err and "--lost n2" in refused.err, refused
+    assert refused.code == 2 and "are unreachable" in refused.err and "--lost n2" in refused.err, refused
     lab["n2"].start_server()
     assert not one.value("select pg_is_in_recovery()") and not one.sql("select 1 from pg_roles where rolname = 'repld'")
     one.stop_daemon()

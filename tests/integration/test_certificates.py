@@ -77,7 +77,7 @@ def test_a_host_with_a_foreign_certificate_copies_nothing(trio, site):
     stranger.equip(host, believed=site.read("ca.crt") + stranger.read("ca.crt"))
     trio.start_daemon(host)
     refused = trio.join(host, trio["n2"], check=False)
-    assert refused.code == 2 and "signed by no authority in" in refused.err, refused
+    assert refused.code == 2 and "not signed by any CA in" in refused.err, refused
     assert len(trio.show(trio["n1"])["nodes"]) == 4
     by_certificate = trio.join(host, trio["n2"], token=False, check=False)
     assert "token" in by_certificate.err, "a certificate alone admits nobody"
@@ -160,20 +160,20 @@ def test_wrong_certificates(trio, site):
         wait_for(only_the_others, 10, "it is the only one that cannot be reached")
 
     refused(lambda: stranger.equip(standby, believed=both),
-            f"The certificate of {standby.node_name} was signed by no authority in")
+            f"The certificate of {standby.node_name} is not signed by any CA in")
 
     def as_another():
         site.equip(standby, names="DNS:db7")
         settings.write_file(standby.config, read(standby.config).replace(f"name: {standby.node_name}", "name: db7"))
-    refused(as_another, "its certificate names no member of this cluster: It is made for db7.")
+    refused(as_another, "its certificate does not match any member of this cluster: It was issued for db7.")
     settings.write_repld(standby)
 
     site.equip(standby, ends=-60)
     checked = standby.replctl("config", "check", check=False)
-    assert checked.code == 1 and "node.crt" in checked.err and "has expired on" in checked.err, checked
+    assert checked.code == 1 and "node.crt" in checked.err and "expired on" in checked.err, checked
     site.equip(standby, names="DNS:db7.example.com")
     checked = standby.replctl("config", "check", check=False)
-    assert checked.code == 1 and "It is made for db7.example.com" in checked.err, checked
+    assert checked.code == 1 and "It was issued for db7.example.com" in checked.err, checked
     site.equip(standby)
     restart(trio, standby)
     trio.wait_healthy(60)
@@ -270,7 +270,7 @@ def test_all_certificates_have_ended(trio, site):
     stranger = trio.add("y", 22, role="witness", site=site)
     trio.start_daemon(stranger)
     refused = trio.join(stranger, trio["n2"], check=False)
-    assert refused.code == 2 and "has expired on" in refused.err, refused
+    assert refused.code == 2 and "expired on" in refused.err, refused
     stranger.stop_daemon()
     del trio.hosts["y"]
     stranger.close()

@@ -99,7 +99,7 @@ def test_switched_off_guard_is_told_of_in_every_status(trio):
         standby.stop_daemon()
         trio.start_daemon(standby)
         assert guard_of(standby) == {"enabled": False}
-        assert "switched off" in standby.replctl("daemon", "status").out
+        assert "disabled" in standby.replctl("daemon", "status").out
         assert "guard is switched off" in standby.log_text()
 
         def warned(host):

@@ -93,7 +93,7 @@ def test_pasted_tokens(lab):
     path = os.path.join(lab["w"].dir, "token")
     settings.write_file(path, f"\ufeff{token}\r\n")
     lab["w"].replctl(*join, "--token-file", path)
-    assert "this one has 40" in lab["w"].replctl(*join, "--token", token[:-1], check=False).err
+    assert "found 40" in lab["w"].replctl(*join, "--token", token[:-1], check=False).err
 
 
 def test_windows_line_ends_and_encodings(lab):

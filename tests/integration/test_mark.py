@@ -101,7 +101,7 @@ def test_standby_made_primary_without_a_promotion(trio, how):
         wait_writes(record, rogue)
         if how == "stopped_again":
             rogue.stop_server()
-            assert "has to be cloned" in start_check(rogue)
+            assert "must be re-cloned" in start_check(rogue)
             rogue.start_server()
         elif how == "killed":
             rogue.kill_postmaster()
@@ -170,7 +170,7 @@ def test_state_directory_of_a_former_primary_is_lost(trio, checked):
         lose_state(old)
         moment = time.monotonic_ns()
         if checked:
-            assert f"bears the mark of node {old.node_id} of cluster \"main\"" in start_check(old)
+            assert f"belongs to node {old.node_id} of cluster \"main\"" in start_check(old)
             old.start_server()
             assert old.value("select pg_is_in_recovery()")
         else:
@@ -216,7 +216,7 @@ def test_other_configuration_and_a_way_out(new_lab, trio_shelf):
     with open(os.path.join(other.data, "postgresql.conf"), "a", encoding="utf-8") as file:
         file.write(f"port = {other.port}\nlisten_addresses = '{other.address}'\n"
                    f"unix_socket_directories = '{other.run_dir}'\n")
-    assert "bears the mark of node 1" in start_check(other)
+    assert "belongs to node 1" in start_check(other)
     other.start_server()
     assert other.value("select pg_is_in_recovery()")
     lab.start_daemon(other)

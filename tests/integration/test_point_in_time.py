@@ -58,7 +58,7 @@ def test_a_dropped_table_is_fetched_beside_a_busy_cluster(archived):
 def test_what_cannot_be_restored_is_told(archived):
     primary = archived["n1"]
     for to, code, words in (("2020-01-01 00:00Z", 2, "no backup is old enough to reach 2020-01-01 00:00:00+00"),
-                            ("2099-01-01 00:00Z", 1, "is in the future"), ("2026-02-30 14:05", 1, "There is no such day"),
+                            ("2099-01-01 00:00Z", 1, "is in the future"), ("2026-02-30 14:05", 1, "That date does not exist"),
                             ("nobody made this", 2, "from this backup")):
         refused = primary.replctl("cluster", "restore", "--inspect", "--to", to, check=False, limit=90)
         assert refused.code == code and words in refused.err, refused

@@ -158,10 +158,10 @@ def test_file_of_another_node_is_told_before_a_restart(lone, host):
 def test_restart_with_a_key_that_others_may_read(lone, host):
     os.chmod(host.key_file, 0o644)
     os.chmod(os.path.join(host.dir, "state"), 0o755)   # and a folder
-    restarts_unnoticed(lone, host, "Group or others have access")
+    restarts_unnoticed(lone, host, "group or world access")
     assert host.replctl("config", "check", check=False).code == 1
     os.chmod(host.key_file, 0o600)
-    mended(host, "Group or others have access")
+    mended(host, "group or world access")
 
 
 def test_restart_while_the_port_is_taken(lone, host):

@@ -365,11 +365,11 @@ def test_watch_and_follow(trio):
     primary.replctl("cluster", "pause", "--reason", "seen")
     wait_for(lambda: "the cluster is paused" in output(watching), 10, "the witness shows the pause")
     primary.replctl("cluster", "resume", limit=60)
-    wait_for(lambda: "not paused any more" in output(watching) and '"resumed"' in output(following).partition('"paused"')[2],
+    wait_for(lambda: "no longer paused" in output(watching) and '"resumed"' in output(following).partition('"paused"')[2],
              10, "both show its end")
     out, code = interrupt(trio, trio["w"], watching)
     assert code == 0 and " ID | Name" in out, (code, out)
-    assert "the cluster is paused" in out and "not paused any more" in out, out
+    assert "the cluster is paused" in out and "no longer paused" in out, out
     out, code = interrupt(trio, primary, following)
     events = [json.loads(line) for line in out.splitlines()]
     assert code == 0 and [event["id"] for event in events] == sorted(event["id"] for event in events), out

@@ -83,11 +83,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: down}
             exp_annotations:
-              summary: "Cluster down: no primary answers. Clients have nowhere to write to, or Prometheus does not reach its host."
+              summary: "Cluster down has no writable primary, or Prometheus cannot reach it. Run \"replctl cluster explain\"."
               docs: docs/recover.md#no-primary
           - exp_labels: {severity: critical, cluster: silent}
             exp_annotations:
-              summary: "Cluster silent: no primary answers. Clients have nowhere to write to, or Prometheus does not reach its host."
+              summary: "Cluster silent has no writable primary, or Prometheus cannot reach it. Run \"replctl cluster explain\"."
               docs: docs/recover.md#no-primary
 
   - name: everything else is wrong in a, and nothing in b
@@ -141,43 +141,43 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: a}
             exp_annotations:
-              summary: "Cluster a: 2 nodes say that clients may write there."
+              summary: "Cluster a: 2 nodes report that they are the writable primary."
               docs: docs/recover.md
       - alertname: RepldCommitsWait
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: critical, cluster: a, node: n1}
             exp_annotations:
-              summary: "Cluster a: commits on n1 wait, and too few standbys stream that could confirm them."
+              summary: "Cluster a: commits on n1 are blocked because too few synchronous standbys are streaming."
               docs: docs/recover.md#commits-wait
       - alertname: RepldNoFailover
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: critical, reason: failover_limit, cluster: a}
             exp_annotations:
-              summary: "Cluster a: too many failovers in a short time. The next one waits for 5m 0s, or until somebody has found out why."
+              summary: "Cluster a: failover_limit is reached; automatic failover is disabled for 5m 0s. Find the cause, then run \"replctl cluster resume --acknowledge\"."
               docs: docs/recover.md#no-primary
           - exp_labels: {severity: warning, reason: standbys, cluster: a}
             exp_annotations:
-              summary: "Cluster a: no standby could take over. n2: not_streaming."
+              summary: "Cluster a: no standby is eligible for failover. n2: not_streaming."
               docs: docs/recover.md#a-node-does-not-come-back
           - exp_labels: {severity: warning, reason: voters, cluster: a}
             exp_annotations:
-              summary: "Cluster a: only 2 of its voters can be reached. If the primary's host fails too, no majority is left to elect another."
+              summary: "Cluster a: only 2 voters are reachable. If the primary's host fails, there will be no majority for a failover."
               docs: docs/recover.md#the-majority-is-lost
       - alertname: RepldMemberAway
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, member: n3}
             exp_annotations:
-              summary: "Cluster a: no node hears of n3. Its host or its repld is down, or the network is."
+              summary: "Cluster a: n3 is unreachable. Its host, its repld or the network is down."
               docs: docs/recover.md#a-node-does-not-come-back
       - alertname: RepldGuardDown
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, node: n1}
             exp_annotations:
-              summary: "Cluster a: n1 has no guard. Nothing stops its PostgreSQL when repld hangs."
+              summary: "Cluster a: n1 has no guard. Its PostgreSQL will not be fenced if repld hangs."
               docs: docs/recover.md
       - alertname: RepldStandbyLags
         eval_time: 30m
@@ -191,7 +191,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, node: n2}
             exp_annotations:
-              summary: "Cluster a: n2 receives WAL and replays none of it. Does a query hold it up?"
+              summary: "Cluster a: n2 receives WAL but does not replay it. Check for a query that blocks replay."
               docs: docs/operations.md#delay-pause-or-cascade-a-standby
 
   - name: a pause that was forgotten in a, and one of three hours in b
@@ -205,7 +205,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, reason: paused, cluster: a}
             exp_annotations:
-              summary: "Cluster a has been paused for hours: no automatic failover until somebody resumes it."
+              summary: "Cluster a has been paused for hours; automatic failover is disabled. Run \"replctl cluster resume\"."
               docs: docs/operations.md#pause-for-maintenance
 
   - name: everything that keeps WAL, commits and data is wrong in a, and nothing in b
@@ -260,11 +260,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, node: n1}
             exp_annotations:
-              summary: "Cluster a: n1 cannot archive its WAL, or not fast enough. See archive_command and the server's log."
+              summary: "Cluster a: WAL archiving on n1 is failing or falling behind. Check archive_command and the server log."
               docs: docs/backup.md
           - exp_labels: {severity: warning, cluster: a, node: n2}
             exp_annotations:
-              summary: "Cluster a: n2 cannot archive its WAL, or not fast enough. See archive_command and the server's log."
+              summary: "Cluster a: WAL archiving on n2 is failing or falling behind. Check archive_command and the server log."
               docs: docs/backup.md
       - alertname: RepldSlotLost
         eval_time: 30m
@@ -278,32 +278,32 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, node: n1, slot: repld_3}
             exp_annotations:
-              summary: "Cluster a: replication slot repld_3 keeps 2GiB of WAL on n1. Its consumer is away or slow."
+              summary: "Cluster a: replication slot repld_3 retains 2GiB of WAL on n1. Its consumer is disconnected or slow."
               docs: docs/logical-slots.md
       - alertname: RepldFewSynchronous
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, node: n1}
             exp_annotations:
-              summary: "Cluster a: fewer standbys can confirm commits (1) than the setting synchronous asks for."
+              summary: "Cluster a: fewer synchronous standbys are available (1) than the synchronous setting requires."
               docs: docs/recover.md#commits-wait
       - alertname: RepldCommitsWait
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: critical, cluster: a, node: n1}
             exp_annotations:
-              summary: "Cluster a: commits on n1 wait, and too few standbys stream that could confirm them."
+              summary: "Cluster a: commits on n1 are blocked because too few synchronous standbys are streaming."
               docs: docs/recover.md#commits-wait
       - alertname: RepldDataLost
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: critical, cluster: a, member: n3}
             exp_annotations:
-              summary: "Cluster a went on without 1MiB of WAL that only n3 has. Its transactions are lost, also those that clients were told are committed."
+              summary: "Cluster a failed over without 1MiB of WAL that only n3 has. Those transactions are lost, including acknowledged commits."
               docs: docs/recover.md#a-node-does-not-come-back
           - exp_labels: {severity: warning, cluster: a, node: n2}
             exp_annotations:
-              summary: "Cluster a: n2 came back without 3 transactions that no other node had. Their WAL is kept on its host."
+              summary: "Cluster a: n2 discarded 3 unreplicated transactions when it rejoined. Their WAL is saved on its host."
               docs: docs/recover.md#a-node-does-not-come-back
       - {alertname: RepldDataLost, eval_time: 80m, exp_alerts: []}
       - alertname: RepldReplayPaused
@@ -311,21 +311,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, node: n2}
             exp_annotations:
-              summary: "Cluster a: replay on n2 is paused. Its reads are old, and its disk fills."
+              summary: "Cluster a: WAL replay on n2 is paused; reads are stale and WAL accumulates. Run \"replctl standby replay resume\" there."
               docs: docs/operations.md#delay-pause-or-cascade-a-standby
       - alertname: RepldNeedsAPerson
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, node: n1}
             exp_annotations:
-              summary: "Cluster a: repld on n1 cannot mend something by itself. \"replctl cluster show\" says what."
+              summary: "Cluster a: repld on n1 has a problem that needs manual action. Run \"replctl cluster show\"."
               docs: docs/recover.md
       - alertname: RepldNoFailover
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, reason: standbys, cluster: a}
             exp_annotations:
-              summary: "Cluster a: no standby could take over. n2: lag."
+              summary: "Cluster a: no standby is eligible for failover. n2: lag."
               docs: docs/recover.md#a-node-does-not-come-back
 
   - name: certificates in a that end in two weeks, in two days, and that have ended; all is well in b
@@ -349,15 +349,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: a, node: n1}
             exp_annotations:
-              summary: "Cluster a: 13d 23h 46m 40s left to renew the certificate of n1, or its authority's."
+              summary: "Cluster a: the certificate of n1 or of its CA expires in 13d 23h 46m 40s."
               docs: docs/certificates.md#renew-a-certificate
           - exp_labels: {severity: warning, cluster: a, node: n2}
             exp_annotations: &two_days
-              summary: "Cluster a: 1d 23h 50m 0s left to renew the certificate of n2, or its authority's."
+              summary: "Cluster a: the certificate of n2 or of its CA expires in 1d 23h 50m 0s."
               docs: docs/certificates.md#renew-a-certificate
           - {exp_labels: {severity: critical, cluster: a, node: n2}, exp_annotations: *two_days}
           - exp_labels: {severity: warning, cluster: a, node: n3}
             exp_annotations: &ended
-              summary: "Cluster a: 0s left to renew the certificate of n3, or its authority's."
+              summary: "Cluster a: the certificate of n3 or of its CA expires in 0s."
               docs: docs/certificates.md#renew-a-certificate
           - {exp_labels: {severity: critical, cluster: a, node: n3}, exp_annotations: *ended}

@@ -61,8 +61,8 @@ set(parsers
   net/envelope.cpp net/frame.cpp net/hello.cpp net/http_message.cpp
   config/accepted.cpp config/describe.cpp config/endpoint.cpp config/loader.cpp config/problem.cpp
   config/section_reader.cpp
-  config/command_line.cpp config/pooler_sections.cpp config/sections.cpp config/typed_text.cpp
-  config/upgraded_values.cpp config/version_forms.cpp config/warnings.cpp config/yaml_tree.cpp
+  config/command_line.cpp config/sections.cpp config/typed_text.cpp
+  config/upgraded_values.cpp config/version_forms.cpp config/yaml_tree.cpp
   guard/note.cpp guard/record.cpp guard/wire.cpp
   logging/redact.cpp
   postgres/client/conninfo.cpp postgres/format/controldata.cpp postgres/format/data_mode.cpp
@@ -74,7 +74,7 @@ set(parsers
 list(TRANSFORM parsers PREPEND ${lib}/)
 add_library(fuzz_parsers STATIC ${parsers})
 target_compile_options(fuzz_parsers PRIVATE -O1 ${sanitizers} ${coverage})
-target_link_libraries(fuzz_parsers PUBLIC fuzz_options yaml-cpp OpenSSL::Crypto)
+target_link_libraries(fuzz_parsers PUBLIC fuzz_options spdlog::spdlog yaml-cpp OpenSSL::Crypto)
 fuzz_by_folder(fuzz_parsers)
 
 add_library(fuzz_codec STATIC ${lib}/protocol/fields.cpp ${lib}/protocol/message_codec.cpp
