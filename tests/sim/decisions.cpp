@@ -15,28 +15,36 @@ concept is_range = requires(const T& t) {
     t.size();
 };
 
-// Any value by its fields, so that a new one counts without a line here.
+template <class T>
+bool is_unset(const T& value) {
+    if constexpr (std::is_arithmetic_v<T> || std::is_enum_v<T>)
+        return value == T{};
+    else if constexpr (is_range<T>)
+        return value.size() == 0;
+    else if constexpr (requires { *value; })
+        return !value.has_value();
+    else
+        return false;
+}
+
+// Hashes any value by its fields, so that a new one counts without a line here. Unset fields are
+// skipped: a field that is appended to a struct changes only the schedules that set it. Wording is
+// not a decision, so a text counts only as present or absent.
 class field_marks {
 public:
     void add(std::uint64_t value) {
         mark_ = (mark_ ^ value) * 0x100000001B3ULL;
         mark_ ^= mark_ >> 29U;
     }
-    void add(const std::string& text) {
-        add(text.size());
-        for (const char c : text) add(static_cast<std::uint64_t>(c));
+    void add(const std::string& text) { add(text.empty() ? 0U : 1U); }
+    void add(const note& what) {
+        for (const char c : what.name) add(static_cast<std::uint64_t>(c));
     }
     void add(const result<void>& outcome) {
         add(outcome ? 1U : 0U);
         if (!outcome) add(outcome.error());
     }
-    // Without its kind, which the core does not read.
-    void add(const error& what) {
-        add(what.code);
-        add(what.message);
-        add(what.detail);
-        add(what.hint);
-    }
+    void add(const error& what) { add(what.code); }
     void add(boot_time when) { add(when.time_since_epoch()); }
     void add(duration length) { add(static_cast<std::uint64_t>(length.count())); }
     template <class T>
@@ -62,7 +70,11 @@ public:
             add(value.size());
             for (const auto& one : value) add(one);
         } else {
-            boost::pfr::for_each_field(value, [this](const auto& field) { add(field); });
+            boost::pfr::for_each_field(value, [this](const auto& field, std::size_t index) {
+                if (is_unset(field)) return;
+                add(index);
+                add(field);
+            });
         }
     }
     [[nodiscard]] std::uint64_t mark() const { return mark_; }
