@@ -21,7 +21,6 @@
 #include "runtime/daemon_loop.hpp"
 #include "runtime/host_files.hpp"
 #include "runtime/notify.hpp"
-#include "runtime/start_files.hpp"
 #include "runtime/state_lock.hpp"
 #include "storage/register_store.hpp"
 #include "systemd/service_unit.hpp"

@@ -15,7 +15,6 @@ add_library(repld_guard_program STATIC
   guard.cpp
   jump_watch.cpp
   kill_pass.cpp
-  orders.cpp
   predecessor.cpp
   privileges.cpp
   processes.cpp

@@ -2,7 +2,7 @@
 // passes, the guard kills the server (R30, R31). One thread runs this; the disk's thread never
 // holds it up.
 //
-// guard.cpp has the loop, the clocks and the fencing, orders.cpp the conversation with the daemon,
+// guard.cpp has the loop, the clocks, the fencing and the conversation with the daemon;
 // succession.cpp the replacement of one guard by another.
 #pragma once
 
@@ -89,7 +89,7 @@ private:
     }
     [[nodiscard]] bool armed() const noexcept { return record_.armed_until.has_value(); }
 
-    // orders.cpp
+    // orders
     void read_all() noexcept;
     void read_from(std::size_t at) noexcept;
     void lose(std::size_t at) noexcept;

@@ -6,7 +6,6 @@
 #include "config/kept_config.hpp"
 #include "platform/files.hpp"
 #include "runtime/host_files.hpp"
-#include "runtime/start_files.hpp"
 
 namespace repld {
 

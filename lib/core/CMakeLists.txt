@@ -23,7 +23,6 @@ add_library(repld_core STATIC
   node/others.cpp
   node/guard_watch.cpp
   node/voter.cpp
-  node/voter_grants.cpp
   node/pause_record.cpp
   node/lease.cpp
   node/rounds.cpp
@@ -37,22 +36,17 @@ add_library(repld_core STATIC
   node/leaving.cpp
   node/primary.cpp
   node/leader.cpp
-  node/leader_events.cpp
   node/fencing.cpp
   node/objection.cpp
   node/eligibility.cpp
   node/successor.cpp
   node/mandate.cpp
   node/election.cpp
-  node/election_opinions.cpp
-  node/election_promises.cpp
   node/upstream_link.cpp
   node/rejoin.cpp
   node/keeper.cpp
-  node/keeper_rejoin.cpp
   node/entry.cpp
   node.cpp
-  node_view.cpp
   paused_start.cpp
 )
 target_link_libraries(repld_core PUBLIC repld_options)

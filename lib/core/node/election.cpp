@@ -1,10 +1,13 @@
-// A candidacy from its beginning to the promises (R5, R19).
+// A candidacy (R5, R19): its beginning, the pre-vote, and the count of the promises.
 #include "core/node/election.hpp"
 
 #include <algorithm>
 #include <utility>
 
 #include "core/assert.hpp"
+#include "core/promises.hpp"
+#include "core/ranking.hpp"
+#include "core/sync_set.hpp"
 #include "core/units.hpp"
 
 namespace repld {
@@ -349,6 +352,479 @@ void election::note_unsent(const release& m) {
     const bool known = durable_.written && durable_.written->under.node == m.closed.node;
     out_.change().hear_written({known ? durable_.written->under : m.closed, *m.end});
     others_.hear_unsent({m.closed.node, *m.end, now_ + salvage_limit});
+}
+
+// Pre-vote (R19): the opinions of the others before any node is bound, the choice of the better
+// candidate, and the WAL to fetch from a node that cannot lead (R16).
+
+namespace {
+
+constexpr duration catch_up_limit = std::chrono::seconds(2);
+
+// A node that has missed the newest value may think itself still in S (R20).
+bool could_lead(const cluster_state& newest_value, node_id id, const prevote_answer& o) {
+    return o.could_lead && (!in_force(rule::candidate_in_s) || !newest_value.sync ||
+                            newest_value.sync->members.contains(id));
+}
+
+// The number of nodes that this server refused as standbys at their last trial. They could not
+// follow it until its pg_hba.conf is corrected.
+unsigned turned_away_by(node_id id, const node_set& own, const candidacy& c) {
+    unsigned count = own.contains(id) ? 1 : 0;
+    for (const auto& [from, opinion] : c.opinions)
+        if (opinion.cannot_follow.contains(id)) ++count;
+    return count;
+}
+
+}  // namespace
+
+// The newest value that this node or an answering node knows (R5). Its voters and its S decide the
+// election.
+accepted_value election::newest_known(const candidacy& c) const {
+    accepted_value best = *durable_.accepted;
+    for (const auto& [id, opinion] : c.opinions)
+        if (opinion.newer && best.older_than(*opinion.newer)) best = *opinion.newer;
+    return best;
+}
+
+std::string election::refusals(const candidacy& c) const {
+    std::string reasons;
+    for (const auto& [id, o] : c.opinions)
+        if (!o.would)
+            reasons += (reasons.empty() ? "" : "; ") + durable_.name_of(id) + ": " + o.reason;
+    return reasons;
+}
+
+// It refuses for a lease that its holder has given up (R10). Its next answer is another one.
+bool election::lacks_news(const prevote_answer& o) const {
+    return !o.would && durable_.is_closed(o.lease_of);
+}
+
+// R37: why another node that has answered goes first; nothing: none does.
+std::optional<std::string> election::better_candidate(const candidacy& c) const {
+    if (standing_.waives_missing_wal()) return ahead_of_forced(c);
+    const cluster_state known = newest_known(c).value;
+    const auto refuses = [&](node_id id) { return turned_away_by(id, server_.cannot_follow, c); };
+    const contender me{config_.id, locate(known, c.position).counts, server_.replay_time,
+                       refuses(config_.id)};
+    std::vector<contender> all{me};
+    for (const auto& [id, o] : c.opinions)
+        if (could_lead(known, id, o) && o.position)
+            all.push_back({id, measured(known, o.position, o.settled, o.ancestors),
+                           replay_time_of(o.replay_ms), refuses(id)});
+    all = ranked(*durable_.state(), std::move(all));
+    if (all.empty() || all.front().id == me.id) return std::nullopt;
+    const contender& best = all.front();
+    if (best.position > me.position)
+        return durable_.name_of(best.id) + " has more WAL (" + to_string(best.position) + ", own " +
+               to_string(me.position) + ")";
+    // Of two equal nodes the preferred one goes first. Safety does not depend on that, so the
+    // other one waits only for a while.
+    if (!standing_.is_polite()) return std::nullopt;
+    if (is_much_sooner(known.settings, best.replay_time, me.replay_time))
+        return durable_.name_of(best.id) + " would be writable sooner (replay here needs about " +
+               format_duration(std::chrono::ceil<std::chrono::seconds>(me.replay_time)) + ")";
+    return durable_.name_of(best.id) + " is preferred";
+}
+
+// R39: a forced quorum gives up the WAL of the lost nodes, not that of the remaining ones.
+std::optional<std::string> election::ahead_of_forced(const candidacy& c) const {
+    if (!mandate_.forces_quorum()) return std::nullopt;
+    const cluster_state known = mandate_.without_lost(newest_known(c).value);
+    const wal_position mine = measured(known, c.position, postgres_.own_worth(), server_.ancestors);
+    for (const auto& [id, o] : c.opinions) {
+        const member* other = known.find(id);
+        if (other == nullptr || other->role != node_role::data) continue;
+        if (!o.position && !o.unsure)
+            return "the WAL position of " + durable_.name_of(id) + " is not known";
+        if (o.can_serve && measured(known, o.position, o.settled, o.ancestors) > mine)
+            return durable_.name_of(id) + " has more WAL";
+    }
+    return std::nullopt;
+}
+
+void election::judge_opinions() {
+    auto* c = candidate();
+    // Each task that may follow would end an early freeze.
+    if (c == nullptr || voter_.freezes_early()) return;
+    if (postgres_.is_just_frozen()) c->position = *server_.position;
+    // A refusal may be one of the position before that freeze (R16).
+    if (c->position != c->asked_with && !refusals(*c).empty()) return ask(*c);
+    const bool late = now_ >= c->deadline;
+    const auto opinion = [&](node_id id) {
+        if (id == config_.id) return ballot_answer::yes;
+        const auto it = c->opinions.find(id);
+        if (it == c->opinions.end()) return ballot_answer::none;
+        if (!late && lacks_news(it->second)) return ballot_answer::none;
+        return it->second.would ? ballot_answer::yes : ballot_answer::no;
+    };
+    accepted_value newest_value = newest_known(*c);
+    newest_value.value = mandate_.without_lost(newest_value.value);
+    const cluster_state& known = newest_value.value;
+    if (known.paused) others_.hear_pause(newest_value.under);
+    tally outcome = in_force(rule::prevote) ? count_votes(known, opinion) : tally::won;
+    const auto recent = std::max<duration>(2 * durable_.state()->settings.heartbeat_interval,
+                                           std::chrono::seconds(1));
+    const bool all_said =
+        std::all_of(known.members.begin(), known.members.end(), [&](const auto& m) {
+            if (m.id == config_.id || c->opinions.contains(m.id)) return true;
+            const auto silent = others_.silent_for(m.id);
+            return !silent || *silent > recent;
+        });
+    // A node that refuses for being ahead, and cannot lead, gives the missing WAL (R16).
+    if ((late || all_said) && catch_up_first(*c)) return;
+    if ((late || all_said) && outcome != tally::won && fencing_.may_fence() &&
+        !eligibility_.why_not_by(newest_value, c->position)) {
+        // Here too it waits only for a while: the preferred node may have no fence_command.
+        if (const auto better = better_candidate(*c)) {
+            standing_.defer();
+            return standing_.fail("waits", *better, first_wait);
+        }
+        if (fence_the_silent(*c)) return standing_.fail("waits for the fence_command", first_wait);
+    }
+    if (outcome == tally::won)
+        if (const auto why = eligibility_.why_not_by(newest_value, c->position))
+            return standing_.fail(why->reason, why->details, first_wait);
+    if (outcome == tally::won && needs_sync_quorum(known) && in_force(rule::prevote)) {
+        // R25: data that went back do not count, this node's own included.
+        const auto of_s = [&](node_id id) {
+            const bool counts = id != config_.id || durable_.voided == 0 || asks_for_all(known) ||
+                                !in_force(rule::void_in_s);
+            return counts ? opinion(id) : ballot_answer::no;
+        };
+        outcome = count_sync(*known.sync, of_s);
+        if (outcome == tally::won) {
+            outcome = judge_unsure(known, *c);
+            // A node that is ahead may be caught up with, when all have said how far they are.
+            if (outcome != tally::won && !late && !all_said) return;
+            if (outcome == tally::lost || (outcome == tally::pending && late))
+                return standing_.fail(unsure_text(), refusals(*c), first_wait);
+        }
+        if (outcome == tally::lost || (outcome == tally::pending && late))
+            return standing_.fail("too few of the synchronous standbys would promise (" +
+                                      describe(*known.sync, known) + " are needed)",
+                                  refusals(*c), first_wait);
+    }
+    if (outcome == tally::lost || (outcome == tally::pending && late)) {
+        std::size_t yes = 0;
+        for (const node_id id : known.voters) yes += opinion(id) == ballot_answer::yes ? 1 : 0;
+        return standing_.fail("no majority would promise (" + std::to_string(yes) + " of " +
+                                  std::to_string(known.voters.size()) + " voters)",
+                              refusals(*c), first_wait);
+    }
+    if (outcome == tally::pending) return;
+    if (!c->majority_since) c->majority_since = now_;
+    if (!all_said && !late && now_ - *c->majority_since < opinion_grace) return;
+    if (in_force(rule::prevote)) {
+        if (const auto better = better_candidate(*c)) {
+            standing_.defer();
+            return standing_.fail(
+                "waits", *better,
+                std::chrono::milliseconds(100) + out_.jitter(std::chrono::milliseconds(60)));
+        }
+    }
+    // Includes the reports of the others about the last primary. A node that has not answered yet
+    // may have the missing WAL.
+    if (const auto why = eligibility_.why_not_candidate()) {
+        if (!all_said && !late) return;
+        return standing_.fail(*why, first_wait);
+    }
+    if (const auto missed = worth_waiting_for(*c)) return standing_.fail(*missed, first_wait);
+    freeze_self(*c);
+}
+
+// R16, for a promotion by a person in asynchronous mode: after an outage of several hosts a data
+// node with more WAL may be back in a moment. The last primary is not waited for.
+std::optional<std::string> election::worth_waiting_for(const candidacy& c) const {
+    const cluster_state& known = *durable_.state();
+    if (!standing_.is_patient() || known.sync || eligibility_.known_loss() == 0)
+        return std::nullopt;
+    for (const member& m : known.members)
+        if (m.role == node_role::data && m.id != config_.id && m.id != known.leader &&
+            !c.opinions.contains(m.id))
+            return "waits for " + durable_.name_of(m.id) + ", which may have " +
+                   format_size(eligibility_.known_loss()) + " of WAL that is missing here";
+    return std::nullopt;
+}
+
+// R16: a candidate behind a node that cannot lead fetches the missing WAL from it.
+bool election::catch_up_first(candidacy& c) {
+    if (!in_force(rule::catches_up) || voter_.lease_granted()) return false;
+    const cluster_state known = newest_known(c).value;
+    const unsigned attempts_max = known.sync || standing_.waives_missing_wal() ? 3 : 1;
+    if (c.caught_up >= attempts_max || locate(known, c.position).is != lineage::relation::on_branch)
+        return false;
+    node_id source = 0;
+    wal_position best = locate(known, c.position).counts;
+    for (const auto& [id, opinion] : c.opinions) {
+        if (!opinion.can_serve || !opinion.position) continue;
+        if (could_lead(known, id, opinion) && !standing_.waives_missing_wal()) continue;
+        // A server that left the history would send WAL that does not belong to it.
+        if (by_history(known, opinion.ancestors, *opinion.position) != *opinion.position ||
+            locate(known, *opinion.position).is != lineage::relation::on_branch)
+            continue;
+        if (!(*opinion.position > best)) continue;
+        best = *opinion.position;
+        source = id;
+    }
+    if (source == 0) return false;
+    out_.say(severity::notice, "catch_up",
+             "fetches the WAL up to " + to_string(best) + " from " + durable_.name_of(source) +
+                 (standing_.waives_missing_wal() ? "" : ", which cannot lead itself"));
+    ++c.caught_up;
+    c.at = candidacy::phase::catching_up;
+    c.deadline = now_ + catch_up_limit + std::chrono::seconds(1);
+    c.majority_since.reset();
+    postgres_.run(catch_up{source, best, now_ + catch_up_limit});
+    return true;
+}
+
+// Precondition: a fence_command may be run, the opinions of `c` are in, and this node would be the
+// one to lead.
+bool election::fence_the_silent(const candidacy& c) {
+    REPLD_ASSERT(voter_.lease());
+    const node_id holder = voter_.lease()->to.node;
+    ballot closed = voter_.lease()->to;
+    const auto silent = [&](node_id id) {
+        if (id == config_.id) return ballot_answer::yes;
+        if (id == holder) return ballot_answer::none;
+        const auto it = c.opinions.find(id);
+        if (it == c.opinions.end()) return ballot_answer::none;
+        const bool agrees =
+            it->second.would || (it->second.holder_silent && it->second.lease_of.node == holder);
+        return agrees ? ballot_answer::yes : ballot_answer::no;
+    };
+    for (const auto& [id, opinion] : c.opinions)
+        if (opinion.lease_of.node == holder) closed = std::max(closed, opinion.lease_of);
+    const cluster_state known = newest_known(c).value;
+    if (count_votes(known, silent) != tally::won) return false;
+    // It would be of no use if too few of S agreed to the election that follows.
+    if (needs_sync_quorum(known) && count_sync(*known.sync, silent) != tally::won) return false;
+    fencing_.run(closed);
+    return true;
+}
+
+// Counts promises: a majority (R5), q members of S (R20), and the nodes that may hold WAL which
+// this one lacks. Data that may have gone back are a special case (R24, R25). If all members of S
+// must promise, S guarantees only the leader's data: commits since the others left S, or fell
+// behind, are certain there alone. After a restore of that whole host, data and state, no node
+// holds them for certain, and a standby outside of S may have more than S has left. So every data
+// node is asked, and the candidate first catches up with a node that is ahead (R16).
+
+namespace {
+
+// Older ones are forgotten: a directory that stands there is cloned, not rewound.
+constexpr std::ptrdiff_t timelines_max = 64;
+
+struct backing {
+    ballot_answer says = ballot_answer::none;
+    bool unsure = false;  // its data went back, or may have
+    wal_position counts{};
+};
+
+}  // namespace
+
+std::string unsure_text() {
+    return "data that may have gone back to an older state cannot be done without, so every data "
+           "node must promise and none be ahead (\"replctl standby promote --force\" does without "
+           "those that are silent)";
+}
+
+void election::judge_promises() {
+    auto* c = candidate();
+    if (c == nullptr || c->at != candidacy::phase::preparing) return;
+    if (!out_.is_durable(voter_.promise_write()) && in_force(rule::durable_before_answer)) {
+        // A disk that is only slow is waited for: the next attempt would wait behind this write.
+        if (!out_.disk_ok())
+            standing_.fail("its state directory cannot be written", first_wait);
+        else if (now_ >= c->deadline + durable_.state()->settings.lease_duration)
+            standing_.fail("its state directory does not answer", first_wait);
+        return;
+    }
+    // R5: the voters are those of the newest value among the promises, looked at again after each.
+    accepted_value basis = newest_of(c->promises, durable_.accepted);
+    basis.value = mandate_.without_lost(basis.value);
+    const auto said = [&](node_id id) {
+        const auto it = c->promises.find(id);
+        if (it == c->promises.end()) return ballot_answer::none;
+        return it->second.promised ? ballot_answer::yes : ballot_answer::no;
+    };
+    tally outcome = count_votes(basis.value, said);
+    std::string lacks = " found no majority";
+    if (outcome == tally::won && basis.value.sync)
+        lacks = " found too few of the synchronous standbys (" +
+                describe(*basis.value.sync, basis.value) + ")";
+    // R20: and q members of S, which together hold every acknowledged commit.
+    if (basis.value.sync && outcome == tally::won && in_force(rule::candidate_in_s) &&
+        !basis.value.sync->members.contains(config_.id) && !standing_.waives_missing_wal())
+        outcome = tally::lost;
+    if (outcome == tally::won && needs_sync_quorum(basis.value)) {
+        outcome = count_sync(*basis.value.sync,
+                             [&](node_id id) { return counts_for_sync(basis.value, *c, id); });
+        if (outcome == tally::won) {
+            outcome = judge_unsure(basis.value, *c);
+            if (outcome != tally::won) lacks = ": " + unsure_text();
+        }
+    }
+    if (outcome == tally::won) {
+        return win(*c, basis);
+    }
+    // A node reported a newer value and has not promised yet. The S of the newer value decides.
+    if (outcome == tally::lost && now_ < c->deadline && basis.older_than(newest_known(*c))) return;
+    if (outcome == tally::lost || now_ >= c->deadline) {
+        std::string reasons;
+        for (const auto& [id, p] : c->promises)
+            if (!p.promised)
+                reasons += (reasons.empty() ? "" : "; ") + durable_.name_of(id) + ": " + p.reason;
+        standing_.fail("ballot " + to_string(c->under) + lacks, reasons, first_wait);
+    }
+}
+
+// The leader of the newest value holds every acknowledged commit: those since its election are its
+// own, and it had the earlier ones when it was elected. So it needs no other member of S (R20),
+// unless its own data went back.
+bool election::needs_sync_quorum(const cluster_state& newest_value) const {
+    const bool holds_everything = newest_value.leader == config_.id &&
+                                  (durable_.voided == 0 || !in_force(rule::void_in_s)) &&
+                                  !durable_.data_unsure;
+    return newest_value.sync && !holds_everything && !standing_.waives_missing_wal() &&
+           in_force(rule::sync_quorum);
+}
+
+// A member of S may not know yet that it is one, and so not have measured the candidate (R16): the
+// candidate measures itself by the position that came with the promise.
+ballot_answer election::counts_for_sync(const cluster_state& newest_value, const candidacy& c,
+                                        node_id id) const {
+    const auto it = c.promises.find(id);
+    if (it == c.promises.end()) return ballot_answer::none;
+    const promise_answer& p = it->second;
+    if (!p.promised) return ballot_answer::no;
+    if (p.voided != 0 && !asks_for_all(newest_value)) return ballot_answer::no;
+    if (!in_force(rule::candidate_measures_itself)) return ballot_answer::yes;
+    // A promise without a position comes from a half-rewound server, which only a leader can
+    // complete. It holds no commit that others could lack (R25), even if its loss has been
+    // forgotten meanwhile.
+    if (!p.position) return asks_for_all(newest_value) ? ballot_answer::yes : ballot_answer::no;
+    const wal_position mine = locate(newest_value, c.position).counts;
+    return measured(newest_value, p.position, p.settled, p.ancestors) > mine ? ballot_answer::no
+                                                                             : ballot_answer::yes;
+}
+
+// Judges by the promises, or earlier by the opinions. Precondition: q of S said yes. `won` also if
+// the election does not depend on unsure data.
+tally election::judge_unsure(const cluster_state& newest_value, const candidacy& c) const {
+    if (!asks_for_all(newest_value)) return tally::won;
+    const auto of = [&](node_id id) -> backing {
+        if (id == config_.id) return {ballot_answer::yes, postgres_.is_unsure(), {}};
+        const auto answered = [&](bool yes, bool unsure, const auto& a) {
+            return backing{yes ? ballot_answer::yes : ballot_answer::no, unsure,
+                           measured(newest_value, a.position, a.settled, a.ancestors)};
+        };
+        if (c.at == candidacy::phase::preparing) {
+            const auto p = c.promises.find(id);
+            if (p == c.promises.end()) return {};
+            return answered(p->second.promised, p->second.unsure || p->second.voided != 0,
+                            p->second);
+        }
+        const auto o = c.opinions.find(id);
+        if (o == c.opinions.end()) return {};
+        return answered(o->second.would, o->second.unsure, o->second);
+    };
+    // The leader has everything, and has told its position.
+    const backing leader = of(newest_value.leader);
+    if (leader.says == ballot_answer::yes && !leader.unsure) return tally::won;
+    bool rests_on_unsure = false;
+    for (const node_id id : newest_value.sync->members) rests_on_unsure |= of(id).unsure;
+    if (!rests_on_unsure) return tally::won;
+    const wal_position mine = locate(newest_value, c.position).counts;
+    const bool silent_left_out = standing_.accepts_loss();
+    bool pending = false;
+    for (const member& m : newest_value.members) {
+        if (m.role != node_role::data || m.id == config_.id) continue;
+        // A person has removed it.
+        if (m.leaving && !newest_value.sync->members.contains(m.id)) continue;
+        const backing other = of(m.id);
+        if (other.says == ballot_answer::no) return tally::lost;
+        // A server without a position holds nothing (R25); otherwise the node refuses.
+        if (other.says == ballot_answer::yes && other.counts > mine) return tally::lost;
+        pending |= other.says == ballot_answer::none && !silent_left_out;
+    }
+    return pending ? tally::pending : tally::won;
+}
+
+// A leader that is being removed would have no vote, and vanish with the next switchover.
+void election::keep_as_member(cluster_state& value) {
+    const auto me = std::find_if(value.members.begin(), value.members.end(),
+                                 [&](const member& m) { return m.id == config_.id; });
+    if (me == value.members.end() || !me->leaving) return;
+    me->leaving = false;
+    out_.say(severity::warning, "node_kept",
+             "its removal from the cluster is called off: it is to be the primary");
+}
+
+// R26: higher than every number that any node has seen, with one number left out. A server that is
+// promoted by hand takes the number after its own, which the register therefore never uses.
+timeline_id election::next_timeline(const candidacy& c, const cluster_state& value) const {
+    timeline_id highest = std::max(value.last_timeline(), c.position.timeline);
+    for (const auto& [id, opinion] : c.opinions)
+        if (opinion.position) highest = std::max(highest, opinion.position->timeline);
+    for (const auto& [id, promise] : c.promises)
+        if (promise.position) highest = std::max(highest, promise.position->timeline);
+    if (!mandate_.forces_quorum()) return highest + (in_force(rule::timelines_leave_gaps) ? 2 : 1);
+    // R41: an odd step, which no election among the lost nodes takes, and a different one on each
+    // node, in case they are forced too.
+    const auto earlier = std::count_if(value.members.begin(), value.members.end(), [&](auto& m) {
+        return m.role == node_role::data && m.id < config_.id;
+    });
+    return highest + 3 + 2 * static_cast<timeline_id>(earlier);
+}
+
+void election::win(const candidacy& c, const accepted_value& basis) {
+    cluster_state value = basis.value;
+    if (const auto why = eligibility_.why_not_by(basis, c.position))
+        return standing_.fail(why->reason, why->details, first_wait);
+    value.leader = config_.id;
+    ++value.version;
+    value.paused.reset();      // only a person's override comes here with one
+    value.switchover.reset();  // an election ends every plan
+    keep_as_member(value);
+    if (value.sync && !in_force(rule::elected_keeps_set)) {
+        // The mutant: S shrinks to the nodes that promised.
+        std::erase_if(value.sync->members, [&](node_id id) {
+            const auto it = c.promises.find(id);
+            return it == c.promises.end() || !it->second.promised;
+        });
+        value.sync->members.insert(config_.id);
+        value.sync->quorum = 1;
+    }
+    // R43: whatever S promised is void. It grows again from this node by the steps of R21.
+    if (value.sync && standing_.waives_missing_wal())
+        value.sync = synchronous_set{{config_.id}, 1, {}};
+    const accepted_value with_lost = newest_of(c.promises, durable_.accepted);
+    if (mandate_.forces_quorum()) mandate_.start_era(value, with_lost.value);
+    const timeline_id next = next_timeline(c, with_lost.value);
+    const std::uint64_t lost = eligibility_.known_loss();
+    value.timelines.push_back({next, c.position.timeline, c.position.end, c.under});
+    if (value.timelines.size() > timelines_max)
+        value.timelines.erase(value.timelines.begin(), value.timelines.end() - timelines_max);
+    std::vector<std::pair<std::string, std::string>> evidence;
+    for (const auto& [id, p] : c.promises)
+        evidence.emplace_back(durable_.name_of(id), p.promised ? "promised" : p.reason);
+    evidence.emplace_back("position", to_string(c.position));
+    // R25: q other members of S, or all data nodes, have promised and are not ahead. So no node has
+    // WAL that this one lacks.
+    postgres_.trust_data();
+    standing_.settle();
+    postgres_.leave_old_era();
+    std::string text = "was promised ballot " + to_string(c.under) + " by a majority, after " +
+                       voter_.end_of_lease();
+    if (lost > 0) {
+        text += "; at least " + format_size(lost) + " of the last primary's WAL is missing here";
+        evidence.emplace_back("lost_bytes", std::to_string(lost));
+    }
+    out_.say(severity::notice, "elected", std::move(text), std::move(evidence));
+    leader_.be_elected(c.under, c.attempt, std::move(value));
+    mandate_.end();  // only now: the promotion notes whether an operator chose this node (R42)
 }
 
 }  // namespace repld

@@ -87,7 +87,7 @@ private:
     void send_prepare(candidacy& c);
     void note_unsent(const release& m);
 
-    // election_opinions.cpp
+    // pre-vote
     [[nodiscard]] accepted_value newest_known(const candidacy& c) const;
     [[nodiscard]] std::string refusals(const candidacy& c) const;
     [[nodiscard]] bool lacks_news(const prevote_answer& o) const;
@@ -98,7 +98,7 @@ private:
     [[nodiscard]] std::optional<std::string> worth_waiting_for(const candidacy& c) const;
     bool fence_the_silent(const candidacy& c);
 
-    // election_promises.cpp
+    // promises
     void judge_promises();
     [[nodiscard]] bool needs_sync_quorum(const cluster_state& newest_value) const;
     [[nodiscard]] timeline_id next_timeline(const candidacy& c, const cluster_state& value) const;
