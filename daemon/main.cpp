@@ -1,4 +1,6 @@
 // repld: flags, configuration, state directory, then the loop.
+#include <spdlog/fmt/fmt.h>
+
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -62,8 +64,7 @@ task<void> wait_for_signals(asio::io_context& loop, node_daemon& d, std::filesys
             co_await d.leave_with_host();
             co_return;
         }
-        co_await d.leave(number == SIGTERM ? "the daemon was told to end"
-                                           : "the daemon was interrupted");
+        co_await d.leave(number == SIGTERM ? "repld is shutting down" : "repld was interrupted");
         co_return;
     }
 }
@@ -94,27 +95,27 @@ result<void> take_guard_over(asio::io_context& loop, const config::host_config& 
                              std::unique_ptr<guard_host>& guard, logging::logger& log) {
     const bool hangs = !own.state;
     if (!c.postgres || !c.guard.enabled) {
-        if (hangs) return holder_is_silent(c, "No guard is configured that could end it.");
+        if (hangs) return holder_is_silent(c, "No guard is configured that could terminate it.");
         if (c.postgres)
             log.warning(
-                "the guard is switched off: when this daemon hangs or is killed, nothing keeps "
-                "PostgreSQL from accepting writes after the lease");
+                "the guard is disabled: if repld hangs or is killed, PostgreSQL keeps accepting "
+                "writes after the lease expires");
         return {};
     }
     duration grace = cluster_settings{}.heartbeat_interval;
     if (own.durable.accepted) grace = own.durable.accepted->value.settings.heartbeat_interval;
     if (hangs) {
         const auto known = grace_known_to_guard(c);
-        if (!known) return holder_is_silent(c, "No guard knows it.");
+        if (!known) return holder_is_silent(c, "It is not attached to a guard.");
         grace = *known;
         log.warning(
-            "another repld uses the state directory and does not answer; its guard is "
-            "told to end it");
+            "another repld uses the state directory and is not responding; asking the guard to "
+            "terminate it");
     }
     // A second repld learns from this answer that the first one lives.
     const net::request_handler starting = [](json, net::request_origin,
                                              net::progress_sink) -> task<json> {
-        error why{errc::unreachable, net::starting_message, "It waits for its guard."};
+        error why{errc::unreachable, net::starting_message, "It is waiting for the guard."};
         co_return api::encode_failure(why);
     };
     net::control_server control(loop.get_executor(), starting, {});
@@ -126,9 +127,9 @@ result<void> take_guard_over(asio::io_context& loop, const config::host_config& 
         run_first(loop, guard->attach(grace, hangs ? take_over_limit : attach_limit));
     control.stop();
     if (!hangs) return {};
-    if (!attached) return holder_is_silent(c, "Its guard could not end it.");
+    if (!attached) return holder_is_silent(c, "The guard could not terminate it.");
     auto locked = lock_state_of_the_dead(c);
-    if (!locked) return holder_is_silent(c, "Its guard does not know it.");
+    if (!locked) return holder_is_silent(c, "It is not attached to the guard.");
     own.state.emplace(std::move(*locked));
     auto durable = load_durable(*own.state, c);
     if (!durable) return durable.error();
@@ -143,7 +144,7 @@ task<void> live(asio::io_context& loop, node_daemon& d, std::filesystem::path fi
         d.stop();
         co_return;
     }
-    log.info(std::string("repld ") + program_version + " is ready");
+    log.info(fmt::format("repld {} is ready", program_version));
     async::spawn(loop.get_executor(), report_to_systemd([&d] { return d.status_line(); }));
     notify_systemd("READY=1");
     co_await wait_for_signals(loop, d, std::move(file));
@@ -159,18 +160,18 @@ result<void> run(const std::filesystem::path& file) {
     config::host_config* const config = &start->config;
     if (auto own_paths = check_instance_paths(*config); !own_paths) return own_paths;
     if (config->postgres && geteuid() == 0)
-        return error{
-            errc::refused, "repld cannot be run as root on a data node",
-            "It starts PostgreSQL, which refuses to run as root.",
-            "Run it as the user that owns " + config->postgres->data_directory.string() + "."};
+        return error{errc::refused, "repld cannot be run as root on a data node",
+                     "It starts PostgreSQL, which refuses to run as root.",
+                     fmt::format("Run it as the user that owns {}.",
+                                 config->postgres->data_directory.string())};
     umask(0077);
     platform::leave_no_core();
     std::signal(SIGPIPE, SIG_IGN);
     if (auto marked = guard::mark_children(); !marked) return marked.error();
     logging::logger log(config->log);
     if (start->instead_of)
-        log.error(trouble_of(*start->instead_of).text +
-                  "; starts with the configuration that it accepted last");
+        log.error(fmt::format("{}; starting with the last valid configuration",
+                              trouble_of(*start->instead_of).text));
     if (auto made = make_run_directory(config->paths.run); !made) {
         if (!is_member(*config)) return made.error();
         log.error(to_string(made.error()));
@@ -213,7 +214,7 @@ result<void> run(const std::filesystem::path& file) {
     async::spawn(loop.get_executor(), live(loop, d, file, log, started));
     loop.run();
     if (!started) return started.error();
-    log.info("repld has ended");
+    log.info("repld is shut down");
     return {};
 }
 
@@ -245,7 +246,7 @@ task<void> live(asio::io_context& loop, witness_folder& all) {
         notify_systemd("READY=1");
     }
     notify_systemd("STOPPING=1");
-    co_await all.leave("the daemon was told to end");
+    co_await all.leave("repld is shutting down");
 }
 
 // Each witness has a handful of files and connections open. Shells allow 1024.
@@ -285,8 +286,8 @@ int main(int argc, char** argv) {
                    "directory with one *.yaml file per cluster to witness");
     pid_t reloaded = 0;
     app.add_option("--reload", reloaded,
-                   "make the running repld with this process id reload its configuration; fails "
-                   "if the file is invalid")
+                   "make the running repld with this process id reload its configuration; fails if "
+                   "the file is invalid")
         ->type_name("PID")
         ->check(CLI::PositiveNumber)
         ->excludes("--config");

@@ -57,7 +57,7 @@ void connections::accept_all(std::size_t keep) noexcept {
         if (::getsockopt(fd.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0) continue;
         process_line line;
         if ((peer.uid != ::geteuid() && peer.uid != 0) || !read_process(peer.pid, line)) {
-            say("turned away process %d of user %u", peer.pid, peer.uid);
+            say("rejected a connection from process %d of user %u", peer.pid, peer.uid);
             continue;
         }
         const std::size_t at = free_place(keep);

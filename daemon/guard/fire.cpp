@@ -74,7 +74,7 @@ bool fire::advance(boot_time now, const disk_thread::answers& disk, const folder
 bool fire::last_signal_done(int failed) noexcept {
     if (failed == 0) return true;
     if (!run_.told_failure)
-        say("nothing of the server is left, but standby.signal cannot be written: %s; tries again",
+        say("PostgreSQL is stopped, but could not write standby.signal: %s; retrying",
             std::strerror(failed));
     run_.told_failure = true;
     run_.signal = disk_.ask(disk_job::put_signal);
@@ -84,7 +84,7 @@ bool fire::last_signal_done(int failed) noexcept {
 void fire::end(const short_text<boot_id_bytes_max>& boot_id,
                const deadline_record& record) noexcept {
     ++count_;
-    say("fenced: %u processes, the last one gone %lld us after the deadline", run_.killed,
+    say("fenced: killed %u processes, the last one %lld us after the deadline", run_.killed,
         static_cast<long long>((run_.gone_at - run_.deadline) / 1us));
     std::array<char, note_bytes_max> text{};
     const fire_note note{.boot_id = boot_id,

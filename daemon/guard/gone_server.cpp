@@ -24,7 +24,7 @@ bool gone_server::confirm(bool gone_now) noexcept {
     const auto job = static_cast<unsigned>(disk_job::put_signal);
     if (disk.ended[job] < signal_) return false;
     if (disk.failed[job] != 0) {
-        say("the server is gone, but standby.signal cannot be written: %s; stays armed",
+        say("PostgreSQL is stopped, but could not write standby.signal: %s; staying armed",
             std::strerror(disk.failed[job]));
         begin_anew();
         return false;

@@ -36,7 +36,7 @@ exit_code guard::run() noexcept {
     ::umask(0077);
     run_.reset(::open(options_.run_directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (!run_.valid()) return setup_failure("open the run directory");
-    if (!file_.open(run_.get())) return setup_failure("open the deadline's file");
+    if (!file_.open(run_.get())) return setup_failure("open the deadline file");
     if (!open_process_table()) return setup_failure("open /proc");
     if (options_.interim && !guards_running_server()) return exit_code::ended;
     if (const auto failed = set_up(); failed != exit_code::ended) return failed;
@@ -49,7 +49,7 @@ exit_code guard::run() noexcept {
         file_.unlock();
     } else {
         ::unlinkat(run_.get(), socket_name, 0);
-        say("ends, disarmed");
+        say("disarmed, exiting");
     }
     return exit_code::ended;
 }
@@ -64,12 +64,12 @@ bool guard::guards_running_server() noexcept {
 exit_code guard::set_up() noexcept {
     const auto log_to = options_.interim ? detached_log::inherited : detached_log::run_directory;
     if (options_.detach && !detach(run_.get(), log_to))
-        return setup_failure("leave the parent process");
+        return setup_failure("detach from the parent process");
     // The working directory could be one that has to be unmounted, or the data directory, where
     // every process is killed.
     if (::chdir("/") != 0) return setup_failure("change to the root directory");
     if (!waker_.open()) return setup_failure("create a descriptor");
-    if (!disk_.start(run_.get())) return setup_failure("start the disk's thread");
+    if (!disk_.start(run_.get())) return setup_failure("start the disk thread");
     const auto got = take_privileges();
     const auto& device = options_.watchdog.device;
     if (!device.empty() && ::access(device.c_str(), W_OK) != 0)
@@ -78,7 +78,7 @@ exit_code guard::set_up() noexcept {
     look_at_clocks();
     if (!take_run_directory()) {
         if (errno != EWOULDBLOCK) return setup_failure("listen in the run directory");
-        say("another guard runs in %s", options_.run_directory);
+        say("another guard is running in %s", options_.run_directory);
         return exit_code::already_running;
     }
     now_ = boot_now();
@@ -89,9 +89,10 @@ exit_code guard::set_up() noexcept {
         if (!armed() && !device.empty()) return failed;
         say("continuing without the watchdog");
     }
-    say("runs in %s; memory %s, %s, OOM killer %s", options_.run_directory,
-        got.memory_locked ? "locked" : "not locked", got.real_time ? "real time" : "no real time",
-        got.spared_by_oom_killer ? "spares it" : "not told to spare it");
+    say("running in %s; memory %s, %s, %s from the OOM killer", options_.run_directory,
+        got.memory_locked ? "locked" : "not locked",
+        got.real_time ? "real-time priority" : "normal priority",
+        got.spared_by_oom_killer ? "protected" : "not protected");
     ready();
     if (options_.notify_socket != nullptr) platform::sd_notify(options_.notify_socket, "READY=1");
     return exit_code::ended;
@@ -137,8 +138,7 @@ void guard::go_on_from_file() noexcept {
     const auto job = disk_.ask(disk_job::open);
     if (!armed()) return;
     if (record_.folder.inode == 0) opening_ = job;
-    say("goes on where the last guard ended: %s, deadline in %lld ms",
-        record_.data_directory.c_str(),
+    say("resuming from the previous guard: %s, deadline in %lld ms", record_.data_directory.c_str(),
         static_cast<long long>((*record_.armed_until - now_) / 1ms));
 }
 
@@ -168,8 +168,8 @@ void guard::begin_fire() noexcept {
     say("the deadline has passed, fencing %s", record_.data_directory.c_str());
     fire_.begin(now_, *record_.armed_until,
                 connections_.attached() != connections::nobody
-                    ? "the deadline passed; the daemon had sent no newer one"
-                    : "the deadline passed; no daemon was attached");
+                    ? "repld did not renew the lease in time"
+                    : "the lease expired while repld was not running");
     server_.noted.note_all(server_.postmaster(record_.folder), record_.folder);
     opening_ = 0;
     if (answer_.due() || answer_.awaited() != awaited::none) {
@@ -267,12 +267,12 @@ void guard::follow_run_directory() noexcept {
     file_.move();
     store_record();
     store_watchdog_setting(run_.get(), watchdog_.setting());
-    say("the run directory %s is another one now: moved there", path);
+    say("the run directory %s was replaced; using the new one", path);
 }
 
 // A failure changes nothing else: the record in memory counts while this guard lives.
 void guard::store_record() noexcept {
-    if (!file_.store(record_)) say("could not write the deadline's file: %s", std::strerror(errno));
+    if (!file_.store(record_)) say("could not write the deadline file: %s", std::strerror(errno));
 }
 
 void guard::tick() noexcept {
@@ -322,7 +322,7 @@ void guard::on_signal() noexcept {
     leaving_ = true;
     connections_.send_attached(leaving{});
     if (!armed() && !fire_.under_way()) return;
-    say("told to end while armed: stays until it is disarmed or the deadline has passed");
+    say("received a shutdown request while armed; waiting until disarmed or past the deadline");
 }
 
 // The conversation with the daemon: attaching, orders, disarming.
@@ -355,20 +355,20 @@ void guard::read_from(std::size_t at) noexcept {
         if (std::get_if<connections::closed>(&got) != nullptr) return lose(at);
         if (const auto* wrong = std::get_if<flaw>(&got)) {
             return turn_away(at, *wrong == flaw::other_version
-                                     ? "this guard speaks version 1 of its protocol"
-                                     : "this was no message to a guard");
+                                     ? "this guard supports only protocol version 1"
+                                     : "invalid message");
         }
         const auto* said = std::get_if<message>(&got);
         if (const auto* o = std::get_if<order>(said)) {
             if (at != connections_.attached())
-                return turn_away(at, "an order came before the attachment");
+                return turn_away(at, "received an order from a daemon that is not attached");
             on_order(*o);
         } else if (const auto* wish = std::get_if<attach>(said)) {
             return on_attach(at, *wish);
         } else if (std::holds_alternative<replace_request>(*said)) {
             return on_replace_request(at);
         } else {
-            return turn_away(at, "only a guard sends such a message");
+            return turn_away(at, "unexpected message type");
         }
     }
 }
@@ -377,7 +377,8 @@ void guard::read_from(std::size_t at) noexcept {
 void guard::lose(std::size_t at) noexcept {
     if (at == connections_.attached()) {
         answer_.withdraw();
-        if (armed()) say("daemon %d is gone, the deadline stays", record_.daemon.pid);
+        if (armed())
+            say("daemon %d disconnected; the deadline remains in effect", record_.daemon.pid);
     }
     connections_.close(at);
 }
@@ -390,7 +391,7 @@ void guard::turn_away(std::size_t at, const char* reason) noexcept {
 void guard::on_attach(std::size_t at, const attach& wish) noexcept {
     if (wish.data_directory.view().substr(0, 1) != "/")
         return turn_away(at, "the data directory must be an absolute path");
-    if (wish.grace <= duration::zero()) return turn_away(at, "the grace must be above zero");
+    if (wish.grace <= duration::zero()) return turn_away(at, "the grace period must be positive");
     if ((armed() || fire_.under_way()) && !(wish.data_directory == record_.data_directory))
         return turn_away(at, "the guard is armed for another data directory");
     const auto& peer = connections_.places()[at].peer;
@@ -428,7 +429,7 @@ void guard::advance_newcomer() noexcept {
     if (newcomer_->old_dead && !fire_.under_way()) {
         if (opened && server_.look.failed == EPERM) {
             newcomer_.reset();
-            return turn_away(at, "the data directory belongs to another user than the guard");
+            return turn_away(at, "the data directory is not owned by the guard's user");
         }
         return hand_over();
     }
@@ -436,7 +437,7 @@ void guard::advance_newcomer() noexcept {
     reason_text why = std::string_view("the guard is still fencing the server");
     if (!newcomer_->old_dead) {
         std::array<char, reason_bytes_max> text{};
-        std::snprintf(text.data(), text.size(), "process %d of the previous daemon does not end",
+        std::snprintf(text.data(), text.size(), "process %d of the previous daemon has not exited",
                       newcomer_->old.alive());
         why = std::string_view(text.data());
     }
@@ -529,10 +530,9 @@ void guard::on_compared() noexcept {
         return answer_.give(true, "");
     }
     if (server_.life(record_.folder) != server_life::gone)
-        return answer_.give(false,
-                            "another folder has taken the place of the data directory, and a "
-                            "server lives in the one before");
-    say("another folder has taken the place of the data directory");
+        return answer_.give(
+            false, "the data directory was replaced, but a server is still running in the old one");
+    say("the data directory was replaced");
     open_anew();
 }
 
@@ -561,7 +561,7 @@ void guard::on_folder_opened(int failed) noexcept {
     // Without a folder there is no server to kill. A folder that was known before stays guarded.
     const bool unknown = record_.folder.inode == 0;
     if (unknown) disarm(false);
-    if (answers || unknown) answer_.give(false, "the data directory cannot be opened");
+    if (answers || unknown) answer_.give(false, "could not open the data directory");
 }
 
 // Two looks in a row must agree. A server in recovery has a startup process; that process is there
@@ -574,8 +574,8 @@ void guard::on_server_looked_at() noexcept {
     if (life != server_life::gone && !standby) {
         answer_.stop_waiting();
         return answer_.give(false, life == server_life::standby
-                                       ? "the server recovers and will be a primary"
-                                       : "the server is no standby and not gone");
+                                       ? "the server is in recovery and will become a primary"
+                                       : "the server is still running and is not a standby");
     }
     if (answer_.looks() == 0) return answer_.look_again(disk_.ask(disk_job::look));
     disarm(false);

@@ -105,7 +105,7 @@ bool guard::replace_predecessor() noexcept {
     // A predecessor that survived would fence a healthy primary at its outdated deadline.
     if (!signal_process(process, SIGKILL) && lives(process)) return false;
     say("took over from guard %d and killed it: %s", process.pid,
-        answer_as<refused>(answer) != nullptr ? "it is of an earlier release"
+        answer_as<refused>(answer) != nullptr ? "it is from an earlier release"
                                               : "it did not respond");
     if (wait_for_lock()) return true;
     // A killed process keeps its lock while one of its threads waits for a hung disk. A third guard

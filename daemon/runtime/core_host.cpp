@@ -88,7 +88,7 @@ task<result<void>> core_host::request(decltype(operator_request::what) what, dur
     if (!waiting->outcome) co_await waiting->timer.async_wait(as_result);
     pending_.erase(id);
     if (waiting->outcome) co_return *waiting->outcome;
-    co_return error{errc::timed_out, "no answer from the register in time",
+    co_return error{errc::timed_out, "timed out waiting for a majority to confirm the change",
                     "The change may still be committed.", "See \"replctl cluster show\"."};
 }
 

@@ -69,7 +69,7 @@ void node_daemon::on_peer_message(node_id from, const json& body) {
         if (!received && hint) return;  // of a later version
         if (!received) {
             node_.log.warning(
-                fmt::format("refused a message of node {}: {}", from, received.error().detail));
+                fmt::format("rejected a message from node {}: {}", from, received.error().detail));
             return;
         }
         on_register_message(from, std::move(*received));

@@ -74,7 +74,8 @@ task<void> node_daemon::leave(std::string why) {
     step_down order{std::move(why)};  // named: g++ 12 destroys an unnamed aggregate twice here
     const auto left = co_await node_.core.request(std::move(order), step_down_limit);
     if (!left)
-        node_.log.warning("ends before its PostgreSQL was up again: " + left.error().message);
+        node_.log.warning(
+            fmt::format("exiting before PostgreSQL is running again: {}", left.error().message));
     if (!primary) co_await node_.own_poolers.end();
     co_await node_.slots.release();
     co_await deliver_last_messages(node_);
@@ -84,20 +85,23 @@ task<void> node_daemon::leave(std::string why) {
 task<void> node_daemon::leave_with_host() {
     if (node_.leaving) co_return;
     ending_.leaving = true;
-    node_.log.info("the host goes down");
+    node_.log.info("the host is shutting down");
     async::spawn(node_.loop.get_executor(), extend_stop_timeout(node_));
     if (node_.maintenance) co_await node_.maintenance->stops.prepare(stop_cause::host_shutdown);
     step_down order;
-    order.why = "its host goes down";
+    order.why = "the host is shutting down";
     order.host_ends = true;
     const auto left = co_await node_.core.request(order, step_down_limit);
-    if (!left) node_.log.warning("could not give up everything in time: " + left.error().message);
+    if (!left)
+        node_.log.warning(fmt::format("could not step down in time: {}", left.error().message));
     co_await node_.own_poolers.end();
     if (node_.server) co_await node_.server->look();
     if (node_.server && node_.server->last().core.state != server_state::stopped) {
         const auto stopped =
             co_await node_.server->server().stop(postgres::stop_mode::fast, last_stop_limit);
-        if (!stopped) node_.log.warning("could not stop PostgreSQL: " + stopped.error().message);
+        if (!stopped)
+            node_.log.warning(
+                fmt::format("could not stop PostgreSQL: {}", stopped.error().message));
     }
     co_await deliver_last_messages(node_);
     stop();

@@ -33,7 +33,8 @@ task<void> run_fence(logging::logger& log, fence_order order,
         const auto judged =
             process::require_success(std::move(ran), "fence node \"" + order.name + "\"");
         done.ok = judged.has_value();
-        done.text = judged ? "it says that the host is off" : to_string(judged.error());
+        done.text =
+            judged ? "the command reports that the host is powered off" : to_string(judged.error());
     }
     answer(std::move(done));
 }

@@ -1,5 +1,7 @@
 #include "runtime/files.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "config/kept_config.hpp"
@@ -93,25 +95,25 @@ task<void> file_watch::take_proofs(files_found& found) {
         (!here_.proofs.certificate() || usable->texts != here_.proofs.certificate()->texts)) {
         here_.proofs.use(*usable, here_.state());
         if (now)
-            here_.log.info("shows the certificate in \"" + now->files.certificate +
-                           "\" from now on; it ends on " + now->first_to_end.end());
+            here_.log.info(fmt::format("now using the certificate in \"{}\", which expires on {}",
+                                       now->files.certificate, now->first_to_end.end()));
         else
-            here_.log.info("accepts the authorities in \"" + usable->files.authorities +
-                           "\" from now on");
+            here_.log.info(fmt::format("now trusting the certificate authorities in \"{}\"",
+                                       usable->files.authorities));
     }
     const bool has_key = here_.proofs.secrets().key().has_value();
     if (here_.config.peer.cert_file.empty() || !here_.is_member() || found.has_key == has_key)
         co_return;
-    const std::string file = "\"" + here_.config.peer.key_file.string() + "\"";
-    std::string need_it;
+    const std::string file = here_.config.peer.key_file.string();
+    node_set need_it;
     for (const auto& link : here_.mesh.links())
-        if (!link.certified && here_.state()->find(link.peer) != nullptr)
-            need_it +=
-                (need_it.empty() ? "" : ", ") + here_.services.cluster.quoted_name(link.peer);
+        if (!link.certified && here_.state()->find(link.peer) != nullptr) need_it.insert(link.peer);
     if (!found.has_key && (!now || !need_it.empty())) {
         found.troubles.push_back(
-            {file + " is gone, and no certificate was seen yet from " + need_it,
-             "Put it back until those nodes have certificates that are accepted here."});
+            {fmt::format(
+                 "cluster key file \"{}\" is missing, and no certificate has been seen yet from {}",
+                 file, quoted_names(*here_.state(), need_it)),
+             "Restore the file until those nodes have certificates that this node trusts."});
         co_return;
     }
     std::function<result<void>(host_secrets&)> load = [](host_secrets& secrets) {
@@ -119,9 +121,9 @@ task<void> file_watch::take_proofs(files_found& found) {
     };
     const auto changed = co_await secrets_.make(std::move(load));
     if (changed)
-        here_.log.info((has_key ? "accepts no cluster key any more: there is no "
-                                : "accepts the cluster key in ") +
-                       file);
+        here_.log.info(
+            has_key ? fmt::format("no longer accepting the cluster key: \"{}\" was removed", file)
+                    : fmt::format("now accepting the cluster key in \"{}\"", file));
 }
 
 task<void> file_watch::run() {
@@ -153,10 +155,12 @@ task<void> file_watch::run() {
         const auto all = all_();
         for (const host_trouble& t : all)
             if (std::find(told.begin(), told.end(), t) == told.end())
-                here_.log.error(is_of_files(t) ? t.text + "; repld goes on with the last good files"
-                                               : t.text);
+                here_.log.error(
+                    is_of_files(t) ? fmt::format("{}; continuing with the last valid files", t.text)
+                                   : t.text);
         told = all;
-        if (mended && found->config) {
+        // A reload may have applied the corrected file already.
+        if (mended && found->config && found->config->text != here_.config.text) {
             const result<config::host_config> fresh(std::move(*found->config));
             take(fresh);
         }
@@ -183,7 +187,8 @@ void file_watch::take(const result<config::host_config>& fresh) {
     else if (here_.is_member() && fresh->node.id != here_.config.node.id)
         wrong = of_another_node(*fresh, here_.config).text;
     if (!wrong.empty()) {
-        here_.log.error("the configuration was not reloaded, the old one stays in force: " + wrong);
+        here_.log.error(fmt::format(
+            "configuration was not reloaded; the previous one remains in effect: {}", wrong));
         timer_.cancel();  // people are told at once
         return;
     }
@@ -195,10 +200,12 @@ void file_watch::take(const result<config::host_config>& fresh) {
     if (here_.is_member())
         comparable.node.name = here_.config.node.name;  // as the cluster knows it
     const std::string later = config::differences(here_.config, comparable);
-    here_.log.log(later.empty() ? logging::level::info : logging::level::warning,
-                  later.empty()
-                      ? "configuration reloaded"
-                      : "configuration reloaded; takes effect at the next start: " + later);
+    here_.log.log(
+        later.empty() ? logging::level::info : logging::level::warning,
+        later.empty()
+            ? "configuration reloaded"
+            : fmt::format("configuration reloaded; these changes require a restart of repld: {}",
+                          later));
     timer_.cancel();  // certificates may have been renewed, too
 }
 

@@ -31,10 +31,6 @@ guard::client_settings client_settings_of(const guard_host_settings& s) {
     return c;
 }
 
-std::string ms(duration d) {
-    return std::to_string(d / 1ms) + " ms";
-}
-
 std::string text_of(const error& e) {
     return e.detail.empty() ? e.message : e.message + ": " + e.detail;
 }
@@ -79,15 +75,17 @@ task<bool> guard_host::attach(duration grace, duration limit) {
     if (given) {
         given_ = *given;
         note_handover(*given);
-        log_.info(
-            "attached to the guard, pid " + std::to_string(given->guard) +
-            (given->armed_until
-                 ? "; its deadline is " + ms(*given->armed_until - platform::boot_now()) + " ahead"
-                 : ""));
+        log_.info(given->armed_until
+                      ? fmt::format("attached to the guard, pid {}; its deadline is in {} ms",
+                                    given->guard,
+                                    (*given->armed_until - platform::boot_now()) / 1ms)
+                      : fmt::format("attached to the guard, pid {}", given->guard));
         co_return true;
     }
     attach_error_ = text_of(given.error());
-    log_.error("there is no guard, and no lease without one: " + attach_error_ + "; tries again");
+    log_.error(
+        fmt::format("the guard is not available, so this node cannot be the primary: {}; retrying",
+                    attach_error_));
     async::spawn(executor_, keep_trying(wish));
     co_return false;
 }
@@ -105,7 +103,7 @@ task<void> guard_host::keep_trying(guard::attach wish) {
         if (given) co_return on_back(*given);
         if (const std::string now_wrong = text_of(given.error()); now_wrong != attach_error_) {
             attach_error_ = now_wrong;
-            log_.error("there is no guard: " + attach_error_);
+            log_.error(trouble());
         }
     }
 }
@@ -153,7 +151,7 @@ void guard_host::order(const guard_order& o) {
 void guard_host::on_done(const guard::done& d) {
     if (silent_ && client_.attached()) {
         silent_ = false;
-        tell(severity::notice, "guard_answers", "the guard answers again");
+        tell(severity::notice, "guard_answers", "the guard is responding again");
     }
     while (!waiting_.empty() && waiting_.front().number <= d.number) {
         if (d.ok && waiting_.front().number == d.number) confirmed_ = waiting_.front();
@@ -168,8 +166,9 @@ void guard_host::on_silent() {
     if (silent_ || !client_.attached()) return;
     silent_ = true;
     tell(severity::warning, "guard_silent",
-         "the guard, pid " + std::to_string(pid_) +
-             ", does not answer; the lease ends with the deadline that it has confirmed");
+         fmt::format("the guard (pid {}) is not responding; the lease expires at its last "
+                     "confirmed deadline",
+                     pid_));
 }
 
 void guard_host::look_after(const std::filesystem::path& data_directory) {
@@ -184,7 +183,7 @@ void guard_host::on_lost(const std::string& why) {
     if (moves_) return;
     if (exit_announced_) return log_.info(fmt::format("the guard (pid {}) has exited", pid_));
     tell(severity::warning, "guard_lost",
-         "the guard, pid " + std::to_string(pid_) + ", is gone (" + why + "); starts another");
+         fmt::format("lost the guard (pid {}): {}; starting another", pid_, why));
 }
 
 void guard_host::on_back(const guard::handover& given) {
@@ -240,8 +239,9 @@ task<void> guard_host::report_fence() {
 
 std::string guard_host::trouble() const {
     if (!client_.attached())
-        return attach_error_.empty() ? "there is no guard" : "there is no guard: " + attach_error_;
-    return silent_ ? "the guard, pid " + std::to_string(pid_) + ", does not answer" : std::string();
+        return attach_error_.empty() ? std::string("the guard is not available")
+                                     : fmt::format("the guard is not available: {}", attach_error_);
+    return silent_ ? fmt::format("the guard (pid {}) is not responding", pid_) : std::string();
 }
 
 nlohmann::json guard_host::describe(boot_time now) const {

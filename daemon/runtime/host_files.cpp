@@ -1,5 +1,7 @@
 #include "host_files.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -42,10 +44,11 @@ bool holds_state(const std::filesystem::path& directory) {
 
 error elsewhere(const config::host_config& now, const config::host_config& kept) {
     return {errc::configuration,
-            "paths.state of \"" + now.file.string() + "\" leads to a directory without state",
-            "It is \"" + now.paths.state.string() + "\"; the state of this node is in \"" +
-                kept.paths.state.string() + "\".",
-            "Write that one into the file, or move the state directory while repld is stopped."};
+            fmt::format("paths.state in \"{}\" names a directory without node state",
+                        now.file.string()),
+            fmt::format("It is set to \"{}\", but the state of this node is in \"{}\".",
+                        now.paths.state.string(), kept.paths.state.string()),
+            "Correct paths.state, or move the state directory while repld is stopped."};
 }
 
 // A data directory may move, with the server stopped and everything in it.
@@ -64,23 +67,27 @@ std::optional<error> without_the_server(const config::host_config& now,
     const auto running = postgres::find_postmaster(before);
     const bool runs = running && *running;
     if (!runs && (holds(after) || !holds(before))) return std::nullopt;
-    return error{errc::configuration,
-                 "postgres.data_directory of \"" + now.file.string() + "\" is " +
-                     (now.postgres ? "\"" + after.string() + "\"" : "missing"),
-                 "The PostgreSQL of this node " + std::string(runs ? "runs" : "is") + " in \"" +
-                     before.string() + "\".",
-                 "Write that one into the file, or move the data while PostgreSQL is stopped."};
+    return error{
+        errc::configuration,
+        now.postgres
+            ? fmt::format("postgres.data_directory in \"{}\" has changed to \"{}\"",
+                          now.file.string(), after.string())
+            : fmt::format("postgres.data_directory is missing from \"{}\"", now.file.string()),
+        fmt::format("The PostgreSQL server of this node is {} in \"{}\".",
+                    runs ? "running" : "stored", before.string()),
+        "Correct postgres.data_directory, or move the data while PostgreSQL is stopped."};
 }
 
 std::optional<error> why_not_meant(const config::host_config& now, const config::host_config& kept,
                                    const durable_state& own) {
     if (!holds_state(now.paths.state)) return elsewhere(now, kept);
     if (now.node.id != own.id)
-        return error{errc::configuration,
-                     "node.id of \"" + now.file.string() + "\" is " + std::to_string(now.node.id),
-                     "This host is node " + std::to_string(own.id) + " of cluster \"" +
-                         own.cluster + "\"; a member keeps its id.",
-                     "Set node.id to " + std::to_string(own.id) + "."};
+        return error{
+            errc::configuration,
+            fmt::format("node.id in \"{}\" is {}", now.file.string(), now.node.id),
+            fmt::format("This host is node {} of cluster \"{}\", and a member's id cannot change.",
+                        own.id, own.cluster),
+            fmt::format("Set node.id to {}.", own.id)};
     return without_the_server(now, kept, own.data_identifier());
 }
 
@@ -117,11 +124,11 @@ result<start_config> load_start_config(const std::filesystem::path& file) {
 }
 
 host_trouble of_another_node(const config::host_config& now, const config::host_config& accepted) {
-    return {"\"" + now.file.string() + "\" is the configuration of node " +
-                std::to_string(now.node.id) + " \"" + now.node.name + "\", not of node " +
-                std::to_string(accepted.node.id) + " \"" + accepted.node.name + "\"",
-            "Put the right one there before repld is restarted: it would refuse to start, and a "
-            "primary here would be stopped at the end of its lease."};
+    return {fmt::format("\"{}\" is the configuration of node {} \"{}\", not of node {} \"{}\"",
+                        now.file.string(), now.node.id, now.node.name, accepted.node.id,
+                        accepted.node.name),
+            "Restore the correct file before restarting repld. Otherwise it will refuse to start, "
+            "and a primary on this host will be fenced when its lease expires."};
 }
 
 result<config::host_config> load_meant_config(const std::filesystem::path& file) {
@@ -139,8 +146,8 @@ files_found look_at_files(const config::host_config& accepted,
         found.troubles.push_back(trouble_of(start ? *start->instead_of : start.error()));
         if (std::error_code unknown; !std::filesystem::exists(accepted.file, unknown) && !unknown)
             found.troubles.back().hint =
-                "Put it back before repld is restarted: this node may not start without it, and a "
-                "primary would be stopped at the end of its lease.";
+                "Restore the file before restarting repld. Otherwise it may not start, and a "
+                "primary on this host will be fenced when its lease expires.";
     } else if (start->config.node.id != accepted.node.id) {
         found.troubles.push_back(of_another_node(start->config, accepted));
     } else {
@@ -159,8 +166,8 @@ files_found look_at_files(const config::host_config& accepted,
         if (found.ended) {
             found.troubles.back().check = "certificate";
             found.troubles.back().hint =
-                "Renew it, or the authority's. Until then only members that know this one accept "
-                "it.";
+                "Renew the certificate or the CA certificate. Until then, only members that "
+                "already know it will accept it.";
         }
     }
     struct stat run {};
@@ -168,8 +175,8 @@ files_found look_at_files(const config::host_config& accepted,
                              (run.st_mode & S_IWOTH) != 0 && (run.st_mode & S_ISVTX) == 0;
     if (open_to_all)
         found.troubles.push_back(
-            {"everybody may remove the sockets in \"" + accepted.paths.run.string() + "\"",
-             "chmod o-w, or a paths.run of repld's own with mode 0700."});
+            {fmt::format("any user can remove the sockets in \"{}\"", accepted.paths.run.string()),
+             "Run chmod o-w on it, or set paths.run to a private directory with mode 0700."});
     return found;
 }
 
@@ -177,15 +184,17 @@ result<void> make_run_directory(const std::filesystem::path& path) {
     std::error_code failed;
     std::filesystem::create_directories(path, failed);
     if (failed)
-        return error{errc::io,
-                     "could not create directory \"" + path.string() + "\": " + failed.message(),
-                     "", "Make it for the user that runs repld, with mode 0700."};
+        return error{
+            errc::io,
+            fmt::format("could not create directory \"{}\": {}", path.string(), failed.message()),
+            "", "Create it with mode 0700, owned by the user that runs repld."};
     struct stat status {};
     if (::access(path.c_str(), W_OK | X_OK) == 0 || ::stat(path.c_str(), &status) != 0) return {};
-    return error{errc::refused, "could not write to the run directory \"" + path.string() + "\"",
-                 "It belongs to user id " + std::to_string(status.st_uid) + "; repld runs as " +
-                     std::to_string(::geteuid()) + ". Was it started as another user once?",
-                 "Give it to the user that runs repld: chown -R."};
+    return error{errc::refused,
+                 fmt::format("could not write to the run directory \"{}\"", path.string()),
+                 fmt::format("It is owned by user id {}, but repld runs as user id {}.",
+                             status.st_uid, ::geteuid()),
+                 fmt::format("Run \"chown -R {} {}\" as root.", ::geteuid(), path.string())};
 }
 
 result<durable_state> load_durable(storage::register_store& store,
@@ -199,14 +208,12 @@ result<durable_state> load_durable(storage::register_store& store,
     }
     auto durable = protocol::decode_durable(**payload);
     if (durable && durable->in_cluster() && durable->id != config.node.id)
-        return error{
-            errc::configuration, "node.id does not fit the state directory",
-            "\"" + config.paths.state.string() + "\" belongs to node id " +
-                std::to_string(durable->id) + ", the configuration says " +
-                std::to_string(config.node.id) + ".",
-            "Set node.id to " + std::to_string(durable->id) +
-                "; or, for a new node, give it a paths.state of its own. A primary here is "
-                "stopped when its lease ends."};
+        return error{errc::configuration, "node.id does not match the state directory",
+                     fmt::format("\"{}\" belongs to node id {}, but the configuration has {}.",
+                                 config.paths.state.string(), durable->id, config.node.id),
+                     fmt::format("Set node.id to {}, or give a new node its own paths.state. A "
+                                 "primary on this host will be fenced when its lease expires.",
+                                 durable->id)};
     return durable;
 }
 
@@ -228,15 +235,16 @@ result<void> load_secrets(host_secrets& secrets, const config::host_config& c,
         static_cast<void>(secrets.load_kept());
         return {};
     }
-    const std::string why = loaded
-                                ? "there is no cluster key in \"" + c.peer.key_file.string() + "\""
-                                : trouble_of(loaded.error()).text;
+    const std::string why =
+        loaded ? fmt::format("there is no cluster key in \"{}\"", c.peer.key_file.string())
+               : trouble_of(loaded.error()).text;
     if (secrets.key()) {
         log.error(why);
     } else if (const auto kept = secrets.load_kept(); kept) {
-        log.error(why + "; goes on with the key that it accepted before");
+        log.error(fmt::format("{}; continuing with the last valid key", why));
     } else {
-        log.error(why + "; cannot talk to other nodes until this is mended and repld restarted");
+        log.error(fmt::format(
+            "{}; cannot connect to other nodes until this is fixed and repld is restarted", why));
     }
     return {};
 }
@@ -247,10 +255,10 @@ result<net::own_certificate_ptr> load_shown_certificate(const config::host_confi
     if (own || !is_member(c)) return own;
     const std::string why = trouble_of(own.error()).text;
     if (const auto kept = load_kept_certificate(c); kept) {
-        log.error(why + "; goes on with the certificate that it accepted before");
+        log.error(fmt::format("{}; continuing with the last valid certificate", why));
         return *kept;
     }
-    log.error(why + "; has no certificate to show until this is mended");
+    log.error(fmt::format("{}; continuing without a certificate", why));
     return net::own_certificate_ptr();
 }
 

@@ -1,5 +1,7 @@
 #include "runtime/listen.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <sys/stat.h>
 
 #include "config/endpoint.hpp"
@@ -54,9 +56,9 @@ void listener::note(const result<void>& taken) {
     const host_trouble now_wrong = taken ? host_trouble{} : trouble_of(taken.error());
     if (now_wrong == trouble_) return;
     if (taken)
-        here_.log.info("listens on all its addresses again");
+        here_.log.info("listening on all addresses again");
     else
-        here_.log.error(now_wrong.text + "; goes on without it and tries again");
+        here_.log.error(fmt::format("{}; continuing without it and retrying", now_wrong.text));
     trouble_ = now_wrong;
 }
 
@@ -76,12 +78,12 @@ task<void> listener::run() {
             std::filesystem::create_directories(here_.config.paths.run, ignored);
             const auto now = folder_at(here_.config.paths.run);
             if (!now)
-                taken =
-                    error{errc::io,
-                          "the run directory \"" + here_.config.paths.run.string() + "\" is gone",
-                          "replctl cannot reach this daemon, and the next daemon could not reach "
-                          "its guard.",
-                          "Make it again, for the user that runs repld, with mode 0700."};
+                taken = error{errc::io,
+                              fmt::format("the run directory \"{}\" was removed",
+                                          here_.config.paths.run.string()),
+                              "replctl cannot reach this daemon, and after a restart repld could "
+                              "not reach its guard.",
+                              "Create it with mode 0700, owned by the user that runs repld."};
             else if (now != folder || (lost += interval) >= new_socket_after)
                 taken = control_.listen_again();
             if (now && taken) folder = now;

@@ -216,15 +216,15 @@ result<void> local_node::admit(const net::hello& caller, const net::link_origin&
             return judged;
     if (caller.client) return {};  // may only ask; dispatch() judges each question
     if (origin.psk_identity.starts_with("join:"))
-        return error{errc::refused, "a join token does not make a peer"};
+        return error{errc::refused, "a join token cannot be used for a peer connection"};
     if (!d.in_cluster()) return error{errc::refused, "this node is not in a cluster yet"};
     if (caller.cluster != d.cluster)
-        return error{
-            errc::refused, "another cluster",
-            fmt::format("This is cluster \"{}\", you are of \"{}\".", d.cluster, caller.cluster)};
+        return error{errc::refused, "cluster name mismatch",
+                     fmt::format("This is cluster \"{}\", but the caller belongs to \"{}\".",
+                                 d.cluster, caller.cluster)};
     if (caller.system_identifier != std::to_string(d.system_identifier))
-        return error{errc::refused, "another system identifier",
-                     fmt::format("This cluster's is {}, yours is {}.", d.system_identifier,
+        return error{errc::refused, "system identifier mismatch",
+                     fmt::format("This cluster has {}, but the caller has {}.", d.system_identifier,
                                  caller.system_identifier)};
     if (auto old = why_too_old(state(), caller.knows_upgrades)) return std::move(*old);
     const cluster_state* s = state();
@@ -236,7 +236,7 @@ result<void> local_node::admit(const net::hello& caller, const net::link_origin&
     if (m != nullptr && m->identity != caller.identity)
         return error{errc::refused,
                      fmt::format("node id {} belongs to another installation", caller.node),
-                     fmt::format("Node \"{}\" at {} has it.", m->name, m->address),
+                     fmt::format("It is used by node \"{}\" at {}.", m->name, m->address),
                      {},
                      lost ? error_kind::declared_lost : error_kind::another_installation};
     // A stranger may be a new member that this node has not heard of yet. The link does no harm:

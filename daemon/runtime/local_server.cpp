@@ -24,7 +24,7 @@ task<result<std::string>> decode_bytes(task<api::reply<Response>> call,
     if (!reply.answered) co_return reply.error();
     if (!reply) co_return error{errc::protocol, reply.error().message};
     if (auto bytes = protocol::from_base64((*reply).*base64)) co_return std::move(*bytes);
-    co_return error{errc::protocol, "its answer cannot be read"};
+    co_return error{errc::protocol, "invalid response"};
 }
 
 }  // namespace

@@ -158,32 +158,33 @@ std::vector<host_trouble> node_parts::host_troubles() const {
     if (!listening.trouble().text.empty()) all.push_back(listening.trouble());
     if (!login.trouble().empty())
         all.push_back({login.trouble(),
-                       "It would not stream after the next interruption. Where the password was "
-                       "changed: \"replctl cluster password\"; otherwise see \"replctl doctor\"."});
+                       "Streaming will fail at the next reconnect. If the password was changed, "
+                       "run \"replctl cluster password\"; otherwise run \"replctl doctor\"."});
     if (server && !server->login().text.empty())
-        all.push_back({"repld cannot log in to its PostgreSQL: " + server->login().text,
+        all.push_back({fmt::format("repld cannot log in to PostgreSQL: {}", server->login().text),
                        server->login().hint});
     if (!login.entry_trouble().empty())
-        all.push_back({login.entry_trouble(), "See its repld.yaml."});
+        all.push_back({login.entry_trouble(), "Check repld.yaml on that node."});
     if (const timeline_id foreign = archive ? archive->foreign() : 0; foreign != 0)
         all.push_back(
-            {fmt::format("the archive has timeline {} of a server that was promoted without repld: "
-                         "a restore would follow it and lack what the cluster has written since",
+            {fmt::format("the archive contains timeline {} from a server that was promoted outside "
+                         "repld; a restore would follow it and miss the cluster's later writes",
                          foreign),
-             fmt::format("\"replctl standby switchover\" takes the cluster to a newer timeline; "
-                         "without a standby, \"replctl node service --action restart --failover\" "
-                         "does. Until then restore with recovery_target_timeline = {}.",
-                         foreign - 1),
+             fmt::format(
+                 "Move the cluster to a newer timeline with \"replctl standby switchover\", or "
+                 "without a standby with \"replctl node service --action restart --failover\". "
+                 "Until then, restore with recovery_target_timeline = {}.",
+                 foreign - 1),
              "archive"});
     if (!core.core().view().state_written)
         all.push_back(
             {fmt::format("cannot write the state directory \"{}\"", config.paths.state.string()),
-             "This node does not vote until it can.", "state directory"});
+             "This node does not vote until the directory is writable.", "state directory"});
     if (core.state_disk_is_full())
-        all.push_back({fmt::format("No space left on the disk of the state directory \"{}\"; repld "
-                                   "goes on with a reserve",
+        all.push_back({fmt::format("No space left on the file system of the state directory "
+                                   "\"{}\"; repld is using its reserved space",
                                    config.paths.state.string()),
-                       "Make room."});
+                       "Free up disk space."});
     return all;
 }
 

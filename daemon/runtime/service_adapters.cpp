@@ -45,11 +45,11 @@ public:
         const auto& server = node_.server;
         if (server && !server->last().core.marked.empty())
             return {errc::refused, "this node is not in a cluster",
-                    fmt::format("Its data directory bears the mark of {}: the state directory was "
-                                "lost, or is another one.",
+                    fmt::format("Its data directory is marked as belonging to {}, so the state "
+                                "directory was lost or changed.",
                                 server->last().core.marked),
-                    "Use \"replctl node join\"; where nothing of that cluster will run again, "
-                    "\"replctl cluster create --adopt-marked\"."};
+                    "Run \"replctl node join\". If that cluster is permanently gone, run \"replctl "
+                    "cluster create --adopt-marked\"."};
         return {errc::refused, "this node is not in a cluster yet", "",
                 server ? "Run \"replctl cluster create\" or \"replctl node join\" first."
                        : "Run \"replctl witness join\" first."};
@@ -87,18 +87,18 @@ public:
         }
         const node_id to = node_.services.cluster.leader();
         if (to == 0 || to == node_.id())
-            co_return api::encode_failure(
-                error{errc::unreachable, "no node holds the lease at present",
-                      node_.core.core().view().state, "See \"replctl cluster show\"."});
+            co_return api::encode_failure(error{errc::unreachable, "no node holds the lease",
+                                                node_.core.core().view().state,
+                                                "See \"replctl cluster show\"."});
         co_return co_await pass_to(to, std::move(command), std::move(args), std::move(progress),
                                    limit);
     }
     task<json> pass_to(node_id to, std::string command, json args, net::progress_sink progress,
                        duration limit) override {
         if (args.value("forwarded", false))
-            co_return api::encode_failure(
-                error{errc::unreachable, "the leader changed while the request was on its way", "",
-                      "Try again."});
+            co_return api::encode_failure(error{
+                errc::unreachable, "the primary changed while the request was being forwarded", "",
+                "Try again."});
         args["forwarded"] = true;
         json request = {{"command", std::move(command)}, {"args", std::move(args)}};
         auto reply = co_await node_.mesh.call(to, std::move(request), limit, std::move(progress));
@@ -139,7 +139,7 @@ private:
              !node_.stopped && !cluster.leads() && !is_linked(cluster.leader()); reported = true) {
             const boot_time now = platform::boot_now();
             if (now >= deadline || !node_.without_leader.ends_soon(now)) co_return;
-            if (!reported) report(progress, "leader", "waits until the leader answers");
+            if (!reported) report(progress, "leader", "waiting for the primary to respond");
             co_await cluster.changes.next(deadline);
         }
     }

@@ -1,5 +1,7 @@
 #include "state_lock.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <optional>
 #include <span>
@@ -86,10 +88,10 @@ private:
 };
 
 error runs_already(const config::host_config& c, const std::string& detail) {
-    return {errc::refused, "another repld runs on this host", detail,
-            "Stop that one first; a second node on one host needs its own paths.run and "
-            "paths.state. Its socket is \"" +
-                (c.paths.run / "repld.sock").string() + "\"."};
+    return {errc::refused, "another repld is already running on this host", detail,
+            fmt::format("Stop it first; its socket is \"{}\". A second node on one host needs its "
+                        "own paths.run and paths.state.",
+                        (c.paths.run / "repld.sock").string())};
 }
 
 // The pid, as text, of the daemon that answers in this run directory.
@@ -101,7 +103,7 @@ std::optional<std::string> who_answers(const config::host_config& c) {
     if (!reply) return std::nullopt;
     const auto found = reply->find("result");
     if (found == reply->end() || !found->is_object() || !found->contains("pid"))
-        return std::string("of which the pid is not known");
+        return std::string("(unknown pid)");
     return (*found)["pid"].dump();
 }
 
@@ -115,16 +117,17 @@ result<std::optional<storage::register_store>> lock_state(const config::host_con
         // Asked first, and also when the lock is free: two daemons with one run directory would
         // share a guard, which ends the older one.
         if (const auto pid = who_answers(c))
-            return runs_already(c, "Process " + *pid + " answers on its control socket.");
+            return runs_already(
+                c, fmt::format("Process {} is responding on the control socket.", *pid));
         auto store = storage::register_store::open(c.paths.state);
         if (store) return std::optional(std::move(*store));
         if (!is_locked(store.error())) return std::move(store).error();
         if (platform::boot_now() - begun >= patience) {
             const auto pid = holder.found();
             if (!pid) return std::optional<storage::register_store>();
-            return runs_already(c, "Process " + std::to_string(*pid) +
-                                       " does not answer on its control socket, and is at work all "
-                                       "the same. Was the socket removed?");
+            return runs_already(c, fmt::format("Process {} is running, but not responding on the "
+                                               "control socket, which may have been removed.",
+                                               *pid));
         }
         wait_a_little();
     }
@@ -148,9 +151,9 @@ std::optional<duration> grace_known_to_guard(const config::host_config& c) {
 
 error holder_is_silent(const config::host_config& c, const std::string& why) {
     const auto held = storage::register_store::open(c.paths.state);
-    error e{errc::refused, "another repld uses this state directory and does not answer",
+    error e{errc::refused, "another repld uses this state directory and is not responding",
             (held ? std::string() : held.error().detail + " ") + why,
-            "End that process (kill -KILL), then start repld again."};
+            "Terminate that process (kill -KILL), then start repld again."};
     return e;
 }
 

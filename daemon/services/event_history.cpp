@@ -15,6 +15,7 @@ constexpr std::size_t recent_max = 30;
 
 logging::level level_of(severity s) {
     switch (s) {
+        case severity::debug: return logging::level::debug;
         case severity::info:
         case severity::notice: return logging::level::info;
         case severity::warning: return logging::level::warning;

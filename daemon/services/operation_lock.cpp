@@ -22,11 +22,11 @@ struct kind_texts {
 
 const kind_texts& texts_of(operation::kind is) {
     static constexpr std::array<kind_texts, 3> all{
-        {{"restore", "a restore of the cluster is under way",
-          "To go back, restore again: see docs/restore.md."},
-         {"upgrade", "an upgrade of PostgreSQL is under way",
-          "Only a backup leads back: see docs/upgrade.md."},
-         {"clone", "a clone of this node is under way", "Wait for it to finish."}}};
+        {{"restore", "a restore of the cluster is in progress",
+          "To revert it, restore again; see docs/restore.md."},
+         {"upgrade", "an upgrade of PostgreSQL is in progress",
+          "To revert it, restore a backup; see docs/upgrade.md."},
+         {"clone", "a clone of this node is in progress", "Wait for it to finish."}}};
     return all.at(static_cast<std::size_t>(is));
 }
 
@@ -43,13 +43,13 @@ const char* name_of(operation::phase at) {
 
 result<void> active_operation::check_not_aborted() const {
     if (!abort_requested) return {};
-    return error{errc::refused, "a person has called it off"};
+    return error{errc::refused, "cancelled by an operator"};
 }
 
 std::optional<error> active_operation::why_no_abort() const {
     if (!operation::is_past_no_return(at)) return failure;
     return error{errc::refused, fmt::format("cannot undo the {}", title),
-                 "The new data have won, and a server may have run on them.",
+                 fmt::format("The {} is past the point of no return.", name_of(is)),
                  texts_of(is).too_late_hint};
 }
 
@@ -127,7 +127,7 @@ task<result<void>> operation_lock::abort(operation::kind is, duration limit) {
         if (target.guard.expired()) co_return result<void>();
         if (platform::boot_now() >= deadline)
             co_return error{errc::timed_out,
-                            fmt::format("the {} is being undone; that goes on", name_of(is)),
+                            fmt::format("the {} is still being rolled back", name_of(is)),
                             target.status->progress, "See \"replctl cluster show\"."};
         poll.expires_after(abort_poll_interval);
         co_await poll.async_wait(as_result);

@@ -12,7 +12,8 @@ constexpr duration retries_over_after = std::chrono::seconds(3);
 
 activity task_activity(const server_task& what) {
     const auto named = [](const char* check, const char* action) {
-        return activity{check, action, "repld keeps retrying; see its log and PostgreSQL's there.",
+        return activity{check, action,
+                        "repld keeps retrying; see the repld and PostgreSQL logs on that node.",
                         true};
     };
     if (std::holds_alternative<set_commit_rule>(what))

@@ -1,5 +1,7 @@
 #include "witness_files.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <string>
 #include <utility>
 
@@ -14,9 +16,10 @@ namespace {
 namespace fs = std::filesystem;
 
 error data_node(const fs::path& file) {
-    return {errc::configuration, "\"" + file.string() + "\" is the configuration of a data node",
-            "Of a folder, repld runs the witnesses only.",
-            "Start a repld of its own for it: repld --config " + file.string()};
+    return {errc::configuration,
+            fmt::format("\"{}\" is the configuration of a data node", file.string()),
+            "A configuration directory may contain only witnesses.",
+            fmt::format("Start a separate daemon for it: repld --config {}", file.string())};
 }
 
 // A file that was copied for another cluster still has the paths of the first one. Whichever of the
@@ -31,8 +34,8 @@ result<void> check_owner(const config::host_config& c) {
     const bool beside = fs::equivalent(owner.parent_path(), c.file.parent_path(), unknown);
     if (!beside || owner.filename() == c.file.filename() || !fs::exists(owner, unknown)) return {};
     return error{errc::configuration,
-                 "paths.state of \"" + c.file.string() + "\" is that of another cluster",
-                 "\"" + c.paths.state.string() + "\" belongs to \"" + owner.string() + "\".",
+                 fmt::format("paths.state in \"{}\" belongs to another cluster", c.file.string()),
+                 fmt::format("\"{}\" belongs to \"{}\".", c.paths.state.string(), owner.string()),
                  "Give each file its own paths.state, paths.run and peer.key_file."};
 }
 
@@ -40,10 +43,10 @@ result<void> check_owner(const config::host_config& c) {
 // name.
 error why_not_opened(const fs::path& file, error why) {
     if (why.kind != error_kind::directory_locked) return why;
-    why.message = "paths.state of \"" + file.string() + "\" is in use";
+    why.message = fmt::format("paths.state in \"{}\" is in use", file.string());
     why.hint =
-        "If the file was renamed, its witness goes on; the new name counts when repld restarts. "
-        "Otherwise give each file its own paths.state, or stop the other repld.";
+        "If the file was renamed, its witness keeps running under the old name until repld "
+        "restarts. Otherwise give each file its own paths.state, or stop the other repld.";
     return why;
 }
 
@@ -83,8 +86,8 @@ witness_opening open_witness(const fs::path& file, const process_logs& logs) {
     const auto& whole = wanted.format == logging::format::json ? logs.json : logs.text;
     auto log = std::make_shared<logging::logger>(whole, file.stem().string(), wanted.level);
     if (start->instead_of)
-        log->error(trouble_of(*start->instead_of).text +
-                   "; starts with the configuration that it accepted last");
+        log->error(fmt::format("{}; starting with the last valid configuration",
+                               trouble_of(*start->instead_of).text));
     found.run = start->config.paths.run;
     auto opened = open_files(std::move(start->config), std::move(log));
     if (opened)

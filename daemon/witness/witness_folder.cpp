@@ -1,5 +1,7 @@
 #include "witness_folder.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <malloc.h>
 #include <strings.h>
 
@@ -47,7 +49,7 @@ result<std::vector<fs::path>> files_in(const fs::path& folder) {
     for (fs::directory_iterator at(folder, failed), end; !failed && at != end; at.increment(failed))
         if (is_configuration(at->path())) files.push_back(at->path());
     if (failed)
-        return error{errc::io, "could not read folder \"" + folder.string() + "\"",
+        return error{errc::io, fmt::format("could not read directory \"{}\"", folder.string()),
                      failed.message()};
     std::sort(files.begin(), files.end());
     return files;
@@ -117,8 +119,8 @@ task<void> witness_folder::start() {
     const auto good = std::count_if(places_.begin(), places_.end(), [](const auto& p) {
         return p.second->taken && !p.second->ended;
     });
-    logs_->text.info("repld " + program_version_ + " is ready, with " + std::to_string(good) +
-                     " of " + std::to_string(places_.size()) + " witnesses");
+    logs_->text.info(fmt::format("repld {} is ready, with {} of {} witnesses", program_version_,
+                                 good, places_.size()));
 }
 
 task<void> witness_folder::run() {
@@ -213,10 +215,11 @@ task<void> witness_folder::begin(place_ptr one, opened_witness opened) {
                        },
                        &shared_};
     one->node = std::make_unique<node_daemon>(loop_, std::move(start), *one->log);
-    if (is_new) one->log->info("its file is new or mended; its witness starts");
+    if (is_new) one->log->info("starting the witness for a new or corrected file");
     const auto started = co_await one->node->start();
     if (started) co_return;
-    one->log->error(to_string(started.error()) + "\nIt is not tried again before repld restarts.");
+    one->log->error(to_string(started.error()) +
+                    "\nThis witness will not be retried until repld restarts.");
     one->node->stop();
     excuse(*one, one->run, started.error());
 }
@@ -252,9 +255,9 @@ result<void> witness_folder::listen(net::peer_mesh& mesh, const config::peer_sec
     const std::string at = config::to_string(own.listen);
     if (!own.cert_file.empty()) {
         if (ports_.find(at) == ports_.end()) return mesh.listen(own.listen.host, own.listen.port);
-        return error{errc::configuration, "peer.listen " + at + " is shared with other clusters",
-                     "A cluster with certificates cannot share its port.",
-                     "Give it a port of its own."};
+        return error{
+            errc::configuration, fmt::format("peer.listen {} is shared with other clusters", at),
+            "A cluster with certificates cannot share its port.", "Give it a port of its own."};
     }
     known_port& common = ports_[at];
     const boot_time now = platform::boot_now();

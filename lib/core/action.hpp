@@ -34,7 +34,7 @@ struct run_server_task {
 // Look at PostgreSQL now, not at the next interval.
 struct observe_now {};
 
-enum class severity { info, notice, warning, error };
+enum class severity { debug, info, notice, warning, error };
 
 // A decision or a finding, in one sentence, with its evidence (P6). `name` is the event's name in
 // the metadata schema; empty: for the log only.

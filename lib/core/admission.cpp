@@ -1,5 +1,7 @@
 #include "core/admission.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "core/plain_text.hpp"
 
 namespace repld {
@@ -13,17 +15,15 @@ constexpr std::size_t address_bytes_max = 300;
 // `before`: the entry that the cluster has for this member. Texts that stay the same are not judged
 // again.
 std::optional<error> unfit_text(const member& added, const member& before) {
-    const auto refused = [](std::string what, const std::string& text, std::string expected) {
-        return error{errc::refused, std::move(what) + " \"" + escaped(text) + "\" is not allowed",
+    const auto refused = [](const char* what, const std::string& text, std::string expected) {
+        return error{errc::refused, fmt::format("invalid {} \"{}\"", what, escaped(text)),
                      std::move(expected)};
     };
     if (added.name.empty() || (added.name != before.name && !is_plain_name(added.name)))
-        return refused(
-            "node name", added.name,
-            "A name has 1 to 63 letters, digits, \"_\", \"-\" and \".\", and begins with "
-            "a letter or digit.");
-    const std::string expected =
-        "It is too long, or has control characters or others that cannot be seen.";
+        return refused("node name", added.name,
+                       "A name has 1 to 63 letters, digits, \"_\", \"-\" and \".\", and begins "
+                       "with a letter or digit.");
+    const std::string expected = "It is too long, or contains control or invisible characters.";
     const auto unfit = [](const std::string& text, const std::string& known, std::size_t most) {
         return text != known && (text.size() > most || !is_plain_text(text));
     };
@@ -54,23 +54,23 @@ std::optional<error> membership_conflict(const cluster_state& state, const membe
         // Members that have swapped addresses are updated one at a time. The leader has checked who
         // answers at this one.
         if (again && known.name != added.name) continue;
-        const std::string owner = "It belongs to node \"" + known.name + "\" (id " +
-                                  std::to_string(known.id) + ") at " + known.address + ".";
-        const std::string way_out =
-            " If that host is gone for good and this one takes its place, add --replace-member.";
-        if (known.id == added.id)
-            return error{errc::refused, "node id " + std::to_string(added.id) + " is already taken",
-                         owner, "Give this host another node.id in its repld.yaml." + way_out};
+        const std::string owner = fmt::format("It belongs to node \"{}\" (id {}) at {}.",
+                                              known.name, known.id, known.address);
+        const auto taken = [&](const std::string& what, const char* key) {
+            return error{errc::refused, fmt::format("{} is already taken", what), owner,
+                         fmt::format("Change {} in this host's repld.yaml. If this host "
+                                     "permanently replaces that node, add --replace-member.",
+                                     key)};
+        };
+        if (known.id == added.id) return taken(fmt::format("node id {}", added.id), "node.id");
         if (known.name == added.name)
-            return error{errc::refused, "node name \"" + added.name + "\" is already taken", owner,
-                         "Give this host another node.name in its repld.yaml." + way_out};
-        return error{errc::refused, "address " + added.address + " is already taken", owner,
-                     "Set peer.advertise to this host's own address." + way_out};
+            return taken(fmt::format("node name \"{}\"", added.name), "node.name");
+        return taken(fmt::format("address {}", added.address), "peer.advertise");
     }
     if (!again && state.members.size() >= members_most)
         return error{errc::refused,
-                     "the cluster has " + std::to_string(state.members.size()) + " members already",
-                     "It can have " + std::to_string(members_most) + "."};
+                     fmt::format("the cluster already has {} members", state.members.size()),
+                     fmt::format("The maximum is {}.", members_most)};
     return std::nullopt;
 }
 

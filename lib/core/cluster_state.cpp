@@ -1,5 +1,7 @@
 #include "core/cluster_state.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -109,7 +111,13 @@ wal_position by_history(const cluster_state& known, const std::vector<wal_positi
 
 std::string quoted_name(const cluster_state* state, node_id id) {
     const member* m = state != nullptr ? state->find(id) : nullptr;
-    return m != nullptr ? "\"" + m->name + "\"" : "node " + std::to_string(id);
+    return m != nullptr ? fmt::format("\"{}\"", m->name) : fmt::format("node {}", id);
+}
+
+std::string quoted_names(const cluster_state& state, const node_set& ids) {
+    std::string text;
+    for (const node_id id : ids) text += (text.empty() ? "" : ", ") + quoted_name(&state, id);
+    return text;
 }
 
 }  // namespace repld

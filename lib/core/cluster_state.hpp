@@ -186,6 +186,8 @@ struct accepted_value {
 // How messages name a member: its name in quotes, or "node 7" when `state` is null or has none of
 // that id.
 [[nodiscard]] std::string quoted_name(const cluster_state* state, node_id id);
+// The same for several, separated by commas.
+[[nodiscard]] std::string quoted_names(const cluster_state& state, const node_set& ids);
 
 // Names one accepted value: no two have the same mark.
 struct value_mark {

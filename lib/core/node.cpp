@@ -1,5 +1,7 @@
 #include "core/node.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "core/units.hpp"
 
 namespace repld {
@@ -35,16 +37,16 @@ std::vector<action> node::start(boot_time now) {
     out_.begin(now);
     if (identity_.is_copy()) {
         out_.say(severity::error, "node_unadmitted",
-                 "the state directory of this node comes from another machine; it does not vote, "
-                 "answer or lead");
+                 "the state directory was copied from another machine; this node will not vote or "
+                 "become primary");
     } else {
         identity_.start();
         leader_.take_over();
         if (durable().grant_max > duration::zero())
             out_.say(severity::info, "",
-                     "started; promises nobody anything for " +
-                         format_duration(durable().grant_max) +
-                         ", the longest lease it may have granted before");
+                     fmt::format("not voting in elections for {}, in case a lease granted before "
+                                 "this start is still valid",
+                                 format_duration(durable().grant_max)));
     }
     if (config_.role == node_role::data) out_.put(observe_now{});
     return out_.take();
@@ -180,10 +182,11 @@ void node::handle(const disk_done& e) {
 // Ends the wait for an action that is never carried out, because the write before it failed.
 void node::give_up(const action& what, const std::string& why) {
     if (const auto* t = std::get_if<run_server_task>(&what))
-        handle(server_task_done{t->task, false, "the state directory cannot be written: " + why,
+        handle(server_task_done{t->task, false,
+                                fmt::format("could not write to the state directory: {}", why),
                                 std::nullopt, true});
     else if (const auto* r = std::get_if<reply>(&what))
-        out_.put(reply{r->request, error{errc::io, "the state directory cannot be written", why}});
+        out_.put(reply{r->request, error{errc::io, "could not write to the state directory", why}});
 }
 
 void node::handle(const guard_done& e) {
@@ -294,9 +297,9 @@ node_view node::view() const {
         if (!durable().in_cluster())
             v.state = "not in a cluster yet" + note;
         else if (durable().has_left())
-            v.state = "has left cluster \"" + durable().cluster + "\"" + note;
+            v.state = fmt::format("has left cluster \"{}\"{}", durable().cluster, note);
         else
-            v.state = "its state directory comes from another machine";
+            v.state = "its state directory was copied from another machine";
         return v;
     }
     if (standing_.leads()) {
@@ -316,22 +319,27 @@ node_view node::view() const {
         if (const auto why = eligibility_.why_not_candidate()) v.why_not_candidate = *why;
         keeper_.show(v);
     }
-    v.follows = v.leader != 0 && voter_.lease_granted() && out_.disk_ok() && !durable().went_back &&
-                note.empty();
-    v.state = state_text(v) + note;
+
+    // The trouble of a follower's server says more than that it follows.
+    const bool following =
+        v.leader != 0 && voter_.lease_granted() && out_.disk_ok() && !durable().went_back;
+    v.follows = following && told.empty();
+    v.state = following && !told.empty() && !durable().other_era ? told : state_text(v) + note;
     return v;
 }
 
 // The sentence for a node that does not lead.
 std::string node::state_text(const node_view& v) const {
     if (durable().other_era) return describe_other_era(durable());
-    if (durable().went_back) return "its state went back; does not vote yet";
-    if (!out_.disk_ok()) return "its state directory cannot be written; does not vote";
+    if (durable().went_back)
+        return "its state directory is outdated; not voting until it is readmitted";
+    if (!out_.disk_ok()) return "its state directory is not writable; not voting";
     if (v.leader != 0 && !voter_.lease_granted())
-        return "was started lately; waits before it answers " + durable().name_of(v.leader);
-    if (v.leader != 0) return "follows " + durable().name_of(v.leader);
+        return fmt::format("recently started; waiting before granting the lease to {}",
+                           durable().name_of(v.leader));
+    if (v.leader != 0) return fmt::format("following {}", durable().name_of(v.leader));
     if (!standing_.reason().empty()) return standing_.reason();
-    return "no leader known";
+    return "no primary is known";
 }
 
 node_report node::report() const {
@@ -344,9 +352,9 @@ node_report node::report() const {
     r.went_back = durable().went_back;
     if (r.accepted) r.pause_overridden = others_.overrides_pause();
     if (identity_.is_copy())
-        r.cannot_vote = "its state directory comes from another machine";
+        r.cannot_vote = "its state directory was copied from another machine";
     else if (!out_.disk_ok())
-        r.cannot_vote = "its state directory cannot be written";
+        r.cannot_vote = "its state directory is not writable";
     else
         r.cannot_vote = voter_.refuse_server().value_or("");
     if (config_.role != node_role::data) return r;
@@ -367,9 +375,10 @@ start_verdict node::may_start(boot_time now) const {
     const auto no = [](std::string why) { return start_verdict{false, std::move(why), {}}; };
     if (!durable().in_cluster()) return no("this node is not in a cluster yet");
     if (identity_.is_copy())
-        return no("the state directory of this node comes from another machine");
-    if (leaving_.is_ending()) return no("the daemon of this node is ending");
-    if (!standing_.leads()) return no("this node does not hold the lease: " + view().state);
+        return no("the state directory of this node was copied from another machine");
+    if (leaving_.is_ending()) return no("repld is shutting down on this node");
+    if (!standing_.leads())
+        return no(fmt::format("this node does not hold the lease: {}", view().state));
     return leader_.may_start(now);
 }
 

@@ -128,7 +128,8 @@ void situation::describe_cost(remedy& found) const {
     for (const member& m : value().members) {
         const node_report* r = find(m.id);
         if (r != nullptr && r->went_back)
-            found.hindered[m.id] = "its state went back, and it has not been readmitted yet";
+            found.hindered[m.id] =
+                "its state directory is outdated, and it has not been readmitted yet";
         else if (r != nullptr && !r->cannot_vote.empty())
             found.hindered[m.id] = r->cannot_vote;
         else if (r != nullptr && r->outdated && m.role == node_role::data)

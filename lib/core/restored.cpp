@@ -1,5 +1,7 @@
 #include "core/restored.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 namespace repld {
@@ -37,17 +39,18 @@ restored_history judge_restored(const cluster_state& known, const wal_position& 
                                now.end.value + record_bytes_max < written->end.end.value;
         if (!went_back) return {};
         // Standbys would take the new WAL of that timeline for the continuation of the old one.
-        return unusable("its WAL ends at " + to_string(now.end) + ", and it had written up to " +
-                        to_string(written->end.end) +
-                        " on the same timeline: data that were put back need a recovery that ends "
-                        "on a new timeline");
+        return unusable(fmt::format(
+            "its WAL ends at {}, but it had already written up to {} on the same timeline; "
+            "restored data must go through a recovery that ends on a new timeline",
+            to_string(now.end), to_string(written->end.end)));
     }
     const bool used = std::any_of(known.timelines.begin(), known.timelines.end(),
                                   [&](const auto& e) { return e.timeline >= now.timeline; });
     if (used)
-        return unusable("it is on timeline " + std::to_string(now.timeline) +
-                        ", and this cluster has had timeline " + std::to_string(last) +
-                        ": its recovery did not find the history files of the later ones");
+        return unusable(
+            fmt::format("it is on timeline {}, but the cluster has already used timeline {}; "
+                        "recovery did not find the later timeline history files",
+                        now.timeline, last));
     restored_history found;
     found.is = restored_history::verdict::adopted;
     found.entry.timeline = now.timeline;

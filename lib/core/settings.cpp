@@ -1,5 +1,7 @@
 #include "core/settings.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <charconv>
 #include <functional>
@@ -15,11 +17,10 @@ namespace {
 
 constexpr std::uint32_t million = 1'000'000;
 
-error bad_value(std::string_view key, std::string_view value, std::string expected) {
-    return {
-        errc::configuration,
-        "invalid value for setting \"" + std::string(key) + "\": \"" + std::string(value) + "\"",
-        "Expected " + std::move(expected) + "."};
+error bad_value(std::string_view key, std::string_view value, std::string_view expected) {
+    return {errc::configuration,
+            fmt::format("invalid value for setting \"{}\": \"{}\"", key, value),
+            fmt::format("Expected {}.", expected)};
 }
 
 std::string format_percent(std::uint32_t ppm) {
@@ -142,13 +143,13 @@ using R = std::optional<std::string>;
 
 std::vector<key_entry> failover_keys() {
     return {
-        {"lease_duration", "how long a promise lasts",
+        {"lease_duration", "how long the primary may accept writes without reaching a majority",
          [](S s) { return format_duration(s.lease_duration); },
          duration_key(&cluster_settings::lease_duration)},
-        {"heartbeat_interval", "how often it is renewed (at most a third of the lease)",
+        {"heartbeat_interval", "how often the lease is renewed (at most a third of lease_duration)",
          [](S s) { return format_duration(s.heartbeat_interval); },
          duration_key(&cluster_settings::heartbeat_interval)},
-        {"clock_drift_max", "largest rate error of any host's clock",
+        {"clock_drift_max", "maximum clock drift of any host",
          [](S s) { return format_percent(s.clock_drift_max_ppm); },
          [](cluster_settings& s, std::string_view t) -> R {
              const auto ppm = parse_percent(t);
@@ -156,9 +157,10 @@ std::vector<key_entry> failover_keys() {
              s.clock_drift_max_ppm = *ppm;
              return std::nullopt;
          }},
-        {"demote_margin", "part of the lease that is kept for stopping PostgreSQL before it ends",
+        {"demote_margin", "part of the lease reserved for stopping PostgreSQL before it expires",
          [](S s) { return format_percent(s.demote_margin_ppm); }, read_margin},
-        {"failover", "automatic, or manual: everything but the promotion",
+        {"failover",
+         "automatic, or manual: fence a failed primary, but leave promotion to an operator",
          [](S s) {
              return std::string(s.failover == failover_mode::automatic ? "automatic" : "manual");
          },
@@ -171,14 +173,14 @@ std::vector<key_entry> failover_keys() {
                  return "automatic or manual";
              return std::nullopt;
          }},
-        {"failover_limit", "automatic failovers in a window; then the next one waits",
+        {"failover_limit", "maximum number of automatic failovers per time window",
          [](S s) {
              return s.failover_limit.count == 0 ? std::string("off")
                                                 : std::to_string(s.failover_limit.count) + "/" +
                                                       format_duration(s.failover_limit.window);
          },
          read_limit},
-        {"on_crash", "after the death of the postmaster alone: promote or restart",
+        {"on_crash", "action when only the postmaster crashes: promote a standby, or restart it",
          [](S s) {
              return std::string(s.on_crash == crash_policy::promote ? "promote" : "restart");
          },
@@ -192,8 +194,8 @@ std::vector<key_entry> failover_keys() {
              return std::nullopt;
          }},
         {"recovery_limit",
-         "how long a primary may recover from a crash before a faster standby takes over; off: "
-         "for ever",
+         "how long crash recovery of the primary may take before a faster standby is promoted; "
+         "off: no limit",
          [](S s) {
              return s.recovery_limit == duration::zero() ? std::string("off")
                                                          : format_duration(s.recovery_limit);
@@ -228,14 +230,14 @@ std::vector<key_entry> replication_keys() {
              s.synchronous = value;
              return std::nullopt;
          }},
-        {"strict", "never go on with fewer synchronous standbys",
+        {"strict", "block commits rather than continue with fewer synchronous standbys",
          [](S s) { return on_off(s.strict); }, bool_key(&cluster_settings::strict)},
-        {"degrade_delay", "how long to wait before going on with fewer",
+        {"degrade_delay", "how long commits wait before continuing with fewer synchronous standbys",
          [](S s) { return format_duration(s.degrade_delay); },
          duration_key(&cluster_settings::degrade_delay)},
-        {"hold_commits", "stop acknowledging when two heartbeats found no majority",
+        {"hold_commits", "block commits after two heartbeats without a majority",
          [](S s) { return on_off(s.hold_commits); }, bool_key(&cluster_settings::hold_commits)},
-        {"rejoin", "follow, rewind or clone; each includes those before it",
+        {"rejoin", "most drastic automatic way to rejoin a node: follow, rewind or clone",
          [](S s) {
              switch (s.rejoin) {
                  case rejoin_policy::follow: return std::string("follow");
@@ -255,12 +257,13 @@ std::vector<key_entry> replication_keys() {
                  return "follow, rewind or clone";
              return std::nullopt;
          }},
-        {"slot_retention", "WAL kept for a member that is away; then it must be cloned",
+        {"slot_retention",
+         "WAL retained for a disconnected standby; beyond that it must be re-cloned",
          [](S s) { return format_size(s.slot_retention_bytes); },
          size_key(&cluster_settings::slot_retention_bytes)},
-        {"history", "keep rows in monitoring_history", [](S s) { return on_off(s.history); },
-         bool_key(&cluster_settings::history)},
-        {"history_retention", "for how long",
+        {"history", "record replication lag in monitoring_history",
+         [](S s) { return on_off(s.history); }, bool_key(&cluster_settings::history)},
+        {"history_retention", "how long rows are kept in monitoring_history",
          [](S s) { return format_duration(s.history_retention); },
          duration_key(&cluster_settings::history_retention)},
     };
@@ -308,9 +311,10 @@ result<cluster_settings> with_setting(cluster_settings settings, std::string_vie
     const auto nearest = std::min_element(keys().begin(), keys().end(), [&](auto& a, auto& b) {
         return edit_distance(key, a.key) < edit_distance(key, b.key);
     });
-    return error{errc::configuration, "unknown setting \"" + std::string(key) + "\"", "",
-                 "Did you mean \"" + std::string(nearest->key) +
-                     "\"? \"replctl cluster settings\" lists all."};
+    return error{
+        errc::configuration, fmt::format("unknown setting \"{}\"", key), "",
+        fmt::format("Did you mean \"{}\"? Run \"replctl cluster settings\" to list all settings.",
+                    nearest->key)};
 }
 
 result<void> check_relations(const cluster_settings& s) {
@@ -318,31 +322,32 @@ result<void> check_relations(const cluster_settings& s) {
         return error{errc::configuration, std::move(text), std::move(detail)};
     };
     if (s.lease_duration < std::chrono::milliseconds(500) || s.lease_duration > longest_lease)
-        return refuse("\"lease_duration\" must lie between 500ms and 1min",
-                      "It is " + format_duration(s.lease_duration) + ".");
+        return refuse("\"lease_duration\" must be between 500ms and 1min",
+                      fmt::format("It is {}.", format_duration(s.lease_duration)));
     if (s.heartbeat_interval < std::chrono::milliseconds(20))
         return refuse("\"heartbeat_interval\" must be at least 20ms",
-                      "It is " + format_duration(s.heartbeat_interval) + ".");
+                      fmt::format("It is {}.", format_duration(s.heartbeat_interval)));
     if (s.heartbeat_interval > s.lease_duration / 3)
         return refuse("\"heartbeat_interval\" must be at most a third of \"lease_duration\"",
-                      "They are " + format_duration(s.heartbeat_interval) + " and " +
-                          format_duration(s.lease_duration) + ".");
+                      fmt::format("They are {} and {}.", format_duration(s.heartbeat_interval),
+                                  format_duration(s.lease_duration)));
     if (s.slot_retention_bytes < (64ULL << 20U))
-        return refuse("\"slot_retention\" must be at least 64MB",
-                      "It is " + format_size(s.slot_retention_bytes) +
-                          "; a standby that restarts would lose its slot.");
+        return refuse(
+            "\"slot_retention\" must be at least 64MB",
+            fmt::format("With {}, a standby would lose its replication slot during a restart.",
+                        format_size(s.slot_retention_bytes)));
     if (s.demote_margin() < std::chrono::milliseconds(100))
         return refuse("\"demote_margin\" must be at least 100ms",
-                      "It is " + format_percent(s.demote_margin_ppm) + " of " +
-                          format_duration(s.lease_duration) + ".");
+                      fmt::format("It is {} of {}.", format_percent(s.demote_margin_ppm),
+                                  format_duration(s.lease_duration)));
     // Two rounds must fit between the sending of one round and the stop, or one late answer
     // demotes.
     if (s.usable(s.lease_duration) - s.demote_margin() < 2 * s.heartbeat_interval)
         return refuse(
             "\"lease_duration\" leaves no room for two heartbeats before the demote margin",
-            "Lease " + format_duration(s.lease_duration) + ", demote margin " +
-                format_duration(s.demote_margin()) + ", heartbeat " +
-                format_duration(s.heartbeat_interval) + ".");
+            fmt::format("lease_duration is {}, demote_margin is {}, and heartbeat_interval is {}.",
+                        format_duration(s.lease_duration), format_duration(s.demote_margin()),
+                        format_duration(s.heartbeat_interval)));
     return {};
 }
 

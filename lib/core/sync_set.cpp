@@ -1,5 +1,7 @@
 #include "core/sync_set.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/rules.hpp"
@@ -23,13 +25,16 @@ unsigned count(const node_set& set) {
     return static_cast<unsigned>(set.size());
 }
 
-std::string list_names(const node_set& set, const cluster_state& state) {
-    std::string text;
+std::string needed_of(unsigned needed, const node_set& set, const cluster_state& state) {
+    std::vector<std::string> names;
     for (const node_id id : set) {
         const member* m = state.find(id);
-        text += (text.empty() ? "" : ", ") + (m != nullptr ? m->name : std::to_string(id));
+        names.push_back(m != nullptr ? m->name : quoted_name(nullptr, id));
     }
-    return text;
+    if (needed != names.size()) return fmt::format("any {} of {}", needed, fmt::join(names, ", "));
+    if (needed == 1) return names.front();
+    if (needed == 2) return fmt::format("both {} and {}", names.front(), names.back());
+    return fmt::format("all of {}", fmt::join(names, ", "));
 }
 
 }  // namespace
@@ -148,14 +153,14 @@ sync_target choose_target(node_id primary, unsigned wanted, bool strict,
 }
 
 std::string describe(const synchronous_set& set, const cluster_state& state) {
-    return list_names(set.members, state) + ", " + std::to_string(set.quorum) + " of them";
+    return needed_of(set.quorum, set.members, state);
 }
 
 std::string describe(const commit_rule& rule, const cluster_state& state) {
-    if (rule.hold) return "nobody (commits are held)";
-    if (rule.needed == 0) return "nobody";
-    if (rule.standbys.empty()) return "standbys that are yet to join";
-    return "any " + std::to_string(rule.needed) + " of " + list_names(rule.standbys, state);
+    if (rule.hold) return "a majority of the voters to respond";
+    if (rule.needed == 0) return "no standby";
+    if (rule.standbys.empty()) return "a standby to join";
+    return needed_of(rule.needed, rule.standbys, state);
 }
 
 void flush_progress::see(lsn flushed, lsn end, boot_time at, duration waited) {

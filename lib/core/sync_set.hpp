@@ -88,7 +88,7 @@ private:
                                         const std::vector<standby_choice>& others,
                                         const std::optional<synchronous_set>& present);
 
-// "n1, n2 and n3, 2 of them" and "any 1 of n2, n3", by the names in `state`.
+// The nodes that an election or a commit needs: "n1", "both n1 and n2", "any 1 of n2, n3".
 [[nodiscard]] std::string describe(const synchronous_set& set, const cluster_state& state);
 [[nodiscard]] std::string describe(const commit_rule& rule, const cluster_state& state);
 

@@ -1,19 +1,12 @@
 #include "core/types.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <charconv>
 
 namespace repld {
 
 namespace {
-
-std::string hex_upper(std::uint64_t value) {
-    char digits[17];
-    auto [end, ec] = std::to_chars(digits, digits + sizeof digits, value, 16);
-    std::string text(digits, ec == std::errc{} ? end : digits);
-    for (char& c : text)
-        if (c >= 'a') c = static_cast<char>(c - 'a' + 'A');
-    return text;
-}
 
 std::optional<std::uint64_t> parse_hex(std::string_view text) {
     if (text.empty() || text.size() > 8) return std::nullopt;
@@ -26,15 +19,15 @@ std::optional<std::uint64_t> parse_hex(std::string_view text) {
 }  // namespace
 
 std::string to_string(const ballot& b) {
-    return std::to_string(b.term) + "." + std::to_string(b.node);
+    return fmt::format("{}.{}", b.term, b.node);
 }
 
 std::string to_string(lsn position) {
-    return hex_upper(position.value >> 32) + "/" + hex_upper(position.value & 0xFFFFFFFFU);
+    return fmt::format("{:X}/{:X}", position.value >> 32U, position.value & 0xFFFFFFFFU);
 }
 
 std::string to_string(const wal_position& p) {
-    return to_string(p.end) + " on timeline " + std::to_string(p.timeline);
+    return fmt::format("{} on timeline {}", to_string(p.end), p.timeline);
 }
 
 std::optional<lsn> parse_lsn(std::string_view text) {

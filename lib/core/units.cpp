@@ -1,5 +1,7 @@
 #include "core/units.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <array>
 #include <charconv>
 #include <limits>
@@ -72,7 +74,7 @@ error refuse(const family& kind, std::string_view text, std::string why) {
     constexpr std::size_t quoted_max = 40;
     std::string head(text.substr(0, quoted_max));
     if (text.size() > quoted_max) head += "...";
-    return {errc::usage, "invalid " + std::string(kind.noun) + " \"" + head + "\"", std::move(why),
+    return {errc::usage, fmt::format("invalid {} \"{}\"", kind.noun, head), std::move(why),
             std::string(kind.hint)};
 }
 
@@ -87,7 +89,7 @@ result<std::uint64_t> parse(const family& kind, std::string_view text) {
         without_blanks(trimmed.substr(static_cast<std::size_t>(stop - trimmed.data())));
     if (name.empty()) return refuse(kind, text, "The unit is missing.");
     if (name.front() == '.' || name.front() == ',')
-        return refuse(kind, text, "Fractions are not accepted; take a smaller unit.");
+        return refuse(kind, text, "Fractions are not accepted; use a smaller unit.");
     const auto wanted = short_name(name);
     for (const auto& candidate : kind.units) {
         if (candidate.name != wanted) continue;

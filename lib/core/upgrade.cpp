@@ -1,5 +1,7 @@
 #include "core/upgrade.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld {
 
 namespace {
@@ -33,18 +35,19 @@ bool fills_the_disk(std::uint64_t free_bytes) {
 
 std::string why_no_links(const stopped_server& primary, const stopped_server& standby) {
     if (!primary.clean || !primary.checkpoint.end.valid())
-        return "how the old primary ended is not known";
+        return "the old primary is not known to have shut down cleanly";
     if (standby.system_identifier != primary.system_identifier)
-        return "its data are not those of the old primary";
+        return "its system identifier differs from the old primary's";
     if (!standby.clean) return "its PostgreSQL was not shut down cleanly";
     if (standby.checkpoint != primary.checkpoint)
-        return "its last checkpoint is at " + to_string(standby.checkpoint) +
-               ", the old primary ended with one at " + to_string(primary.checkpoint);
+        return fmt::format(
+            "its last checkpoint is at {}, but the old primary's shutdown checkpoint is at {}",
+            to_string(standby.checkpoint), to_string(primary.checkpoint));
     if (standby.end > primary.end)
-        return "it goes up to " + to_string(standby.end) + ", beyond the old primary's end at " +
-               to_string(primary.end);
+        return fmt::format("its WAL ends at {}, beyond the old primary's end at {}",
+                           to_string(standby.end), to_string(primary.end));
     if (standby.checksums != primary.checksums)
-        return "data checksums are on at one of the two only";
+        return "its data checksum setting differs from the old primary's";
     return {};
 }
 

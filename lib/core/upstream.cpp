@@ -1,5 +1,7 @@
 #include "core/upstream.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/rules.hpp"
@@ -32,8 +34,8 @@ node_id wished_upstream(const cluster_state& state, node_id id) {
 
 std::optional<error> wish_conflict(const cluster_state& state, node_id id, node_id upstream) {
     if (upstream == 0) return std::nullopt;
-    const std::string whole =
-        "cannot let " + quoted_name(&state, id) + " stream from " + quoted_name(&state, upstream);
+    const std::string whole = fmt::format("cannot make {} stream from {}", quoted_name(&state, id),
+                                          quoted_name(&state, upstream));
     const member* wished = state.find(upstream);
     if (wished == nullptr)
         return error{errc::refused, whole, "It is not a member.", "See \"replctl cluster show\"."};
@@ -46,7 +48,8 @@ std::optional<error> wish_conflict(const cluster_state& state, node_id id, node_
     for (std::size_t steps = 0; next != nullptr && steps <= state.members.size(); ++steps) {
         way += " from " + quoted_name(&state, next->id);
         if (next->id == id)
-            return error{errc::refused, whole, "That would be a loop: " + way + ".",
+            return error{errc::refused, whole,
+                         fmt::format("That would create a replication loop: {}.", way),
                          "Give one of them another upstream first."};
         next = state.find(next->upstream);
     }
@@ -81,7 +84,7 @@ void upstream_watch::hear(const upstream_answer& answer, const value_mark& own, 
     // One of the two nodes has not heard of the newest value yet. The answer counts neither for nor
     // against the upstream.
     if (!same && in_force(rule::upstream_settled)) {
-        reason_ = "it uses another version of the agreed value";
+        reason_ = "it has a different version of the cluster state";
         return;
     }
     settled_ = now;
@@ -118,20 +121,22 @@ upstream_choice choose_upstream(const upstream_view& v, const upstream_watch& wa
     if (wished == 0 || wished != watch.wished()) return {v.leader, ""};
     const std::string name = quoted_name(&v.state, wished);
     const auto primary = [&](const std::string& why, bool failed) {
-        return upstream_choice{v.leader, "not from " + name + " as wished: " + why, failed};
+        return upstream_choice{
+            v.leader, fmt::format("not streaming from its configured upstream {}: {}", name, why),
+            failed};
     };
     // R21 counts only standbys that stream from the primary itself.
     if (v.state.sync && v.state.sync->members.contains(v.self) &&
         in_force(rule::synchronous_streams_directly))
-        return primary("commits wait for it", false);
-    if (v.needed_there) return primary("the primary lacks standbys that confirm commits", false);
+        return primary("synchronous standbys stream from the primary", false);
+    if (v.needed_there) return primary("the primary has too few synchronous standbys", false);
     const duration patience = patience_of(v.state.settings);
     upstream_choice as_wished{wished, ""};
     if (!in_force(rule::upstream_settled)) return as_wished;
-    const std::string silence = "it does not answer";
+    const std::string silence = "it is unreachable";
     const bool answers = watch.answered_since(v.now - patience);
     const std::string why_not = !answers                 ? silence
-                                : watch.reason().empty() ? "it has not been steady for long enough"
+                                : watch.reason().empty() ? "it has not been stable for long enough"
                                                          : watch.reason();
     const bool new_leader = v.now - v.leader_since < patience;
     if (v.present == wished) {
@@ -139,7 +144,7 @@ upstream_choice choose_upstream(const upstream_view& v, const upstream_watch& wa
         // upstream follows the new leader.
         if (!v.leader_alive) return as_wished;
         // A short interruption is no reason to leave it.
-        if (watch.dry_since(v.now - 2 * patience)) return primary("no WAL comes from it", true);
+        if (watch.dry_since(v.now - 2 * patience)) return primary("it is not sending WAL", true);
         if (new_leader || watch.settled_since(v.now - patience)) return as_wished;
         return primary(why_not, true);
     }
@@ -147,7 +152,8 @@ upstream_choice choose_upstream(const upstream_view& v, const upstream_watch& wa
     // After a failover the wished upstream needs a moment to follow the new leader.
     if (v.present != v.leader && new_leader && !watch.given_up_lately(v.now) &&
         (answers || watch.never_heard()))
-        return {0, "waits until " + name + " follows " + quoted_name(&v.state, v.leader)};
+        return {0,
+                fmt::format("waiting for {} to follow {}", name, quoted_name(&v.state, v.leader))};
     return primary(why_not, true);
 }
 

@@ -137,7 +137,7 @@ task<result<handover>> guard_client::state::attach_once(boot_time end) {
     }
     if (!connected && connected.error().code == errc::unreachable && !settings_.start.empty()) {
         auto started = co_await start_guard(end);
-        if (stopped_) co_return error{errc::unreachable, "the client of the guard was stopped"};
+        if (stopped_) co_return error{errc::unreachable, "the guard client was stopped"};
         connected = guard_socket::connect(executor_, path);
         if (!connected && !started) co_return std::move(started).error();
     }
@@ -159,7 +159,7 @@ task<result<handover>> guard_client::state::shake_hands(boot_time end) {
         if (got->has_value()) {
             if (const auto* given = std::get_if<handover>(&**got)) co_return *given;
             if (const auto* no = std::get_if<refused>(&**got)) {
-                co_return error{errc::refused, "the guard refuses this daemon",
+                co_return error{errc::refused, "the guard rejected this daemon",
                                 std::string(no->reason.view())};
             }
             continue;
@@ -168,9 +168,9 @@ task<result<handover>> guard_client::state::shake_hands(boot_time end) {
             asio::posix::stream_descriptor::wait_read, as_result);
         if (limit.fired() || stopped_) {
             co_return error{errc::timed_out, "the guard did not hand over in time",
-                            "It may still wait for the end of the previous daemon."};
+                            "It may still be waiting for the previous daemon to exit."};
         }
-        if (failed) co_return error{errc::unreachable, "the guard's connection has ended"};
+        if (failed) co_return error{errc::unreachable, "lost the connection to the guard"};
     }
 }
 
@@ -334,8 +334,9 @@ void guard_client::state::answers_overdue() {
     if (!dead) {
         if (events_.on_silent) events_.on_silent(number);
     } else if (events_.on_done) {
-        events_.on_done(
-            {.number = number, .ok = false, .reason = std::string_view("there is no guard")});
+        events_.on_done({.number = number,
+                         .ok = false,
+                         .reason = std::string_view("the guard is not available")});
     }
 }
 

@@ -1,5 +1,7 @@
 #include "guard/socket.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <sys/socket.h>
 #include <sys/un.h>
 
@@ -15,14 +17,14 @@ namespace repld::guard {
 namespace {
 
 error gone(int number) {
-    return platform::os_error("the guard's connection has ended", number, errc::unreachable);
+    return platform::os_error("lost the connection to the guard", number, errc::unreachable);
 }
 
 }  // namespace
 
 result<guard_socket> guard_socket::connect(const asio::any_io_executor& executor,
                                            const std::filesystem::path& path) {
-    const std::string what = "could not connect to the guard at \"" + path.string() + "\"";
+    const std::string what = fmt::format("could not connect to the guard at \"{}\"", path.string());
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     const std::string& name = path.native();
@@ -47,9 +49,9 @@ result<guard_socket> guard_socket::connect(const asio::any_io_executor& executor
     // out.
     if (::getsockopt(fd.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0 ||
         (peer.uid != ::geteuid() && peer.uid != 0))
-        return error{errc::refused, "the socket \"" + name + "\" is not that of a guard",
-                     "It belongs to user id " + std::to_string(peer.uid) + ".",
-                     "Only the user of repld may be able to write to paths.run: chmod 0700."};
+        return error{errc::refused, fmt::format("socket \"{}\" does not belong to the guard", name),
+                     fmt::format("It is owned by user id {}.", peer.uid),
+                     "Make paths.run writable only by the user that runs repld (chmod 0700)."};
     asio::posix::stream_descriptor descriptor(executor);
     boost::system::error_code failed;
     descriptor.assign(fd.get(), failed);
@@ -65,7 +67,7 @@ result<void> guard_socket::send(const message& m) {
         ::send(descriptor_.native_handle(), used.data(), used.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
     if (n >= 0) return {};
     if (errno == EAGAIN || errno == ENOBUFS)
-        return error{errc::timed_out, "the guard does not read what it is told"};
+        return error{errc::timed_out, "the guard is not reading from its socket"};
     return gone(errno);
 }
 
@@ -77,9 +79,9 @@ result<std::optional<message>> guard_socket::receive() {
     if (n == 0) return gone(ECONNRESET);
     const auto decoded = decode(std::span(bytes).first(static_cast<std::size_t>(n)));
     if (const auto* said = std::get_if<message>(&decoded)) return std::optional(*said);
-    return error{errc::protocol, "what the guard said is not understood",
+    return error{errc::protocol, "invalid message from the guard",
                  std::get<flaw>(decoded) == flaw::other_version
-                     ? "It speaks another version of the protocol."
+                     ? "It uses a different protocol version."
                      : "The packet is malformed."};
 }
 

@@ -212,7 +212,7 @@ void fields(Codec c, typename Codec::template of<era_notice>& m) {
 template <std::size_t Kind = 0>
 message read_message(const json& body, std::size_t kind) {
     if constexpr (Kind == kinds.size()) {
-        throw bad_field{"field \"kind\" names no known message"};
+        throw bad_field{"field \"kind\" is not a known message type"};
     } else {
         if (kind != Kind) return read_message<Kind + 1>(body, kind);
         std::variant_alternative_t<Kind, message> m;

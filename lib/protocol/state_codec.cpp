@@ -1,5 +1,7 @@
 #include "protocol/state_codec.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <array>
 
 #include "protocol/codec.hpp"
@@ -22,7 +24,7 @@ constexpr std::array phases{"preparing", "stopping", "handing_over"};
 
 ballot ballot_of(const json& pair, const char* key) {
     if (!pair.is_array() || pair.size() != 2)
-        throw bad_field{"field \"" + std::string(key) + "\" is no ballot"};
+        throw bad_field{fmt::format("field \"{}\" is not a [term, node] pair", key)};
     return {unsigned_value(pair[0], key, UINT64_MAX),
             static_cast<node_id>(unsigned_value(pair[1], key, UINT32_MAX))};
 }
@@ -67,7 +69,7 @@ void fields(Codec c, typename Codec::template of<switchover_plan>& plan) {
     c("id", plan.id);
     c("from", plan.from);
     c("to", plan.to);
-    c.name("phase", plan.at, phases, "names no phase of a switchover");
+    c.name("phase", plan.at, phases, "is not a switchover phase");
 }
 
 template <class Codec>
@@ -260,7 +262,7 @@ ballot read_ballot(const json& object, const char* key) {
 
 wal_position read_position(const json& object, const char* key) {
     const json& pair = array_field(object, key, 2);
-    if (pair.size() != 2) throw bad_field{"field \"" + std::string(key) + "\" is no WAL position"};
+    if (pair.size() != 2) throw bad_field{fmt::format("field \"{}\" is not a WAL position", key)};
     return {static_cast<timeline_id>(unsigned_value(pair[0], key, UINT32_MAX)),
             lsn{unsigned_value(pair[1], key, UINT64_MAX)}};
 }
@@ -274,10 +276,10 @@ void append_json(std::string& out, const cluster_settings& settings) {
 }
 
 cluster_settings read_settings(const json& body) {
-    if (!body.is_object()) throw bad_field{"field \"settings\" is no object"};
+    if (!body.is_object()) throw bad_field{"field \"settings\" is not an object"};
     cluster_settings settings;
     for (const auto& [key, value] : body.items()) {
-        if (!value.is_string()) throw bad_field{"setting \"" + key + "\" is no text"};
+        if (!value.is_string()) throw bad_field{fmt::format("setting \"{}\" is not a string", key)};
         auto changed = with_setting(settings, key, value.get<std::string>());
         if (!changed) throw bad_field{changed.error().message};
         settings = *changed;
@@ -347,8 +349,8 @@ result<durable_state> decode_durable(const std::string& text) {
     try {
         const json body = json::parse(text);
         if (number_field<int>(body, "format") != durable_format)
-            throw bad_field{"its format is " + std::to_string(number_field<int>(body, "format")) +
-                            ", this version reads " + std::to_string(durable_format)};
+            throw bad_field{fmt::format("its format is {}, but this version reads format {}",
+                                        number_field<int>(body, "format"), durable_format)};
         auto s = read_object<durable_state>(body);
         for (const json& pair : array_field(body, "closed", 100000)) {
             const ballot b = ballot_of(pair, "closed");
@@ -356,9 +358,9 @@ result<durable_state> decode_durable(const std::string& text) {
         }
         return s;
     } catch (const bad_field& bad) {
-        return error{errc::corrupt, "the stored state cannot be read", bad.text};
+        return error{errc::corrupt, "could not read the stored state", bad.text};
     } catch (const json::exception& e) {
-        return error{errc::corrupt, "the stored state cannot be read", e.what()};
+        return error{errc::corrupt, "could not read the stored state", e.what()};
     }
 }
 

@@ -139,7 +139,7 @@ def test_a_guard_that_is_dead_is_an_answer(rig):
     guard.end()
     daemon.expect("lost")
     answer = daemon.expect("done", number=1, limit=5)
-    assert not answer["ok"] and "no guard" in answer["reason"]
+    assert not answer["ok"] and "guard is not available" in answer["reason"]
 
 
 def test_a_daemon_that_was_replaced_does_not_come_back(rig):

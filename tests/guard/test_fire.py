@@ -89,7 +89,7 @@ def test_guard_and_daemon_killed_and_guard_started_again_before_the_deadline(rig
     rig.guard()
     assert rig.value("SELECT 1") == 1
     rig.fenced(deadline_of(rig))
-    assert "no daemon was attached" in rig.note()["why"]
+    assert "repld was not running" in rig.note()["why"]
 
 
 def test_a_file_of_another_boot_says_nothing(rig):

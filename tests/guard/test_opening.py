@@ -23,7 +23,7 @@ def test_a_primary_is_not_disarmed_while_its_directory_is_being_opened(rig):
     daemon, _ = rig.daemon()
     tell_at_once(guard, daemon, f"arm 60000 {TOKEN}", "disarm 0")
     answer = daemon.expect("done", number=2)
-    assert not answer["ok"] and "no standby" in answer["reason"]
+    assert not answer["ok"] and "not a standby" in answer["reason"]
     _, given = rig.daemon()
     assert given["armed_until"] is not None
 

@@ -28,7 +28,7 @@ def test_a_primary_is_not_disarmed(rig):
     _, daemon = armed(rig, 1500)
     daemon.tell("disarm 0")
     answer = daemon.expect("done", number=2)
-    assert not answer["ok"] and "no standby" in answer["reason"]
+    assert not answer["ok"] and "not a standby" in answer["reason"]
     # The token is destroyed all the same (R10), and the deadline still stands.
     _, given = rig.daemon()
     assert given["token"] == 0 and given["armed_until"] is not None
@@ -88,7 +88,7 @@ def test_crash_recovery_of_a_primary_is_no_standby(rig):
                 daemon.tell(f"arm 60000 {TOKEN}")
                 number += 1
                 daemon.expect("done", number=number)
-            elif "recovers" in answer["reason"]:
+            elif "in recovery" in answer["reason"]:
                 refused += 1
     finally:
         starter.join()
@@ -186,7 +186,7 @@ def test_a_server_that_lives_in_the_renamed_directory_stays_guarded(rig):
         assert not daemon.expect("done", number=2)["ok"]
         daemon.tell(f"arm 700 {TOKEN}")
         answer = daemon.expect("done", number=3)
-        assert not answer["ok"] and "another folder" in answer["reason"]
+        assert not answer["ok"] and "data directory was replaced" in answer["reason"]
         wait_gone(aside, 5)
         wait_for(lambda: os.path.isfile(os.path.join(aside, "standby.signal")), 5, "standby.signal")
     finally:

@@ -25,9 +25,9 @@ def arm(rig, ms=60000, grace_ms=200):
 
 
 def replace(rig, *flags, program="repld-guard"):
-    started = rig.guard_log().count("runs in")
+    started = rig.guard_log().count("running in")
     successor = rig.guard("--replace", *flags, wait=False, program=program)
-    wait_for(lambda: rig.guard_log().count("runs in") > started, 10, "the successor runs")
+    wait_for(lambda: rig.guard_log().count("running in") > started, 10, "the successor runs")
     return successor
 
 
@@ -97,9 +97,9 @@ def test_the_deadline_holds_while_guards_replace_each_other(rig):
     _, deadline = arm(rig, 1500)
     while boot_ns() < deadline:
         # A takeover that is under way at the deadline is refused.
-        started = rig.guard_log().count("runs in")
+        started = rig.guard_log().count("running in")
         rig.guard("--replace", wait=False)
-        wait_for(lambda before=started: rig.guard_log().count("runs in") > before or boot_ns() >= deadline, 10, "the successor runs")
+        wait_for(lambda before=started: rig.guard_log().count("running in") > before or boot_ns() >= deadline, 10, "the successor runs")
     assert rig.guard_log().count("took over from") > 1
     assert rig.fenced(deadline) > 0
     assert int(rig.note()["begun_ns"]) - deadline < 400e6, "sooner than any timeout of the handover"

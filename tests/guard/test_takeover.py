@@ -130,7 +130,7 @@ def test_only_the_attached_connection_is_obeyed(rig):
     daemon.expect("done", number=1)
     stranger = rig.raw_daemon()
     stranger.tell("arm 10 1")
-    assert "before the attachment" in stranger.expect("refused")["reason"]
+    assert "not attached" in stranger.expect("refused")["reason"]
     assert rig.value("SELECT 1") == 1
     assert daemon.runs()
 
@@ -155,7 +155,7 @@ def test_what_is_refused(rig):
         assert reason in daemon.expect("refused")["reason"]
     daemon = rig.raw_daemon()
     daemon.tell("attach / 200")
-    assert "another user" in daemon.expect("refused")["reason"]
+    assert "not owned by" in daemon.expect("refused")["reason"]
     _, given = rig.daemon(directory=os.path.join(rig.dir, "not_there_yet"))
     assert given["token"] == 0, "before the first clone there is no data directory"
 

@@ -15,7 +15,7 @@ void world::tell(const std::string& who, std::string text) {
 }
 
 void world::tell_note(const host& h, const note& n) {
-    if (n.level == severity::info && n.name.empty()) return;
+    if (n.level <= severity::info && n.name.empty()) return;
     std::string text = n.text;
     if (n.name == "elected" || n.name == "voters" || n.name == "election")
         for (const auto& [key, value] : n.evidence)

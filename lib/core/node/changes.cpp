@@ -1,5 +1,7 @@
 #include "core/node/changes.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/admission.hpp"
@@ -47,8 +49,10 @@ void changes::request(std::uint64_t id, const add_member& r) {
     if (auto conflict = wish_conflict(next, added.id, added.upstream)) {
         if (next.find(added.id) != nullptr) return out_.put(reply{id, std::move(*conflict)});
         // It was possible when the copy began, which may be hours ago.
-        out_.say(severity::warning, "upstream_chosen",
-                 "\"" + added.name + "\" streams from the primary: " + conflict->detail);
+        out_.say(
+            severity::warning, "upstream_chosen",
+            fmt::format("\"{}\" will stream from the primary instead of the requested upstream: {}",
+                        added.name, conflict->detail));
         added.upstream = 0;
     }
     for (member& known : next.members) {
@@ -58,7 +62,8 @@ void changes::request(std::uint64_t id, const add_member& r) {
         return rounds_.propose(std::move(next), {id});
     }
     next.members.push_back(added);
-    out_.say(severity::notice, "node_join", "adds node \"" + added.name + "\" to the cluster",
+    out_.say(severity::notice, "node_join",
+             fmt::format("adding node \"{}\" to the cluster", added.name),
              {{"node_id", std::to_string(added.id)}, {"address", added.address}});
     rounds_.propose(std::move(next), {id});
 }
@@ -66,13 +71,14 @@ void changes::request(std::uint64_t id, const add_member& r) {
 void changes::request(std::uint64_t id, const remove_member& r) {
     const auto refuse = [&](const std::string& why, const std::string& hint) {
         out_.put(
-            reply{id, error{errc::refused, "cannot remove " + durable_.name_of(r.id), why, hint}});
+            reply{id, error{errc::refused, fmt::format("cannot remove {}", durable_.name_of(r.id)),
+                            why, hint}});
     };
     // The caller has removed the mark and restores it if this fails. So the cluster must end now or
     // not at all.
     const std::optional<cluster_state>& agreed = rounds_.committed();
     if (r.id == config_.id && agreed && agreed->members.size() == 1 && rounds_.proposal())
-        return refuse("another change is under way", "Try again.");
+        return refuse("Another change is in progress.", "Try again.");
     if (!reign_.may_change(id, r)) return;
     cluster_state next = *rounds_.committed();
     const auto it = std::find_if(next.members.begin(), next.members.end(),
@@ -83,19 +89,20 @@ void changes::request(std::uint64_t id, const remove_member& r) {
         return reign_.end_cluster(id);
     if (it->leaving) return out_.put(reply{id, {}});
     if (r.id == config_.id)
-        return refuse("it is the primary", "Switch over to another node first.");
+        return refuse("It is the primary.", "Run \"replctl standby switchover\" first.");
     it->leaving = true;
     const voter_set wanted =
         wanted_voters(next, [this](node_id m) { return rounds_.answered_lately(m); });
     if (!rounds_.majority_answered_lately(wanted))
-        return refuse("a majority of the voters that remain does not answer",
-                      "Wait until they are reachable, or remove those that never come back first.");
+        return refuse("A majority of the remaining voters is unreachable.",
+                      "Wait until they are reachable, or remove the permanently lost nodes first.");
     if (!r.force && it->role == node_role::data && waits_for_ever(next))
-        return refuse("\"synchronous\" is " + std::to_string(next.settings.synchronous) +
-                          " and \"strict\" is on: commits would wait for ever",
+        return refuse(fmt::format("Commits would block indefinitely, because \"synchronous\" is {} "
+                                  "and \"strict\" is on.",
+                                  next.settings.synchronous),
                       "Add another data node first, lower \"synchronous\", or use --force.");
     out_.say(severity::notice, "node_remove",
-             "removes " + durable_.name_of(r.id) + " from the cluster");
+             fmt::format("removing {} from the cluster", durable_.name_of(r.id)));
     rounds_.propose(std::move(next), {id});
 }
 
@@ -112,7 +119,7 @@ bool changes::finish_removal() {
         for (member& other : next.members)
             if (other.upstream == m.id) other.upstream = 0;
         out_.say(severity::notice, "node_removed",
-                 durable_.name_of(m.id) + " is not a member any more");
+                 fmt::format("{} is no longer a member", durable_.name_of(m.id)));
         rounds_.forget(m.id);
         rounds_.propose(std::move(next), {});
         return true;
@@ -127,14 +134,14 @@ void changes::request(std::uint64_t id, const choose_voter& r) {
                                  [&](const member& m) { return m.id == r.id; });
     if (it == next.members.end())
         return out_.put(
-            reply{id, error{errc::refused, "node " + std::to_string(r.id) + " is not a member"}});
+            reply{id, error{errc::refused, fmt::format("node {} is not a member", r.id)}});
     if (it->votes == r.votes) return out_.put(reply{id, {}});
     it->votes = r.votes;
     const voter_set wanted =
         wanted_voters(next, [this](node_id m) { return rounds_.answered_lately(m); });
     if (wanted.empty() || !rounds_.majority_answered_lately(wanted))
-        return out_.put(reply{id, error{errc::refused, "cannot change who votes",
-                                        "A majority of the future voters does not answer."}});
+        return out_.put(reply{id, error{errc::refused, "cannot change the voters",
+                                        "A majority of the new voters is unreachable."}});
     rounds_.propose(std::move(next), {id});
 }
 
@@ -155,9 +162,8 @@ bool changes::change_voters() {
         next.next_voters = wanted;
     else
         next.voters = wanted;
-    std::string names;
-    for (const node_id id : wanted) names += (names.empty() ? "" : ", ") + durable_.name_of(id);
-    out_.say(severity::notice, "voters", "changes the voters to " + names);
+    out_.say(severity::notice, "voters",
+             fmt::format("changing the voters to {}", quoted_names(next, wanted)));
     rounds_.propose(std::move(next), {});
     return true;
 }
@@ -168,15 +174,16 @@ void changes::request(std::uint64_t id, const choose_upstream_of& r) {
     const auto it = std::find_if(next.members.begin(), next.members.end(),
                                  [&](const member& m) { return m.id == r.id; });
     if (it == next.members.end() || it->role != node_role::data)
-        return out_.put(reply{
-            id, error{errc::refused, durable_.name_of(r.id) + " is no data node of this cluster"}});
+        return out_.put(
+            reply{id, error{errc::refused, fmt::format("{} is not a data node of this cluster",
+                                                       durable_.name_of(r.id))}});
     if (it->upstream == r.upstream) return out_.put(reply{id, {}});
     if (auto conflict = wish_conflict(next, r.id, r.upstream))
         return out_.put(reply{id, std::move(*conflict)});
     it->upstream = r.upstream;
     out_.say(severity::notice, "upstream_chosen",
-             durable_.name_of(r.id) + " is to stream from " +
-                 (r.upstream == 0 ? std::string("the primary") : durable_.name_of(r.upstream)));
+             fmt::format("{} will stream from {}", durable_.name_of(r.id),
+                         r.upstream == 0 ? "the primary" : durable_.name_of(r.upstream)));
     rounds_.propose(std::move(next), {id});
 }
 
@@ -204,11 +211,12 @@ void changes::request(std::uint64_t id, const change_settings& r) {
                           settings.synchronous <= rounds_.committed()->settings.synchronous;
     if (waits_for_ever(next) && !no_worse)
         return out_.put(reply{
-            id, error{errc::refused, "commits would wait for ever",
-                      "\"strict\" is on, and the cluster has fewer than " +
-                          std::to_string(settings.synchronous) + " data nodes beside the primary.",
+            id, error{errc::refused, "commits would block indefinitely",
+                      fmt::format("\"strict\" is on, and the cluster has fewer than {} standbys.",
+                                  settings.synchronous),
                       "Join more data nodes first."}});
-    out_.say(severity::notice, "settings_changed", "changes settings: " + text);
+    out_.say(severity::notice, "settings_changed",
+             fmt::format("changing cluster settings: {}", text));
     rounds_.propose(std::move(next), {id});
 }
 
@@ -227,13 +235,13 @@ void changes::ask_a_round_first(std::uint64_t id, const change_settings& r,
         rounds_.send_next_round_at(now_);
     } else if (now_ - shrinking_since_ >= shrink_limit) {
         shrinking_since_ = {};
-        return out_.put(reply{
-            id, error{errc::refused, "the lease cannot become that short",
-                      "No round to a majority of the voters is answered quickly enough for "
-                      "\"lease_duration\" " +
-                          format_duration(next.lease_duration) + " with \"heartbeat_interval\" " +
-                          format_duration(next.heartbeat_interval) + ".",
-                      "Choose a longer lease, or find out why the voters answer slowly."}});
+        return out_.put(
+            reply{id, error{errc::refused, "cannot shorten the lease that much",
+                            fmt::format("A majority of the voters does not respond quickly enough "
+                                        "for \"lease_duration\" {} with \"heartbeat_interval\" {}.",
+                                        format_duration(next.lease_duration),
+                                        format_duration(next.heartbeat_interval)),
+                            "Choose a longer lease, or find out why the voters respond slowly."}});
     }
     rounds_.send_next_round_by(now_ + std::chrono::milliseconds(100));
     reign_.wait({id, r});
@@ -245,15 +253,17 @@ void changes::request(std::uint64_t id, const pause_cluster& r) {
     if (!reign_.may_change(id, r)) return;
     if (rounds_.committed()->switchover)
         return out_.put(reply{
-            id, error{errc::refused, "cannot pause the cluster", "A switchover is under way."}});
+            id, error{errc::refused, "cannot pause the cluster", "A switchover is in progress."}});
     cluster_state next = *rounds_.committed();
     next.paused = r.note;
+    const std::string limit =
+        r.note.for_at_most > duration::zero()
+            ? fmt::format("for at most {}", format_duration(r.note.for_at_most))
+            : "until resumed";
     out_.say(severity::warning, "paused",
-             "the cluster is being paused" + (r.note.by.empty() ? "" : " by " + r.note.by) +
-                 (r.note.reason.empty() ? "" : ": " + r.note.reason) +
-                 (r.note.for_at_most > duration::zero()
-                      ? ", for at most " + format_duration(r.note.for_at_most)
-                      : std::string()));
+             fmt::format("automatic failover paused by {} {}: {}",
+                         r.note.by.empty() ? "an operator" : r.note.by, limit,
+                         r.note.reason.empty() ? "no reason given" : r.note.reason));
     rounds_.propose(std::move(next), {id});
 }
 
@@ -264,20 +274,21 @@ void changes::request(std::uint64_t id, const adopt_upgrade& r) {
     const cluster_state& agreed = *rounds_.committed();
     if (agreed.upgraded == r.data) return out_.put(reply{id, {}});
     const auto refuse = [&](const char* why) {
-        out_.put(reply{id, error{errc::refused, "cannot take over the upgraded data", why}});
+        out_.put(
+            reply{id, error{errc::refused, "cannot switch the cluster to the upgraded data", why}});
     };
-    if (!agreed.paused) return refuse("the cluster is not paused");
+    if (!agreed.paused) return refuse("The cluster is not paused.");
     const bool listed = agreed.last_timeline() == r.data.since && agreed.timelines.back().restored;
     if (!listed && r.data.since <= agreed.last_timeline())
-        return refuse("the cluster has had their timeline before");
+        return refuse("The cluster has already used that timeline.");
     cluster_state next = agreed;
     next.upgraded = r.data;
     if (!listed) next.timelines.push_back({r.data.since, 0, lsn{}, rounds_.under(), true});
     if (next.sync) next.sync = synchronous_set{{config_.id}, 1, {}};
     out_.say(severity::warning, "upgraded",
-             "the cluster goes on with the data of PostgreSQL " + std::to_string(r.data.version) +
-                 ", on timeline " + std::to_string(r.data.since) +
-                 "; nobody else can lead before it has a copy of them",
+             fmt::format("the cluster now runs PostgreSQL {} on timeline {}; a standby cannot be "
+                         "promoted until it has the upgraded data",
+                         r.data.version, r.data.since),
              {{"version", std::to_string(r.data.version)},
               {"timeline", std::to_string(r.data.since)},
               {"system_identifier", std::to_string(r.data.system_identifier)}});
@@ -296,13 +307,12 @@ bool changes::adopt_restored() {
     next.timelines.push_back(found.entry);
     out_.say(
         severity::warning, "restored",
-        "its PostgreSQL was restored to " +
-            (found.entry.fork.valid()
-                 ? to_string(wal_position{found.entry.parent, found.entry.fork})
-                 : std::string("an earlier time")) +
-            " and goes on on timeline " + std::to_string(found.entry.timeline) +
-            ": that is the cluster's history now. Standbys that are beyond that point cannot be "
-            "elected, and have to be cloned: replctl standby clone",
+        fmt::format(
+            "the primary was restored to {} and continues on timeline {}; standbys beyond that "
+            "point cannot be promoted until they are re-cloned with \"replctl standby clone\"",
+            found.entry.fork.valid() ? to_string(wal_position{found.entry.parent, found.entry.fork})
+                                     : "an earlier point in time",
+            found.entry.timeline),
         {{"timeline", std::to_string(found.entry.timeline)},
          {"parent", std::to_string(found.entry.parent)},
          {"fork", to_string(found.entry.fork)}});
@@ -316,13 +326,14 @@ std::optional<error> changes::why_restore_not_done() const {
                      std::move(detail), std::move(hint)};
     };
     if (server_.state == server_state::standby && server_.restores)
-        return refused("Its PostgreSQL is still in recovery.",
-                       "Where it waits at its target: SELECT pg_wal_replay_resume();");
+        return refused(
+            "PostgreSQL is still in recovery.",
+            "If it is paused at the recovery target, run SELECT pg_wal_replay_resume();");
     if (server_.state != server_state::primary || !server_.position) return std::nullopt;
     const restored_history found = judge_restored(*rounds_.committed(), *server_.position,
                                                   server_.ancestors, durable_.written);
     if (found.is != restored_history::verdict::unusable) return std::nullopt;
-    return refused("The PostgreSQL of this node cannot lead on: " + found.why + ".",
+    return refused(fmt::format("This server cannot remain the primary: {}.", found.why),
                    "See docs/restore.md.");
 }
 

@@ -1,5 +1,7 @@
 #include "core/node/commit_rules.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/upstream.hpp"
@@ -93,7 +95,8 @@ bool commit_rules::fits_promotion() {
 bool commit_rules::done(const set_commit_rule& task, const server_task_done& e) {
     if (!reign_.goes_on()) return false;
     if (!e.ok || (!task.rule.hold && !e.position)) {
-        const std::string text = "synchronous_standby_names could not be changed: " + e.text;
+        const std::string text =
+            fmt::format("could not change synchronous_standby_names: {}", e.text);
         // Each attempt reloads the server, and each event runs hooks.
         const bool repeated = text == postgres_.explanation();
         not_before_ = now_ + (repeated ? repeated_rule_retry : rule_retry);
@@ -107,9 +110,8 @@ bool commit_rules::done(const set_commit_rule& task, const server_task_done& e) 
     seen_since_ = false;
     if (e.position) since_ = e.position->end;
     if (task.rule.hold && !reign_.is(reign::phase::electing))
-        out_.say(
-            severity::warning, "commits_held",
-            "two heartbeat rounds found no majority: commits wait instead of being acknowledged");
+        out_.say(severity::warning, "commits_held",
+                 "blocking commits because two consecutive heartbeats did not reach a majority");
     return true;
 }
 
@@ -156,8 +158,9 @@ bool commit_rules::readmit_voided() {
         next.sync->readmitted[id] = rounds_.voided(id);
         if (next.sync->slack() > 0) ++next.sync->quorum;
         out_.say(severity::notice, "synchronous_readmit",
-                 "the data of " + durable_.name_of(id) + " went back: an election asks " +
-                     describe(*next.sync, next) + " until it has caught up");
+                 fmt::format("{} may have lost confirmed commits; until it has caught up, failover "
+                             "needs {} to respond",
+                             durable_.name_of(id), describe(*next.sync, next)));
         // The standbys must flush all commits up to now again before q may fall.
         in_effect_.reset();
         rounds_.propose(std::move(next), {});
@@ -262,7 +265,7 @@ void commit_rules::keep_asynchronous() {
     if (in_effect_ == rule) return;
     if (in_effect_ && in_effect_->hold)
         out_.say(severity::notice, "commits_released",
-                 "a majority answers again: held commits are acknowledged");
+                 "a majority is reachable again; commits are no longer blocked");
     begin_change(rule);
 }
 
@@ -275,10 +278,9 @@ bool commit_rules::names_taken_away() {
         return false;
     in_effect_.reset();
     uncertain_ = true;
-    out_.say(
-        severity::error, "synchronous_names_emptied",
-        "synchronous_standby_names of its PostgreSQL was changed by another hand: commits were "
-        "acknowledged that no standby has confirmed; sets it again");
+    out_.say(severity::error, "synchronous_names_emptied",
+             "synchronous_standby_names was changed outside repld, so commits were acknowledged "
+             "without confirmation from a standby; restoring the setting");
     cluster_state next = *rounds_.committed();
     const auto all = static_cast<unsigned>(next.sync->members.size());
     if (next.sync->quorum == all) return false;
@@ -299,7 +301,7 @@ void commit_rules::keep() {
         // The register first: from its commit on, asynchronous rules hold for elections.
         cluster_state next = agreed;
         next.sync.reset();
-        out_.say(severity::notice, "synchronous_off", "leaves synchronous mode");
+        out_.say(severity::notice, "synchronous_off", "switching to asynchronous replication");
         return rounds_.propose(std::move(next), {});
     }
     if (agreed.sync && (readmit_voided() || names_taken_away())) return;
@@ -325,7 +327,7 @@ void commit_rules::take_step(const sync_step& step, const sync_target& target) {
         case sync_step::kind::change_register:
             next.sync = step.set;
             out_.say(severity::info, "synchronous_change",
-                     "an election asks of " + describe(*next.sync, next));
+                     fmt::format("failover needs {} to respond", describe(*next.sync, next)));
             return rounds_.propose(std::move(next), {});
         case sync_step::kind::change_rule:
             if (!next.sync) {
@@ -333,7 +335,7 @@ void commit_rules::take_step(const sync_step& step, const sync_target& target) {
                 return rounds_.propose(std::move(next), {});
             }
             out_.say(severity::info, "synchronous_change",
-                     "a commit waits for " + describe(step.rule, next));
+                     fmt::format("commits wait for {}", describe(step.rule, next)));
             return begin_change(step.rule);
         case sync_step::kind::wait_for_flush: break;
     }
@@ -342,13 +344,17 @@ void commit_rules::take_step(const sync_step& step, const sync_target& target) {
     const bool fewer = target.needed < next.settings.synchronous;
     if (fewer && !degraded_told_)
         out_.say(severity::warning, "synchronous_degraded",
-                 "commits wait for " + std::to_string(target.needed) + " standbys instead of " +
-                     std::to_string(next.settings.synchronous) +
-                     "; only these can be elected now: " + describe(*next.sync, next));
+                 target.needed == 0
+                     ? std::string("no synchronous standby is available; commits are asynchronous "
+                                   "and automatic failover is disabled until one returns")
+                     : fmt::format(
+                           "only {} of {} synchronous standbys are available; commits wait for {}",
+                           target.needed, next.settings.synchronous,
+                           describe(matching_rule(*next.sync, config_.id), next)));
     if (!fewer)
         out_.say(severity::notice, "synchronous",
-                 "commits are held by the primary and " + std::to_string(target.needed) + " of " +
-                     describe(*next.sync, next));
+                 fmt::format("synchronous replication is active: commits wait for {}",
+                             describe(matching_rule(*next.sync, config_.id, target.needed), next)));
     degraded_told_ = fewer;
     rounds_.propose(std::move(next), {});
 }

@@ -1,6 +1,8 @@
 // A candidacy (R5, R19): its beginning, the pre-vote, and the count of the promises.
 #include "core/node/election.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -86,7 +88,7 @@ void election::time_passes() {
         case candidacy::phase::freezing:
             if (now_ >= c->deadline) {
                 postgres_.abandon();
-                standing_.fail("could not cut off its own PostgreSQL in time", first_wait);
+                standing_.fail("timed out detaching PostgreSQL from its upstream", first_wait);
             }
             break;
         case candidacy::phase::preparing: judge_promises(); break;
@@ -111,7 +113,7 @@ void election::consider() {
             standing_.explain(*why);
             if (voter_.lease())  // there was a leader: people will want to know
                 out_.say(severity::warning, "not_a_candidate",
-                         "does not try to become the leader: " + *why);
+                         fmt::format("this node cannot be promoted: {}", *why));
         }
         standing_.wait(std::chrono::milliseconds(200));
         return;
@@ -208,7 +210,7 @@ void election::freeze_self(candidacy& c) {
 void election::frozen(const server_task& how, const server_task_done& e) {
     auto* c = candidate();
     if (!e.ok || !e.position)
-        return standing_.fail("could not cut off its own PostgreSQL", e.text,
+        return standing_.fail("could not detach PostgreSQL from its upstream", e.text,
                               std::chrono::milliseconds(200));
     postgres_.cut_off(e.position);
     c->position = *e.position;
@@ -239,13 +241,14 @@ void election::tell_salvaged(const salvage_wal& task, const server_task_done& e)
         {"written", to_string(task.target)}};
     if (e.salvaged > 0)
         out_.say(severity::notice, "salvaged",
-                 "salvaged " + format_size(e.salvaged) + " of WAL that " +
-                     durable_.name_of(task.source) + " had not sent",
+                 fmt::format("recovered {} of WAL that {} had not sent", format_size(e.salvaged),
+                             durable_.name_of(task.source)),
                  evidence);
     if (const std::uint64_t lost = eligibility_.known_loss(); lost > 0)
         out_.say(severity::warning, "salvage_failed",
-                 format_size(lost) + " of WAL that " + durable_.name_of(task.source) +
-                     " had not sent could not be salvaged" + (e.text.empty() ? "" : ": " + e.text),
+                 fmt::format("could not recover {} of WAL that {} had not sent: {}",
+                             format_size(lost), durable_.name_of(task.source),
+                             e.text.empty() ? "no reason was reported" : e.text),
                  evidence);
     // Once: a source that did not give it in time would hold up the next attempt as well.
     others_.ask_no_more_for_unsent();
@@ -270,7 +273,7 @@ void election::send_prepare(candidacy& c) {
     c.under = next_ballot();
     c.attempt = out_.random();
     if (const auto refusal = voter_.refuse_ballot(c.under, guard_.token()))
-        return standing_.fail("its own voter refuses", *refusal, first_wait);
+        return standing_.fail("this node cannot vote yet", *refusal, first_wait);
     c.at = candidacy::phase::preparing;
     c.deadline = now_ + promise_limit;
     const auto written = voter_.record_promise(c.under, c.attempt);
@@ -286,9 +289,9 @@ void election::send_prepare(candidacy& c) {
     out_.post_all(electorate(),
                   prepare{c.under, c.attempt, c.position, guard_.token(), mandate_.waived()},
                   written);
-    out_.say(
-        severity::notice, "election",
-        "asks for the lead with ballot " + to_string(c.under) + ", WAL " + to_string(c.position));
+    out_.say(severity::notice, "election",
+             fmt::format("requesting votes for term {} with WAL up to {}", c.under.term,
+                         to_string(c.position)));
 }
 
 // --- questions and answers of others ------------------------------------------------------------
@@ -330,12 +333,12 @@ void election::hear(const envelope& from, const promise_answer& m) {
 // R10
 void election::hear(const envelope& from, const release& m) {
     if (m.closed.node != from.from) return;
-    std::string how =
-        durable_.name_of(from.from) + " released its lease under ballot " + to_string(m.closed);
+    std::string how = fmt::format("{} released its lease", durable_.name_of(from.from));
     if (m.successor != 0)
-        how += ", in favour of " + durable_.name_of(m.successor);
+        how = fmt::format("{} handed over to {}", durable_.name_of(from.from),
+                          durable_.name_of(m.successor));
     else if (!m.why.empty())
-        how += ": " + m.why;
+        how = fmt::format("{} released its lease: {}", durable_.name_of(from.from), m.why);
     const bool covered = voter_.close(m.closed, how, promise_follows);
     note_unsent(m);
     if (m.host_ends && !others_.leader()) others_.hear_shutdown();
@@ -416,15 +419,17 @@ std::optional<std::string> election::better_candidate(const candidacy& c) const 
     if (all.empty() || all.front().id == me.id) return std::nullopt;
     const contender& best = all.front();
     if (best.position > me.position)
-        return durable_.name_of(best.id) + " has more WAL (" + to_string(best.position) + ", own " +
-               to_string(me.position) + ")";
+        return fmt::format("{} has more WAL ({}; this node has {})", durable_.name_of(best.id),
+                           to_string(best.position), to_string(me.position));
     // Of two equal nodes the preferred one goes first. Safety does not depend on that, so the
     // other one waits only for a while.
     if (!standing_.is_polite()) return std::nullopt;
     if (is_much_sooner(known.settings, best.replay_time, me.replay_time))
-        return durable_.name_of(best.id) + " would be writable sooner (replay here needs about " +
-               format_duration(std::chrono::ceil<std::chrono::seconds>(me.replay_time)) + ")";
-    return durable_.name_of(best.id) + " is preferred";
+        return fmt::format(
+            "{} would be writable sooner (this node needs about {} of replay)",
+            durable_.name_of(best.id),
+            format_duration(std::chrono::ceil<std::chrono::seconds>(me.replay_time)));
+    return fmt::format("{} is preferred", durable_.name_of(best.id));
 }
 
 // R39: a forced quorum gives up the WAL of the lost nodes, not that of the remaining ones.
@@ -436,9 +441,9 @@ std::optional<std::string> election::ahead_of_forced(const candidacy& c) const {
         const member* other = known.find(id);
         if (other == nullptr || other->role != node_role::data) continue;
         if (!o.position && !o.unsure)
-            return "the WAL position of " + durable_.name_of(id) + " is not known";
+            return fmt::format("the WAL position of {} is unknown", durable_.name_of(id));
         if (o.can_serve && measured(known, o.position, o.settled, o.ancestors) > mine)
-            return durable_.name_of(id) + " has more WAL";
+            return fmt::format("{} has more WAL", durable_.name_of(id));
     }
     return std::nullopt;
 }
@@ -478,9 +483,10 @@ void election::judge_opinions() {
         // Here too it waits only for a while: the preferred node may have no fence_command.
         if (const auto better = better_candidate(*c)) {
             standing_.defer();
-            return standing_.fail("waits", *better, first_wait);
+            return standing_.fail("waiting for a better candidate", *better, first_wait);
         }
-        if (fence_the_silent(*c)) return standing_.fail("waits for the fence_command", first_wait);
+        if (fence_the_silent(*c))
+            return standing_.fail("waiting for fence_command to finish", first_wait);
     }
     if (outcome == tally::won)
         if (const auto why = eligibility_.why_not_by(newest_value, c->position))
@@ -501,16 +507,16 @@ void election::judge_opinions() {
                 return standing_.fail(unsure_text(), refusals(*c), first_wait);
         }
         if (outcome == tally::lost || (outcome == tally::pending && late))
-            return standing_.fail("too few of the synchronous standbys would promise (" +
-                                      describe(*known.sync, known) + " are needed)",
+            return standing_.fail(fmt::format("too few synchronous nodes agree (failover needs {})",
+                                              describe(*known.sync, known)),
                                   refusals(*c), first_wait);
     }
     if (outcome == tally::lost || (outcome == tally::pending && late)) {
         std::size_t yes = 0;
         for (const node_id id : known.voters) yes += opinion(id) == ballot_answer::yes ? 1 : 0;
-        return standing_.fail("no majority would promise (" + std::to_string(yes) + " of " +
-                                  std::to_string(known.voters.size()) + " voters)",
-                              refusals(*c), first_wait);
+        return standing_.fail(
+            fmt::format("no majority ({} of {} voters agree)", yes, known.voters.size()),
+            refusals(*c), first_wait);
     }
     if (outcome == tally::pending) return;
     if (!c->majority_since) c->majority_since = now_;
@@ -519,7 +525,7 @@ void election::judge_opinions() {
         if (const auto better = better_candidate(*c)) {
             standing_.defer();
             return standing_.fail(
-                "waits", *better,
+                "waiting for a better candidate", *better,
                 std::chrono::milliseconds(100) + out_.jitter(std::chrono::milliseconds(60)));
         }
     }
@@ -542,8 +548,8 @@ std::optional<std::string> election::worth_waiting_for(const candidacy& c) const
     for (const member& m : known.members)
         if (m.role == node_role::data && m.id != config_.id && m.id != known.leader &&
             !c.opinions.contains(m.id))
-            return "waits for " + durable_.name_of(m.id) + ", which may have " +
-                   format_size(eligibility_.known_loss()) + " of WAL that is missing here";
+            return fmt::format("waiting for {}, which may have {} of WAL that this node lacks",
+                               durable_.name_of(m.id), format_size(eligibility_.known_loss()));
     return std::nullopt;
 }
 
@@ -569,8 +575,8 @@ bool election::catch_up_first(candidacy& c) {
     }
     if (source == 0) return false;
     out_.say(severity::notice, "catch_up",
-             "fetches the WAL up to " + to_string(best) + " from " + durable_.name_of(source) +
-                 (standing_.waives_missing_wal() ? "" : ", which cannot lead itself"));
+             fmt::format("fetching missing WAL up to {} from {} before promotion", to_string(best),
+                         durable_.name_of(source)));
     ++c.caught_up;
     c.at = candidacy::phase::catching_up;
     c.deadline = now_ + catch_up_limit + std::chrono::seconds(1);
@@ -625,9 +631,9 @@ struct backing {
 }  // namespace
 
 std::string unsure_text() {
-    return "data that may have gone back to an older state cannot be done without, so every data "
-           "node must promise and none be ahead (\"replctl standby promote --force\" does without "
-           "those that are silent)";
+    return "a required node may have been restored to an older state, so every data node must "
+           "respond and none may be ahead (\"replctl standby promote --force\" ignores unreachable "
+           "nodes)";
 }
 
 void election::judge_promises() {
@@ -636,9 +642,9 @@ void election::judge_promises() {
     if (!out_.is_durable(voter_.promise_write()) && in_force(rule::durable_before_answer)) {
         // A disk that is only slow is waited for: the next attempt would wait behind this write.
         if (!out_.disk_ok())
-            standing_.fail("its state directory cannot be written", first_wait);
+            standing_.fail("its state directory is not writable", first_wait);
         else if (now_ >= c->deadline + durable_.state()->settings.lease_duration)
-            standing_.fail("its state directory does not answer", first_wait);
+            standing_.fail("writes to its state directory are hanging", first_wait);
         return;
     }
     // R5: the voters are those of the newest value among the promises, looked at again after each.
@@ -650,10 +656,10 @@ void election::judge_promises() {
         return it->second.promised ? ballot_answer::yes : ballot_answer::no;
     };
     tally outcome = count_votes(basis.value, said);
-    std::string lacks = " found no majority";
+    std::string lacks = "no majority";
     if (outcome == tally::won && basis.value.sync)
-        lacks = " found too few of the synchronous standbys (" +
-                describe(*basis.value.sync, basis.value) + ")";
+        lacks = fmt::format("too few synchronous nodes agree (failover needs {})",
+                            describe(*basis.value.sync, basis.value));
     // R20: and q members of S, which together hold every acknowledged commit.
     if (basis.value.sync && outcome == tally::won && in_force(rule::candidate_in_s) &&
         !basis.value.sync->members.contains(config_.id) && !standing_.waives_missing_wal())
@@ -663,7 +669,7 @@ void election::judge_promises() {
                              [&](node_id id) { return counts_for_sync(basis.value, *c, id); });
         if (outcome == tally::won) {
             outcome = judge_unsure(basis.value, *c);
-            if (outcome != tally::won) lacks = ": " + unsure_text();
+            if (outcome != tally::won) lacks = unsure_text();
         }
     }
     if (outcome == tally::won) {
@@ -676,7 +682,8 @@ void election::judge_promises() {
         for (const auto& [id, p] : c->promises)
             if (!p.promised)
                 reasons += (reasons.empty() ? "" : "; ") + durable_.name_of(id) + ": " + p.reason;
-        standing_.fail("ballot " + to_string(c->under) + lacks, reasons, first_wait);
+        standing_.fail(fmt::format("the election for term {} failed: {}", c->under.term, lacks),
+                       reasons, first_wait);
     }
 }
 
@@ -759,7 +766,7 @@ void election::keep_as_member(cluster_state& value) {
     if (me == value.members.end() || !me->leaving) return;
     me->leaving = false;
     out_.say(severity::warning, "node_kept",
-             "its removal from the cluster is called off: it is to be the primary");
+             "removal of this node was cancelled because it has been elected primary");
 }
 
 // R26: higher than every number that any node has seen, with one number left out. A server that is
@@ -816,10 +823,12 @@ void election::win(const candidacy& c, const accepted_value& basis) {
     postgres_.trust_data();
     standing_.settle();
     postgres_.leave_old_era();
-    std::string text = "was promised ballot " + to_string(c.under) + " by a majority, after " +
-                       voter_.end_of_lease();
+    std::string text =
+        fmt::format("{} was elected primary for term {} because {}", durable_.name_of(config_.id),
+                    c.under.term, voter_.end_of_lease());
     if (lost > 0) {
-        text += "; at least " + format_size(lost) + " of the last primary's WAL is missing here";
+        text += fmt::format("; at least {} of the previous primary's WAL is missing",
+                            format_size(lost));
         evidence.emplace_back("lost_bytes", std::to_string(lost));
     }
     out_.say(severity::notice, "elected", std::move(text), std::move(evidence));

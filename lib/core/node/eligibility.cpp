@@ -1,5 +1,7 @@
 #include "core/node/eligibility.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/node/eras.hpp"
@@ -46,16 +48,19 @@ std::optional<std::string> eligibility::why_not_candidate() const {
     const std::uint64_t lost = asked || newest.sync ? 0 : known_loss();
     if (lost == 0 || worth_salvaging()) return std::nullopt;
     const cluster_settings& settings = newest.settings;
-    const std::string lacks =
-        "it lacks " + format_size(lost) + " that the last primary has written";
+
     if (lost > std::max(settings.max_lag_bytes, written_unasked))
-        return lacks + ", more than max_lag";
+        return fmt::format("it is {} behind the last primary, more than max_lag",
+                           format_size(lost));
     const bool same_timeline = durable_.written->end.timeline == server_.position->timeline;
     if (lost > (same_timeline ? page_header : written_unasked) && others_.expects_primary() &&
         durable_.written->under.node != config_.id &&
         others_.without_leader() < settings.primary_wait && in_force(rule::waits_for_primary))
-        return lacks + ", and waits up to " + format_duration(settings.primary_wait) + " for " +
-               durable_.name_of(durable_.written->under.node) + " to return (primary_wait)";
+        return fmt::format(
+            "it is {} behind the last primary, and is waiting up to {} for {} to return "
+            "(primary_wait)",
+            format_size(lost), format_duration(settings.primary_wait),
+            durable_.name_of(durable_.written->under.node));
     return std::nullopt;
 }
 
@@ -64,37 +69,36 @@ std::optional<std::string> eligibility::why_not_candidate(bool asked) const {
     const member* me = durable_.self();
     if (config_.role == node_role::witness) return "it is a witness";
     if (s == nullptr || me == nullptr) return "it is not a member yet";
-    if (leaving_.is_ending()) return "its daemon is ending";
+    if (leaving_.is_ending()) return "repld is shutting down";
     if (durable_.other_era && !standing_.waives_missing_wal()) return describe_other_era(durable_);
     const bool needed = is_needed(others_.newest().value) || standing_.is_insisted_on();
     if (me->priority <= 0 && !needed) return "its priority is 0";
     if (!server_.held_back.empty() && !needed && !asked && in_force(rule::delayed_stands_back))
         return server_.held_back;
     if (!server_.start_again.empty()) return server_.start_again;
-    if (!asked && standing_.steps_back()) return "its last promotion failed; lets others try first";
+    if (!asked && standing_.steps_back())
+        return "its last promotion failed, so other nodes go first";
     if (me->leaving && !needed) return "it is being removed from the cluster";
-    if (durable_.went_back) return "its state went back";
-    if (!out_.disk_ok()) return "its state directory cannot be written";
-    if (out_.disk_hangs()) return "its state directory does not answer";
+    if (durable_.went_back) return "its state directory is outdated";
+    if (!out_.disk_ok()) return "its state directory is not writable";
+    if (out_.disk_hangs()) return "writes to its state directory are hanging";
     if (!asked && s->settings.failover == failover_mode::manual && s->leader != config_.id)
         return "failover is set to manual";
     const auto& limit = s->settings.failover_limit;
     if (!asked && s->leader != config_.id && standing_.failovers_rest() > duration::zero())
-        return "there were " + std::to_string(limit.count) + " failovers within " +
-               format_duration(limit.window) + " (failover_limit)";
+        return fmt::format("failover_limit is reached ({} failovers within {})", limit.count,
+                           format_duration(limit.window));
     if (!asked && objection_.refusal()) return objection_.refusal();
     if (postgres_.strayed()) return server_.position_unknown;
     if (server_.state != server_state::standby) {
         switch (server_.state) {
-            case server_state::stopped: return "its PostgreSQL is stopped";
-            case server_state::starting: return "its PostgreSQL is starting";
-            case server_state::primary: return "its PostgreSQL is writable without a lease";
-            default: return "the state of its PostgreSQL is not known";
+            case server_state::stopped: return "PostgreSQL is stopped";
+            case server_state::starting: return "PostgreSQL is starting";
+            case server_state::primary: return "PostgreSQL is writable without a lease";
+            default: return "the state of PostgreSQL is unknown";
         }
     }
-    if (!server_.position)
-        return "its WAL position is not known" +
-               (server_.position_unknown.empty() ? std::string() : ": " + server_.position_unknown);
+    if (!server_.position) return postgres_.why_no_position();
     return std::nullopt;
 }
 
@@ -117,22 +121,25 @@ std::optional<eligibility::obstacle> eligibility::why_not_by(const accepted_valu
     const cluster_state& value = newest_value.value;
     const wal_position position = by_history(value, server_.ancestors, claimed);
     const member* me = value.find(config_.id);
-    if (me == nullptr || me->role != node_role::data) return obstacle{"it is no member any more"};
+    if (me == nullptr || me->role != node_role::data) return obstacle{"it is no longer a member"};
     if (others_.pause_forbids(newest_value)) return obstacle{"the cluster is paused"};
     if (postgres_.strayed_by(value))
-        return obstacle{"its server wrote on timeline " + std::to_string(server_.strayed) +
-                        ", which is another node's"};
+        return obstacle{fmt::format("it wrote WAL on timeline {}, which belongs to another node",
+                                    server_.strayed)};
     if (standing_.waives_missing_wal()) return std::nullopt;
     switch (locate(value, position).is) {
         case lineage::relation::on_branch: break;
         case lineage::relation::diverged:
-            return obstacle{"its WAL left the cluster's history (" + to_string(position) + ")"};
+            return obstacle{
+                fmt::format("its WAL ({}) has diverged from the cluster", to_string(position))};
         case lineage::relation::unknown_timeline:
-            return obstacle{"its WAL is on timeline " + std::to_string(position.timeline) +
-                            ", which this cluster never gave out"};
+            return obstacle{fmt::format(
+                "its WAL is on timeline {}, which this cluster never assigned", position.timeline)};
     }
     if (value.sync && in_force(rule::candidate_in_s) && !value.sync->members.contains(config_.id))
-        return obstacle{"it is not one of those that may be elected", describe(*value.sync, value)};
+        return obstacle{
+            "it is not a synchronous standby",
+            fmt::format("only {} can be promoted", quoted_names(value, value.sync->members))};
     return std::nullopt;
 }
 
@@ -153,11 +160,11 @@ bool eligibility::answer(const envelope& from, const prevote_request& m) {
     // newer value than this node, it may have been added again.
     std::optional<std::string> refusal;
     if (knows_less && durable_.state()->find(from.from) == nullptr)
-        refusal = "it is not a member any more";
+        refusal = "the candidate is no longer a member";
     if (!refusal) refusal = voter_.refuse_ballot(next, 0);
     if (!refusal) refusal = voter_.refuse_server();
     if (!refusal) refusal = voter_.refuse_position(m.position, m.waived);
-    if (!refusal && standing_.leads()) refusal = "it leads itself";
+    if (!refusal && standing_.leads()) refusal = "it is the primary";
     answer.would = !refusal;
     answer.reason = refusal.value_or("");
     answer.position = position_soon();

@@ -1,5 +1,7 @@
 #include "core/node/entry.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld {
 
 entry::entry(const node_config& config, outbox& out, standing& role, own_server& postgres,
@@ -33,19 +35,21 @@ void entry::enter(const std::string& cluster, std::uint64_t system_identifier) {
 
 void entry::request(std::uint64_t id, const create_cluster& r) {
     if (durable_.in_cluster() && !durable_.has_left())
-        return out_.put(reply{id, error{errc::refused, "this node is in cluster \"" +
-                                                           durable_.cluster + "\" already"}});
+        return out_.put(reply{
+            id, error{errc::refused,
+                      fmt::format("this node is already in cluster \"{}\"", durable_.cluster)}});
     if (identity_.is_copy() || config_.role != node_role::data ||
         server_.state != server_state::primary)
         return out_.put(
             reply{id, error{errc::refused, "cannot create a cluster here",
-                            "It takes a data node whose PostgreSQL is running as a primary."}});
+                            "This must be a data node with PostgreSQL running as a primary."}});
     if (durable_.has_left() && durable_.cluster == r.cluster)
         return out_.put(reply{
-            id, error{errc::refused, "this node has left cluster \"" + r.cluster + "\"",
-                      "The data are the same, so members of two clusters of that name could not be "
-                      "told apart.",
-                      "Give the new cluster another name: replctl cluster create --name NAME."}});
+            id,
+            error{
+                errc::refused, fmt::format("this node has left cluster \"{}\"", r.cluster),
+                "Two clusters with the same name and system identifier could not be distinguished.",
+                "Give the new cluster another name: replctl cluster create --name NAME."}});
     if (durable_.has_left()) forget_cluster();
     enter(r.cluster, r.system_identifier);
     cluster_state value;
@@ -64,8 +68,9 @@ void entry::request(std::uint64_t id, const enter_cluster& r) {
     const bool same =
         durable_.cluster == r.cluster && durable_.system_identifier == r.system_identifier;
     if (durable_.in_cluster() && !same && !durable_.has_left())
-        return out_.put(reply{id, error{errc::refused, "this node is in cluster \"" +
-                                                           durable_.cluster + "\" already"}});
+        return out_.put(reply{
+            id, error{errc::refused,
+                      fmt::format("this node is already in cluster \"{}\"", durable_.cluster)}});
     if (!same && durable_.has_left()) forget_cluster();
     enter(r.cluster, r.system_identifier);
     if (auto& other = out_.change().other_era) other->era.erase(unknown_era);

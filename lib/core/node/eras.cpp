@@ -1,5 +1,7 @@
 #include "core/node/eras.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/assert.hpp"
@@ -43,11 +45,14 @@ era_id overridden_by(const message& body) {
 
 std::string describe_other_era(const durable_state& state) {
     REPLD_ASSERT(state.other_era.has_value());
-    const std::string other = "\"" + state.other_era->leader + "\"";
+    const std::string& other = state.other_era->leader;
     if (includes(state.other_era->era, state.era()))
-        return "a quorum was forced without this node, and the cluster continues with " + other;
-    return "a quorum was forced both here and on the side of " + other +
-           "; neither side accepts writes until an operator chooses one";
+        return fmt::format(
+            "a quorum was forced without this node, and the cluster continues with \"{}\"", other);
+    return fmt::format(
+        "a quorum was forced both here and on the side of \"{}\"; neither side accepts writes "
+        "until an operator chooses one",
+        other);
 }
 
 eras::eras(outbox& out, standing& role, others& heard, const rounds& rounds, reign& reign)

@@ -1,5 +1,7 @@
 #include "core/node/fencing.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 namespace repld {
@@ -25,14 +27,14 @@ fencing::fencing(const node_config& config, outbox& out, standing& role, const o
 
 void fencing::run(const ballot& closed) {
     pending_ = now_ + fence_command_limit;
-    out_.say(
-        severity::warning, "fence_command",
-        durable_.name_of(closed.node) + " is silent for a majority; runs fence_command against it");
+    out_.say(severity::warning, "fence_command",
+             fmt::format("running fence_command against {}, which a majority cannot reach",
+                         durable_.name_of(closed.node)));
     out_.put(run_fence_command{closed});
 }
 
 void fencing::time_passes() {
-    if (pending_ && now_ >= *pending_) done({{}, false, "it did not end in time"});
+    if (pending_ && now_ >= *pending_) done({{}, false, "timed out"});
 }
 
 bool fencing::resume(std::uint64_t request, bool by_force) {
@@ -61,7 +63,7 @@ void fencing::done(const fence_command_done& e) {
     not_before_ = now_ + fence_command_retry;
     if (!e.ok) {
         out_.say(severity::error, "fence_command_failed",
-                 "fence_command failed; waits for the lease to run out: " + e.text);
+                 fmt::format("fence_command failed; waiting for the lease to expire: {}", e.text));
         return;
     }
     announce(e.closed, false);
@@ -80,9 +82,11 @@ void fencing::announce(const ballot& closed, bool by_person) {
 }
 
 std::string fencing::text_of(const ballot& closed, node_id by, bool by_person) const {
-    return durable_.name_of(by) + " has fenced " + durable_.name_of(closed.node) +
-           (by_person ? " (a person says so)" : " (its fence_command)") + ": ballot " +
-           to_string(closed) + " is closed";
+    if (by_person)
+        return fmt::format("an operator on {} declared {} fenced", durable_.name_of(by),
+                           durable_.name_of(closed.node));
+    return fmt::format("{} fenced {} with fence_command", durable_.name_of(by),
+                       durable_.name_of(closed.node));
 }
 
 // --- past a pause (R34) --------------------------------------------------------------------------
@@ -91,9 +95,8 @@ std::string fencing::text_of(const ballot& closed, node_id by, bool by_person) c
 // has to confirm that it is fenced.
 void fencing::resume_here(std::uint64_t id) {
     if (server_.state != server_state::standby && server_.state != server_state::stopped)
-        return out_.put(
-            reply{id, error{errc::refused, "cannot resume",
-                            "The state of this node's own PostgreSQL is not known yet."}});
+        return out_.put(reply{id, error{errc::refused, "cannot resume",
+                                        "The state of PostgreSQL on this node is not known yet."}});
     const term_number term = std::max(durable_.own_term, durable_.accepted->under.term);
     const ballot closed{std::max(term, others_.paused_term_of(config_.id)), config_.id};
     others_.pass_pause(closed);
@@ -101,9 +104,9 @@ void fencing::resume_here(std::uint64_t id) {
     const auto written = out_.write();
     // The node that is elected need not be this one.
     out_.post_all(rounds_.everybody(), fenced{closed, true}, written);
-    voter_.drop_closed_lease("a person resumed the cluster");
+    voter_.drop_closed_lease("an operator resumed the cluster");
     standing_.wait({});
-    out_.say(severity::notice, "resumed", "the cluster is resumed: a primary is elected");
+    out_.say(severity::notice, "resumed", "automatic failover resumed; electing a primary");
     out_.when_durable(written, reply{id, {}});
 }
 
@@ -117,8 +120,9 @@ void fencing::resume_by_force(std::uint64_t id) {
     const node_id old = others_.paused_leader();
     if (others_.leader_claims())
         return out_.put(
-            reply{id, error{errc::refused, "the leader " + durable_.name_of(old) + " is alive", "",
-                            "Resume without --force."}});
+            reply{id, error{errc::refused,
+                            fmt::format("the primary {} is still reachable", durable_.name_of(old)),
+                            "", "Resume without --force."}});
     term_number term = std::max(durable_.promise.to.term, durable_.accepted->under.term);
     if (others_.leader() && others_.leader()->leader == old)
         term = std::max(term, others_.leader()->under.term);
@@ -127,9 +131,9 @@ void fencing::resume_by_force(std::uint64_t id) {
     announce({term, old}, true);
     others_.pass_pause({term, old});
     standing_.wait({});
-    out_.say(
-        severity::warning, "resume_forced",
-        "a person says that " + durable_.name_of(old) + " is fenced; this node may be elected");
+    out_.say(severity::warning, "resume_forced",
+             fmt::format("an operator declared {} fenced; this node may now be elected",
+                         durable_.name_of(old)));
     out_.put(reply{id, {}});
 }
 

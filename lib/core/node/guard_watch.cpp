@@ -1,5 +1,7 @@
 #include "core/node/guard_watch.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 namespace repld {
@@ -64,7 +66,7 @@ std::optional<guard_watch::answer> guard_watch::hear(const guard_done& e, bool l
     unanswered_.erase(unanswered_.begin(), it + 1);
     if (gate_ != 0 && e.order < gate_) return std::nullopt;  // of an earlier lead
     if (e.ok) {
-        if (failed_) out_.say(severity::notice, "guard_back", "the guard answers again");
+        if (failed_) out_.say(severity::notice, "guard_back", "the guard is responding again");
         failed_ = false;
         armed_ = armed_until;
         margin_ = margin;
@@ -79,9 +81,13 @@ std::optional<guard_watch::answer> guard_watch::hear(const guard_done& e, bool l
             !armed_until && !leads && out_.now() - unsettled_since_ < unsettled_is_told_after;
         if (!may_end_still) {
             if (!failed_)
-                out_.say(severity::error, "guard_failed",
-                         "the guard did not take an order: " + e.reason +
-                             (armed_until ? "; no lease without it" : ""));
+                out_.say(
+                    severity::error, "guard_failed",
+                    armed_until
+                        ? fmt::format(
+                              "could not arm the guard, so this node cannot be the primary: {}",
+                              e.reason)
+                        : fmt::format("could not disarm the guard: {}", e.reason));
             failed_ = true;
         }
     }

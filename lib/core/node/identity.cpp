@@ -1,6 +1,8 @@
 // R24: which nodes may speak, and how a node whose state went back is admitted again.
 #include "core/node/identity.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <set>
 
@@ -140,18 +142,18 @@ bool identity::went_back(const envelope& from) const {
 }
 
 void identity::note_own_rollback(const envelope& from) {
-    out_.say(
-        severity::error, "state_went_back",
-        "the state directory of this node is older than what " + durable_.name_of(from.from) +
-            " remembers of it; it does not vote until a majority of the others has told what it "
-            "knows and one lease has passed",
-        {{"own_generation", std::to_string(durable_.generation)},
-         {"remembered", std::to_string(from.remembers)}});
+    out_.say(severity::error, "state_went_back",
+             fmt::format(
+                 "the state directory is older than {} remembers, as after a restore from backup; "
+                 "this node will not vote until a majority has responded and one lease has passed",
+                 durable_.name_of(from.from)),
+             {{"own_generation", std::to_string(durable_.generation)},
+              {"remembered", std::to_string(from.remembers)}});
     out_.change().went_back = true;
     out_.write();
     begin_readmission();
     // It took its lead up from a state that may be older than the agreed one.
-    if (standing_.leads()) reign_.stop("the state directory of this node went back", now_);
+    if (standing_.leads()) reign_.stop("the state directory of this node is outdated", now_);
 }
 
 // --- the memory of the others ------------------------------------------------------------------
@@ -291,7 +293,7 @@ void identity::ask_for_readmission() {
     out_.change().starts.clear();  // earlier starts do not matter any more
     voter_.readmit();
     out_.say(severity::notice, "state_readmitted",
-             "a majority has answered and one lease has passed; votes again");
+             "this node has been readmitted and is voting again");
 }
 
 // R24: a person declares that this machine is the node from now on. Its state may be old, so it is
@@ -302,7 +304,7 @@ void identity::adopt(std::uint64_t id) {
     out_.change().machine_id = config_.machine_id;
     out_.change().went_back = true;
     count_start();
-    out_.say(severity::warning, "node_adopted", "this machine is the node from now on");
+    out_.say(severity::warning, "node_adopted", "this machine has taken over the node's identity");
     const auto written = out_.write();
     begin_readmission();
     out_.when_durable(written, reply{id, {}});

@@ -1,5 +1,7 @@
 #include "core/node/keeper.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/assert.hpp"
@@ -10,6 +12,22 @@ namespace repld {
 namespace {
 
 constexpr duration retry_most = std::chrono::seconds(30);
+
+std::string wal_removed_on(const std::string& upstream) {
+    return fmt::format("the WAL it needs has been removed on {}", upstream);
+}
+
+std::string beyond_restore(const wal_position& own, const wal_position& restored) {
+    return fmt::format("the primary was restored to {}, and this server has later WAL ({})",
+                       to_string(restored), to_string(own));
+}
+
+std::string diverged(const wal_position& own, const wal_position& fork) {
+    if (!fork.end.valid())
+        return fmt::format("its WAL ({}) has diverged from the cluster", to_string(own));
+    return fmt::format("its WAL ({}) has diverged from the cluster at {}", to_string(own),
+                       to_string(fork));
+}
 
 duration growing(duration first, unsigned failures) {
     return std::min(retry_most, first * (1U << std::min(failures, 6U)));
@@ -70,7 +88,7 @@ void keeper::ended(const server_task& task, const server_task_done& e) {
 
 void keeper::fenced(const server_task_done& e) {
     if (e.ok) return postgres_.stop_for_good();
-    out_.say(severity::error, "fence_failed", "could not stop its PostgreSQL: " + e.text);
+    out_.say(severity::error, "fence_failed", fmt::format("could not stop PostgreSQL: {}", e.text));
     fence_again_ = now_ + std::chrono::milliseconds(100);
 }
 
@@ -83,7 +101,7 @@ void keeper::started(const server_task_done& e) {
         postgres_.start();
         postgres_.explain({});
     } else {
-        postgres_.explain("its PostgreSQL could not be started: " + e.text);
+        postgres_.explain(fmt::format("could not start PostgreSQL: {}", e.text));
         out_.say(severity::error, "start_failed", postgres_.explanation());
         not_before_ = now_ + growing(std::chrono::seconds(1), start_failures_++);
     }
@@ -93,13 +111,16 @@ void keeper::started(const server_task_done& e) {
 void keeper::pointed(const follow_upstream& task, const server_task_done& e) {
     if (e.ok) {
         out_.say(severity::notice, "standby_follow",
-                 "follows " + durable_.name_of(task.upstream) +
-                     (upstream_.reason().empty() ? "" : " (" + upstream_.reason() + ")"));
+                 upstream_.reason().empty()
+                     ? fmt::format("now following {}", durable_.name_of(task.upstream))
+                     : fmt::format("now following {} ({})", durable_.name_of(task.upstream),
+                                   upstream_.reason()));
         postgres_.point_at(task.upstream);
         stalled_since_ = now_;
         postgres_.explain({});
     } else {
-        postgres_.explain("could not follow " + durable_.name_of(task.upstream) + ": " + e.text);
+        postgres_.explain(
+            fmt::format("could not follow {}: {}", durable_.name_of(task.upstream), e.text));
         out_.say(severity::warning, "follow_failed", postgres_.explanation());
     }
     not_before_ = now_ + (e.ok ? std::chrono::seconds(2) : std::chrono::seconds(1));
@@ -157,7 +178,7 @@ void keeper::time_passes() {
             }
             standing_.give_way();
             out_.say(severity::notice, "server_start",
-                     "its PostgreSQL does not run; starts it as a standby");
+                     "PostgreSQL is not running; starting it as a standby");
             postgres_.run(start_standby{others_.leader_to_follow()});
             return;
         case server_state::standby:
@@ -171,17 +192,17 @@ void keeper::end_waiting() {
     const node_id leader = others_.leader_to_follow();
     if (leader != 0 && !lacks_for_good()) {
         out_.say(severity::notice, "server_start",
-                 "its PostgreSQL waits for WAL; starts it again as a standby of " +
-                     durable_.name_of(leader));
+                 fmt::format("PostgreSQL is waiting for WAL; restarting it as a standby of {}",
+                             durable_.name_of(leader)));
         postgres_.run(start_standby{leader});
         return;
     }
     // While it waits, this node can make no promise, and without one it can follow no leader.
     out_.say(severity::notice, "server_stop",
-             std::string("its PostgreSQL waits for WAL ") +
-                 (leader == 0 ? "of a leader that is gone" : "that the cluster went on without") +
-                 "; stops it");
-    postgres_.run(fence_server{now_ + std::chrono::milliseconds(400), "waits for WAL"});
+             leader == 0
+                 ? "stopping PostgreSQL, which is waiting for WAL from a failed primary"
+                 : "stopping PostgreSQL, which is waiting for WAL that was lost in a failover");
+    postgres_.run(fence_server{now_ + std::chrono::milliseconds(400), "waiting for WAL"});
 }
 
 // After a rewind a start may wait for WAL for a minute. This node can make no promise meanwhile.
@@ -221,7 +242,7 @@ void keeper::fence_if_writable() {
     // seconds, and a server that was promoted by hand would go on writing.
     if (now_ < fence_again_) return;
     if (server_.state == server_state::orphaned) {
-        postgres_.run(fence_server{now_, "its postmaster died"});
+        postgres_.run(fence_server{now_, "the postmaster exited unexpectedly"});
         return;
     }
     if (server_.state != server_state::primary) return;
@@ -234,7 +255,8 @@ void keeper::fence_if_writable() {
         out_.write();
     }
     postgres_.explain("fenced: it was writable without a lease");
-    out_.say(severity::warning, "fence", "its PostgreSQL is writable without a lease; stops it");
+    out_.say(severity::warning, "fence",
+             "fencing PostgreSQL because it is writable without a lease");
     postgres_.run(fence_server{now_ + std::chrono::milliseconds(400), "writable without a lease"});
 }
 
@@ -245,7 +267,8 @@ void keeper::follow_leader() {
         return stalled_since_.reset();
     const cluster_state* s = durable_.state();
     if (!server_.start_again.empty()) {
-        out_.say(severity::warning, "server_start", server_.start_again + "; starts it again");
+        out_.say(severity::warning, "server_start",
+                 fmt::format("restarting PostgreSQL: {}", server_.start_again));
         postgres_.run(start_standby{followed_->leader});
         return;
     }
@@ -268,21 +291,22 @@ void keeper::follow_leader() {
         server_.position->timeline != s->last_timeline()) {
         timeline_released_ = true;
         out_.say(severity::warning, "server_start",
-                 "recovery_target_timeline keeps its PostgreSQL on timeline " +
-                     std::to_string(server_.position->timeline) +
-                     "; starts it again with \"latest\"");
+                 fmt::format("recovery_target_timeline keeps PostgreSQL on timeline {}; restarting "
+                             "it with \"latest\"",
+                             server_.position->timeline));
         return static_cast<void>(postgres_.run(start_standby{followed_->leader}));
     }
     if (postgres_.strayed()) return clone_only(*s, server_.position_unknown);
     if (!server_.position) {
-        postgres_.explain("its WAL position is not known: " + server_.position_unknown);
+        postgres_.explain(postgres_.why_no_position());
         not_before_ = now_ + std::chrono::milliseconds(200);
         out_.put(observe_now{});
         return;
     }
     if (upstream_.ahead_of_the_news()) {
-        postgres_.explain("its WAL (" + to_string(*server_.position) +
-                          ") comes from a newer primary that this node does not know yet");
+        postgres_.explain(
+            fmt::format("its WAL ({}) comes from a newer primary that this node does not know yet",
+                        to_string(*server_.position)));
         return;
     }
     // This node is leaving, and neither a vote nor a commit depends on it any more. Its slot is
@@ -292,9 +316,8 @@ void keeper::follow_leader() {
                           !(s->sync && s->sync->members.contains(config_.id))))
         return;
     if (is_before_upgrade(*s, *server_.position)) {
-        postgres_.explain("its data are older than PostgreSQL " +
-                          std::to_string(s->upgraded->version) +
-                          "; it is cloned when its turn comes");
+        postgres_.explain(fmt::format("waiting for its turn to be upgraded to PostgreSQL {}",
+                                      s->upgraded->version));
         not_before_ = now_ + std::chrono::seconds(1);
         return;
     }
@@ -305,30 +328,30 @@ void keeper::follow_leader() {
             if (chosen.failed && server_.upstream == upstream_.wished()) upstream_.give_up();
             postgres_.run(follow_upstream{chosen.upstream});
         } else if (server_.wal_gone && chosen.upstream == followed_->leader) {
-            clone_only(
-                *s, durable_.name_of(followed_->leader) + " no longer has the WAL that it needs");
+            clone_only(*s, wal_removed_on(durable_.name_of(followed_->leader)));
         } else if (!leave_dead_end(*s)) {
-            postgres_.explain("does not stream from " + durable_.name_of(chosen.upstream) +
-                              (server_.reason.empty() ? std::string() : ": " + server_.reason));
+            postgres_.explain(
+                server_.reason.empty()
+                    ? fmt::format("not streaming from {}", durable_.name_of(chosen.upstream))
+                    : fmt::format("not streaming from {}: {}", durable_.name_of(chosen.upstream),
+                                  server_.reason));
             not_before_ = now_ + std::chrono::seconds(1);
         }
         return;
     }
     if (left_by_restore(*s, *server_.position))
-        return clone_only(*s, "the primary was restored to " + to_string(where.counts) +
-                                  ", and this server has later WAL (" +
-                                  to_string(*server_.position) + ")");
+        return clone_only(*s, beyond_restore(*server_.position, where.counts));
     if (keeps_old_era_data("replctl node rejoin")) return;
     if (s->settings.rejoin == rejoin_policy::follow) {
-        postgres_.explain("its WAL (" + to_string(*server_.position) +
-                          ") left the cluster's history and \"rejoin\" is follow: needs a person");
+        postgres_.explain(
+            fmt::format("{}, and \"rejoin\" is follow; run \"replctl node rejoin --allow rewind\" "
+                        "to discard the diverged WAL",
+                        diverged(*server_.position, where.counts)));
         not_before_ = now_ + std::chrono::seconds(5);
         return;
     }
     out_.say(severity::notice, "node_rejoin_started",
-             "its WAL (" + to_string(*server_.position) + ") left the cluster's history" +
-                 (where.counts.end.valid() ? " at " + to_string(where.counts) : std::string()) +
-                 "; rejoins");
+             fmt::format("rejoining this node: {}", diverged(*server_.position, where.counts)));
     rejoin_.begin({followed_->leader, where.counts.end, *server_.position, s->settings.rejoin});
 }
 
@@ -341,13 +364,13 @@ void keeper::clone_only(const cluster_state& known, const std::string& why) {
     const bool nothing_to_lose = durable_.rejoining && lacks_for_good();
     if (known.settings.rejoin != rejoin_policy::clone && !nothing_to_lose) {
         postgres_.explain(
-            why +
-            "; it has to be cloned, which setting \"rejoin\" does not allow by itself: "
-            "replctl standby clone, or replctl cluster settings rejoin clone");
+            fmt::format("{}; it must be re-cloned: run \"replctl standby clone\", or allow "
+                        "automatic re-cloning with \"replctl cluster settings rejoin clone\"",
+                        why));
         not_before_ = now_ + std::chrono::seconds(5);
         return;
     }
-    out_.say(severity::notice, "node_rejoin_started", why + "; clones it");
+    out_.say(severity::notice, "node_rejoin_started", fmt::format("re-cloning this node: {}", why));
     rejoin_server task;
     task.upstream = followed_->leader;
     task.own.timeline = postgres_.strayed() ? server_.strayed : 0;
@@ -361,14 +384,16 @@ void keeper::clone_only(const cluster_state& known, const std::string& why) {
 // From here on its data count neither in an election nor for a commit (R25).
 void keeper::distrust_strayed() {
     if (!postgres_.strayed() || standing_.leads()) return;
-    const std::string how =
-        durable_.old_era_data && durable_.old_era_data->contains(server_.strayed)
-            ? "its data is from before a forced quorum and is"
-            : "it was started as a primary without a promotion and wrote";
-    postgres_.distrust(how + " on timeline " + std::to_string(server_.strayed) +
-                       ", which is another node's");
+    const bool old_era = durable_.old_era_data && durable_.old_era_data->contains(server_.strayed);
+    postgres_.distrust(old_era ? fmt::format("its data predates a forced quorum and is on timeline "
+                                             "{}, which belongs to another node",
+                                             server_.strayed)
+                               : fmt::format("it was started as a primary without promotion and "
+                                             "wrote on timeline {}, which belongs to another node",
+                                             server_.strayed));
     if (durable_.voided != 0 || identity_.is_copy()) return;
-    out_.say(severity::error, "strayed", server_.position_unknown + "; it can only be cloned",
+    out_.say(severity::error, "strayed",
+             fmt::format("this node must be re-cloned: {}", server_.position_unknown),
              {{"timeline", std::to_string(server_.strayed)}});
     postgres_.void_data();
     out_.write();
@@ -387,15 +412,19 @@ bool keeper::fence_marked() {
         return false;
     }
     postgres_.explain(
-        "its data directory bears the mark of " + server_.marked +
-        (left ? " still: its server is let go once it has run as a standby"
-              : ", and this repld is in no cluster: its state directory was lost, or is "
-                "another one. Join that cluster again (replctl node join), or make a new "
-                "one of this data (replctl cluster create --adopt-marked)"));
+        left ? fmt::format("its data directory is still marked as belonging to {}; the mark is "
+                           "removed once it has run as a standby",
+                           server_.marked)
+             : fmt::format(
+                   "its data directory is marked as belonging to {}, but the state directory was "
+                   "lost or changed; run \"replctl node join\" to rejoin that cluster, or "
+                   "\"replctl cluster create --adopt-marked\" to create a new one",
+                   server_.marked));
     const bool writes =
         server_.state == server_state::primary || server_.state == server_state::orphaned;
     if (!writes || postgres_.is_busy() || now_ < fence_again_) return false;
-    out_.say(severity::error, "fence", "its PostgreSQL is writable: " + postgres_.explanation());
+    out_.say(severity::error, "fence",
+             fmt::format("fencing PostgreSQL: {}", postgres_.explanation()));
     postgres_.run(
         fence_server{now_ + std::chrono::milliseconds(400), "writable without a cluster"});
     return true;
@@ -426,18 +455,18 @@ std::optional<std::string> keeper::why_not_rejoin() const {
     if (config_.role != node_role::data) return "a witness has no PostgreSQL";
     if (!durable_.in_cluster() || durable_.state() == nullptr)
         return "this node is not in a cluster yet";
-    if (identity_.is_copy()) return "its state directory comes from another machine";
+    if (identity_.is_copy()) return "its state directory was copied from another machine";
     if (durable_.self() == nullptr || durable_.self()->leaving)
-        return "this node is not a member any more";
-    if (standing_.leads()) return "this node leads: its PostgreSQL is the primary";
-    if (leaving_.is_ending()) return "the daemon is about to end";
-    if (voter_.is_promising() || standing_.stands()) return "an election is under way";
+        return "this node is no longer a member";
+    if (standing_.leads()) return "this node is the primary";
+    if (leaving_.is_ending()) return "repld is shutting down";
+    if (voter_.is_promising() || standing_.stands()) return "an election is in progress";
     if (postgres_.doing<rejoin_server>() != nullptr ||
         (postgres_.is_busy() && rejoin_.is_freezing(postgres_.task())))
-        return "it is being rejoined already";
-    if (postgres_.is_busy()) return "something else is being done to its PostgreSQL at this moment";
-    if (others_.leader_to_follow() == 0) return "no primary is known that it may follow";
-    if (!others_.knows_its_value()) return "it does not know the newest agreed value yet";
+        return "a rejoin is already in progress";
+    if (postgres_.is_busy()) return "another operation on PostgreSQL is in progress";
+    if (others_.leader_to_follow() == 0) return "there is no primary to follow";
+    if (!others_.knows_its_value()) return "it has not received the latest cluster state yet";
     return std::nullopt;
 }
 
@@ -445,9 +474,9 @@ std::optional<std::string> keeper::why_not_rejoin() const {
 bool keeper::keeps_old_era_data(const std::string& command) {
     if (!durable_.old_era_data || !in_force(rule::old_era_data_kept)) return false;
     postgres_.explain(
-        "it may hold writes that the cluster lost when a quorum was forced; copy what you need, "
-        "then discard them with \"" +
-        command + "\"");
+        fmt::format("it may hold writes that the cluster lost when a quorum was forced; copy what "
+                    "you need, then discard them with \"{}\"",
+                    command));
     not_before_ = now_ + std::chrono::seconds(5);
     return true;
 }
@@ -461,8 +490,8 @@ std::optional<std::string> keeper::lacks_for_good() const {
         return std::nullopt;
     const lineage where = locate(*durable_.state(), *server_.lacks);
     if (where.is == lineage::relation::on_branch) return std::nullopt;
-    return "it was rewound and needs WAL up to " + to_string(*server_.lacks) +
-           ", and the cluster went on without that WAL";
+    return fmt::format("it was rewound and needs WAL up to {}, which was lost in a failover",
+                       to_string(*server_.lacks));
 }
 
 rejoin_outlook keeper::outlook(const rejoin_now& wish) const {
@@ -476,78 +505,75 @@ rejoin_outlook keeper::outlook(const rejoin_now& wish) const {
     if (wish.afresh) {
         found.allowed = rejoin_policy::clone;
         if (server_.state != server_state::standby && server_.state != server_state::stopped)
-            return refused(std::move(found), "its PostgreSQL is neither a standby nor stopped");
+            return refused(std::move(found), "PostgreSQL is neither a standby nor stopped");
         if (found.own.end.valid())
             if (const lineage where = locate(*durable_.state(), found.own);
                 where.is != lineage::relation::on_branch)
                 found.branch = where.counts;
-        return climb(std::move(found), rung::clone, "it is to be copied afresh");
+        return climb(std::move(found), rung::clone, "a re-clone was requested");
     }
     switch (server_.state) {
         case server_state::none:
         case server_state::unknown:
-            return refused(std::move(found), "its PostgreSQL does not answer");
-        case server_state::starting: return refused(std::move(found), "its PostgreSQL is starting");
+            return refused(std::move(found), "PostgreSQL is not responding");
+        case server_state::starting: return refused(std::move(found), "PostgreSQL is starting");
         case server_state::orphaned:
         case server_state::primary:
-            return refused(std::move(found), "its PostgreSQL has to be stopped first");
+            return refused(std::move(found), "PostgreSQL must be stopped first");
         case server_state::stopped:
             if (const auto lacks = lacks_for_good()) {
                 if (durable_.rejoining) found.allowed = rejoin_policy::clone;  // see clone_only()
                 if (found.allowed != rejoin_policy::clone)
-                    return refused(std::move(found), *lacks + "; it has to be cloned");
+                    return refused(std::move(found),
+                                   fmt::format("{}; it must be re-cloned", *lacks));
                 return climb(std::move(found), rung::clone, *lacks);
             }
             if (!durable_.rejoining || found.allowed == rejoin_policy::follow)
-                return climb(std::move(found), rung::start, "its PostgreSQL does not run");
-            return climb(std::move(found), rung::rewind,
-                         "an earlier attempt has not been finished");
+                return climb(std::move(found), rung::start, "PostgreSQL is not running");
+            return climb(std::move(found), rung::rewind, "an earlier rejoin was interrupted");
         case server_state::standby: break;
     }
     const upstream_choice chosen = upstream_.choose();
     if (chosen.upstream != 0) found.upstream = chosen.upstream;
     if (server_.streaming && server_.upstream == found.upstream)
-        return climb(found, rung::none, "it streams from " + durable_.name_of(found.upstream));
-    if (!server_.position)
-        return refused(std::move(found),
-                       "its WAL position is not known: " + server_.position_unknown);
+        return climb(found, rung::none,
+                     fmt::format("it is streaming from {}", durable_.name_of(found.upstream)));
+    if (!server_.position) return refused(std::move(found), postgres_.why_no_position());
     const lineage where = locate(*durable_.state(), *server_.position);
     if (where.is == lineage::relation::on_branch && server_.wal_gone &&
         server_.upstream == found.leader) {
-        const std::string gone =
-            durable_.name_of(found.leader) + " no longer has the WAL that it needs";
+        const std::string gone = wal_removed_on(durable_.name_of(found.leader));
         if (found.allowed != rejoin_policy::clone)
-            return refused(std::move(found), gone + ", and \"rejoin\" does not allow a clone");
+            return refused(std::move(found),
+                           fmt::format("{}, and \"rejoin\" does not allow a clone", gone));
         return climb(std::move(found), rung::clone, gone);
     }
     if (where.is == lineage::relation::on_branch)
-        return climb(found, rung::follow,
-                     "its WAL (" + to_string(found.own) + ") is on the cluster's branch");
+        return climb(
+            found, rung::follow,
+            fmt::format("its WAL ({}) has not diverged from the cluster", to_string(found.own)));
     found.branch = where.counts;
     if (left_by_restore(*durable_.state(), *server_.position)) {
-        const std::string lacks = "the primary was restored to " + to_string(where.counts) +
-                                  ", and this server has later WAL (" + to_string(found.own) + ")";
+        const std::string lacks = beyond_restore(found.own, where.counts);
         if (found.allowed != rejoin_policy::clone)
-            return refused(std::move(found), lacks + "; it has to be cloned");
+            return refused(std::move(found), fmt::format("{}; it must be re-cloned", lacks));
         return climb(std::move(found), rung::clone, lacks);
     }
     // Its timeline is not in the register: the fork is where that timeline left a known one.
     if (!found.branch.end.valid())
         if (const auto worth = postgres_.own_worth(); worth && worth->end < found.own.end)
             found.branch = *worth;
-    const std::string left =
-        "its WAL (" + to_string(found.own) + ") left the cluster's history" +
-        (found.branch.end.valid() ? " at " + to_string(found.branch) : std::string());
+    const std::string left = diverged(found.own, found.branch);
     if (found.allowed == rejoin_policy::follow)
-        return refused(std::move(found), left + ", and \"rejoin\" is follow");
+        return refused(std::move(found), fmt::format("{}, and \"rejoin\" is follow", left));
     return climb(std::move(found), rung::rewind, left);
 }
 
 void keeper::request(std::uint64_t id, const rejoin_now& r) {
     const rejoin_outlook found = outlook(r);
     if (found.next == rung::refused)
-        return out_.put(reply{id, error{errc::refused, "cannot rejoin this node now",
-                                        "The reason: " + found.reason + "."}});
+        return out_.put(reply{
+            id, error{errc::refused, fmt::format("cannot rejoin this node: {}", found.reason)}});
     // A person has seen the earlier failures. So the next attempt begins at once, and its failure
     // is reported again.
     start_failures_ = rejoin_failures_ = 0;
@@ -560,7 +586,7 @@ void keeper::request(std::uint64_t id, const rejoin_now& r) {
         case rung::rewind:
         case rung::clone: {
             out_.say(severity::notice, "node_rejoin_started",
-                     "a person wants it to rejoin: " + found.reason);
+                     fmt::format("rejoining this node at an operator's request: {}", found.reason));
             // The fork counts only if it lies on the server's own timeline.
             const bool own = found.branch.timeline == found.own.timeline;
             const lsn fork = own ? found.branch.end : lsn{};
@@ -591,9 +617,9 @@ bool keeper::leave_dead_end(const cluster_state& known) {
         return false;
     left_dead_end_ = followed_->under;
     out_.say(severity::warning, "server_start",
-             "its PostgreSQL does not stream, and may be waiting for timeline " +
-                 std::to_string(*dead) +
-                 ", which the cluster does not go on with; starts it again");
+             fmt::format("PostgreSQL is not streaming and may be waiting for abandoned timeline "
+                         "{}; restarting it",
+                         *dead));
     postgres_.run(start_standby{followed_->leader});
     return true;
 }

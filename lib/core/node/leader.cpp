@@ -1,6 +1,8 @@
 // The beginning of a leadership and its lease, then the events during it.
 #include "core/node/leader.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/assert.hpp"
@@ -70,7 +72,7 @@ void leader::found(std::uint64_t request, cluster_state first_value) {
     // to one lease.
     rounds_.be_patient_until(now_ + patience);
     voter_.record_promise(first, attempt);
-    out_.say(severity::notice, "cluster_created", "created cluster \"" + cluster + "\"");
+    out_.say(severity::notice, "cluster_created", fmt::format("created cluster \"{}\"", cluster));
     rounds_.send_round({config_.id});
 }
 
@@ -84,8 +86,9 @@ void leader::take_over() {
     guard_.take_over();
     // The deadline has passed. The others must not take this node for the holder of a lease (R9).
     if (!guard_.is_armed()) return guard_.renew_token();
-    out_.say(severity::notice, "took_over",
-             "took the guard over; leads on as soon as a majority has promised a new ballot");
+    out_.say(
+        severity::notice, "took_over",
+        "repld was restarted; this node remains the primary once a majority confirms its lease");
     // The guard is still armed: no majority had confirmed the pause to the previous daemon either.
     if (durable_.state()->paused && durable_.pause_committed != 0 &&
         in_force(rule::pause_confirmed))
@@ -130,9 +133,8 @@ bool leader::reclaim_paused() {
 void leader::reclaim_unconfirmed(boot_time until) {
     reclaim({});
     reign_.confirm_until(until);
-    out_.say(
-        severity::notice, "",
-        "the cluster was paused when the last daemon of this node ended; asks whether it still is");
+    out_.say(severity::notice, "",
+             "the cluster was paused when repld stopped; checking whether it still is");
 }
 
 // --- time ---------------------------------------------------------------------------------------
@@ -182,7 +184,7 @@ void leader::check_lease() {
     if (reign_.is_reclaiming() && reign_.unconfirmed_until() != boot_time{}) {
         if (now_ < reign_.unconfirmed_until() - rounds_.margin()) return;
         return reign_.stop(
-            "no majority has answered since its daemon started, and its pause may be over",
+            "no majority has responded since repld started, and the pause may have ended",
             reign_.unconfirmed_until());
     }
     const auto end = guarded_lease_end();
@@ -205,20 +207,19 @@ void leader::check_lease() {
     if (!in_force(rule::demote_before_end) || reign_.is_unenforced()) return;
     if (rounds_.is_patient() && !end) return;
     if (end && now_ < *end - rounds_.margin()) return;
-    std::string silent;
-    for (const node_id id : rounds_.sent_value().voters)
-        if (!rounds_.answered_lately(id))
-            silent += (silent.empty() ? "" : ", ") + durable_.name_of(id);
-    reign_.stop("the lease could not be renewed" +
-                    (silent.empty() ? std::string() : "; no answer from " + silent),
+    node_set silent = rounds_.sent_value().voters;
+    std::erase_if(silent, [this](node_id id) { return rounds_.answered_lately(id); });
+    reign_.stop(silent.empty() ? std::string("the lease could not be renewed")
+                               : fmt::format("the lease could not be renewed; no response from {}",
+                                             quoted_names(rounds_.sent_value(), silent)),
                 end.value_or(now_ + rounds_.margin() / 2));
 }
 
 void leader::end_election() {
     if (rounds_.committed()) standing_.step_back();
-    reign_.end(!rounds_.committed()   ? "no majority accepted its election"
-               : !guard_.covers(now_) ? "the guard does not answer"
-                                      : "it could not be made ready for its promotion in time");
+    reign_.end(!rounds_.committed()   ? "no majority confirmed the election"
+               : !guard_.covers(now_) ? "the guard is not responding"
+                                      : "preparing the promotion timed out");
 }
 
 void leader::after_answers() {
@@ -255,19 +256,20 @@ start_verdict leader::may_start(boot_time now) const {
     const auto no = [](std::string why) { return start_verdict{false, std::move(why), {}}; };
     if (reign_.is(reign::phase::electing) || reign_.is(reign::phase::promoting))
         return no("this node is being promoted and was not the primary before");
-    if (!reign_.goes_on()) return no("this node gives its lease up: " + reign_.stop_reason());
+    if (!reign_.goes_on())
+        return no(fmt::format("this node is giving up its lease: {}", reign_.stop_reason()));
     // The daemon's own start of it, on_crash = restart or a switchover that is undone.
     const bool restarts = postgres_.doing<restart_server>() != nullptr;
     if (switchover_.stopped_by_plan() && !restarts) return no("a switchover has stopped it");
     // R34: no node is elected during a pause, so a person may restart the former primary.
     if (reign_.is_unenforced()) return {true, "the cluster is paused and this is its primary", {}};
     const auto end = guarded_lease_end();
-    if (!end || *end <= now) return no("the lease of this node has run out");
+    if (!end || *end <= now) return no("the lease of this node has expired");
     const duration left = *end - now;
     // As for a promotion: the lease must still be renewed when the server is up.
     const duration least = rounds_.margin() + rounds_.sent_value().settings.lease_duration / 4;
     if (left < least) {
-        start_verdict refused = no("the lease of this node is about to run out");
+        start_verdict refused = no("the lease of this node is about to expire");
         refused.lease_left = left;
         return refused;
     }
@@ -295,13 +297,13 @@ void leader::show(node_view& v) const {
     if (rounds_.committed() && rounds_.committed()->paused) v.paused_for = now_ - pause_.since();
     v.has_quorum = v.lease_left > duration::zero() && reign_.goes_on();
     if (reign_.is(reign::phase::electing))
-        v.state = "elected, waits for a majority to accept";
+        v.state = "elected; waiting for a majority to confirm";
     else if (reign_.is(reign::phase::promoting))
-        v.state = "promotes its PostgreSQL";
+        v.state = "promoting PostgreSQL";
     else if (!reign_.goes_on())
-        v.state = "stops its PostgreSQL: " + reign_.stop_reason();
+        v.state = fmt::format("stopping PostgreSQL: {}", reign_.stop_reason());
     else if (reign_.is_reclaiming() && reign_.unconfirmed_until() != boot_time{})
-        v.state = "was paused before its daemon started; asks whether it still is";
+        v.state = "checking whether the cluster is still paused";
     else
         v.state = "holds the lease";
 }
@@ -321,9 +323,9 @@ constexpr duration jump_tolerance = std::chrono::milliseconds(20);
 void leader::hear_claim(const ballot& under) {
     // An accept or a heartbeat of a higher ballot comes from a leader that a majority promised.
     if (reign_.goes_on() && under > rounds_.under() && in_force(rule::fence_on_higher_leader))
-        reign_.stop(
-            durable_.name_of(under.node) + " leads under the higher ballot " + to_string(under),
-            now_);
+        reign_.stop(fmt::format("{} was elected primary for term {}", durable_.name_of(under.node),
+                                under.term),
+                    now_);
 }
 
 void leader::hear(const envelope& from, const grant_answer& m) {
@@ -331,9 +333,9 @@ void leader::hear(const envelope& from, const grant_answer& m) {
     // R11: another leader's value under a higher ballot means that this reign is over.
     if (in_force(rule::fence_on_higher_leader) && m.accepted_under > rounds_.under() &&
         m.accepted_leader != config_.id)
-        return reign_.stop(durable_.name_of(from.from) + " has accepted " +
-                               durable_.name_of(m.accepted_leader) +
-                               " as the leader under ballot " + to_string(m.accepted_under),
+        return reign_.stop(fmt::format("{} reports that {} was elected primary for term {}",
+                                       durable_.name_of(from.from),
+                                       durable_.name_of(m.accepted_leader), m.accepted_under.term),
                            now_);
     next_.see(m.promised_to);
     if (m.under != rounds_.under()) return;
@@ -349,7 +351,7 @@ void leader::hear_guard(const guard_done& e, bool armed) {
     if (e.ok) return primary_.promote_when_safe();
     if (reign_.is(reign::phase::electing) && armed && in_force(rule::guard_armed_first)) {
         standing_.step_back();
-        reign_.stop("the guard does not answer: " + e.reason, now_);
+        reign_.stop(fmt::format("could not arm the guard: {}", e.reason), now_);
     }
 }
 
@@ -360,9 +362,9 @@ void leader::hear(const tick& e) {
     const duration apart = difference < duration::zero() ? -difference : difference;
     if (apart <= jump_tolerance || !reign_.goes_on()) return;
     rounds_.distrust_lease();
-    out_.say(severity::warning, "clock_jump",
-             "the clocks of this host moved apart by " + format_duration(apart) +
-                 "; the lease counts again from the next answered round");
+    out_.say(
+        severity::warning, "clock_jump",
+        fmt::format("the system clock jumped by {}; renewing the lease", format_duration(apart)));
     rounds_.send_round_to_all();
 }
 
@@ -436,7 +438,8 @@ bool leader::complete_voters() {
     cluster_state next = agreed;
     next.voters = *next.next_voters;
     next.next_voters.reset();
-    out_.say(severity::notice, "voters", "completes the change of voters");
+    out_.say(severity::notice, "voters",
+             fmt::format("the voters are now {}", quoted_names(next, next.voters)));
     rounds_.propose(std::move(next), {});
     return true;
 }
@@ -465,7 +468,7 @@ bool leader::list_fork() {
 bool leader::abandon_pause(std::uint64_t request) {
     if (!reign_.goes_on() || !reign_.is_unenforced() || rounds_.lease_end().value_or(now_) > now_)
         return false;
-    reign_.stop("an operator resumed the cluster by force, and no majority answers",
+    reign_.stop("an operator resumed the cluster by force, and no majority is reachable",
                 now_ + rounds_.margin());
     out_.put(reply{request, {}});
     return true;
@@ -474,14 +477,14 @@ bool leader::abandon_pause(std::uint64_t request) {
 void leader::end_pause(std::uint64_t request) {
     const auto refuse = [&](const char* why, const char* hint = "") {
         out_.put(
-            reply{request, error{errc::refused, std::string("cannot resume: ") + why, "", hint}});
+            reply{request, error{errc::refused, fmt::format("cannot resume: {}", why), "", hint}});
     };
     if (!rounds_.committed()->paused) return out_.put(reply{request, {}});
     const auto end = rounds_.lease_end();
     const auto& settings = rounds_.committed()->settings;
     if (!end || *end - now_ < rounds_.margin() + settings.lease_duration / 4)
-        return refuse("a majority of the voters does not answer",
-                      "See \"replctl cluster show\" for the nodes that are missing.");
+        return refuse("a majority of the voters is unreachable",
+                      "See \"replctl cluster show\" for the unreachable nodes.");
     if (auto unfinished = changes_.why_restore_not_done()) {
         if (request == 0)
             out_.say(severity::warning, "", unfinished->message + ": " + unfinished->detail);
@@ -492,7 +495,7 @@ void leader::end_pause(std::uint64_t request) {
     const bool quiet =
         server_.state == server_state::stopped || server_.state == server_state::standby;
     if (server_.state != server_state::primary && !quiet)
-        return refuse("the PostgreSQL of the leader is neither writable nor stopped",
+        return refuse("PostgreSQL on the primary is neither writable nor stopped",
                       "If it is stuck in a shutdown, run \"replctl node service --action start\" "
                       "on the primary.");
     if (guard_.exists() && in_force(rule::guard_armed_first))
@@ -504,11 +507,10 @@ void leader::end_pause(std::uint64_t request) {
 
 void leader::end_pause_armed(bool ok) {
     if (!ok || !rounds_.committed() || !rounds_.committed()->paused || rounds_.proposal())
-        return out_.put(
-            reply{pause_.end_answered(),
-                  error{errc::refused,
-                        "cannot resume: the guard does not answer, or another change came "
-                        "between"}});
+        return out_.put(reply{
+            pause_.end_answered(),
+            error{errc::refused,
+                  "cannot resume: the guard is not responding, or another change intervened"}});
     pause_.write_end(now_ + rounds_.committed()->settings.lease_duration / 4);
 }
 
@@ -516,14 +518,14 @@ void leader::finish_end_of_pause() {
     const auto progress = pause_.ending();
     if (progress == pause_record::progress::none) return;
     if (!rounds_.committed() || !rounds_.committed()->paused || rounds_.proposal())
-        return go_on_paused("another change came between");
+        return go_on_paused("Another change intervened.");
     if (progress == pause_record::progress::late)
-        return go_on_paused("the state directory is too slow");
+        return go_on_paused("Writing to the state directory timed out.");
     if (progress == pause_record::progress::waits) return;
     const std::uint64_t request = pause_.end_answered();
     cluster_state next = *rounds_.committed();
     next.paused.reset();
-    out_.say(severity::notice, "resumed", "the cluster is resumed");
+    out_.say(severity::notice, "resumed", "automatic failover resumed");
     rounds_.propose(std::move(next), {request});
 }
 
@@ -535,7 +537,7 @@ void leader::go_on_paused(const std::string& why) {
 
 void leader::fail_to_write(const std::string& why) {
     if (pause_.ending() != pause_record::progress::none)
-        go_on_paused("the state directory cannot be written: " + why);
+        go_on_paused(fmt::format("Could not write to the state directory: {}.", why));
 }
 
 }  // namespace repld

@@ -1,5 +1,7 @@
 #include "core/node/leaving.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 namespace repld {
@@ -29,8 +31,9 @@ void leaving::hear_guard() {
 void leaving::time_passes() {
     if (!guarded_) return;
     if (now_ >= guarded_->deadline)
-        return fence(guarded_->why + (guarded_->confirmed ? "; no majority answers"
-                                                          : "; the guard does not answer"));
+        return fence(guarded_->confirmed
+                         ? fmt::format("{}, and no majority is reachable", guarded_->why)
+                         : fmt::format("{}, and the guard is not responding", guarded_->why));
     go_on();
 }
 

@@ -1,5 +1,7 @@
 #include "core/node/mandate.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/node/eras.hpp"
@@ -50,13 +52,12 @@ void mandate::request(std::uint64_t id, const stand_for_election& r) {
         return refuse("It is not a data node of a cluster.", "");
     if (standing_.leads()) return out_.put(reply{id, {}});
     if (others_.leader_claims() || voter_.lease_granted())
-        return refuse("The primary " +
-                          durable_.name_of(voter_.lease_granted() ? voter_.lease()->to.node
-                                                                  : others_.claims()) +
-                          " is alive, or its lease has not run out.",
-                      "Where it is alive, use \"replctl standby switchover\".");
+        return refuse(fmt::format("The primary {} is still running, or its lease has not expired.",
+                                  durable_.name_of(voter_.lease_granted() ? voter_.lease()->to.node
+                                                                          : others_.claims())),
+                      "If it is running, use \"replctl standby switchover\".");
     if (durable_.other_era)
-        return refuse("This node is no candidate: " + describe_other_era(durable_) + ".",
+        return refuse(fmt::format("This node is not eligible: {}.", describe_other_era(durable_)),
                       "See \"replctl cluster explain\".");
     end();
     hear_newest(r.newest);
@@ -68,19 +69,24 @@ void mandate::request(std::uint64_t id, const stand_for_election& r) {
         standing_.insist(true);
         const bool insisting_helps = !eligibility_.why_not_candidate();
         standing_.ask_until({});
-        return refuse("This node is no candidate: " + *why + ".",
-                      insisting_helps ? "If no other data node will come back: \"replctl standby "
-                                        "promote --force\"."
-                                      : "See \"replctl cluster explain\".");
+        return refuse(
+            fmt::format("This node is not eligible: {}.", *why),
+            insisting_helps
+                ? "If no other data node will return, run \"replctl standby promote --force\"."
+                : "See \"replctl cluster explain\".");
     }
     if (r.accept_data_loss) standing_.give_way();  // a running candidacy lacks the waiver
     standing_.wait({});
-    const char* const cost = r.accept_data_loss ? ", accepting the loss of acknowledged commits"
-                             : r.accept_loss
-                                 ? ", although the writes that only silent data nodes have are lost"
-                                 : "";
-    out_.say(r.accept_data_loss ? severity::warning : severity::notice, "standby_promote",
-             std::string("a person wants this node to be the primary") + cost);
+    const char* text = "an operator requested promotion of this node";
+    if (r.accept_data_loss)
+        text =
+            "an operator requested promotion of this node, accepting the loss of acknowledged "
+            "commits";
+    else if (r.accept_loss)
+        text =
+            "an operator requested promotion of this node, accepting the loss of writes that only "
+            "unreachable nodes have";
+    out_.say(r.accept_data_loss ? severity::warning : severity::notice, "standby_promote", text);
     out_.put(reply{id, {}});
 }
 
@@ -88,7 +94,7 @@ void mandate::request(std::uint64_t id, const acknowledge_failovers&) {
     standing_.forget_failovers();
     standing_.wait({});
     out_.say(severity::notice, "failovers_acknowledged",
-             "a person has seen the failovers: failover_limit counts from now on");
+             "an operator acknowledged the failovers; the failover_limit counter was reset");
     out_.put(reply{id, {}});
 }
 
@@ -106,16 +112,15 @@ void mandate::request(std::uint64_t id, const force_quorum& r) {
     if (const auto why = eligibility_.why_not_candidate(); why && !durable_.went_back) {
         end();
         return out_.put(reply{id, error{errc::refused, "cannot force a quorum",
-                                        "This node is no candidate: " + *why + "."}});
+                                        fmt::format("This node is not eligible: {}.", *why)}});
     }
-    std::string names;
-    for (const node_id lost : r.lost) names += (names.empty() ? "" : ", ") + durable_.name_of(lost);
+    std::string names = quoted_names(*durable_.state(), r.lost);
     if (durable_.other_era)
         names += (names.empty() ? "the side of \"" : " and the side of \"") +
                  durable_.other_era->leader + "\"";
     out_.say(severity::warning, "force_quorum",
-             (r.by.empty() ? std::string("somebody") : r.by) + " says that " + names +
-                 " will never come back, and wants this node to be the primary without them");
+             fmt::format("{} declared {} permanently lost and requested promotion of this node",
+                         r.by.empty() ? "an operator" : r.by, names));
     // Restarts a running candidacy: it asked for votes before the quorum was forced.
     standing_.give_way();
     standing_.wait({});
@@ -128,48 +133,48 @@ std::optional<error> mandate::why_not(const force_quorum& r) const {
     };
     const cluster_state* s = durable_.state();
     if (config_.role != node_role::data || s == nullptr || durable_.self() == nullptr)
-        return refuse("This node is no data node of the cluster.",
-                      "Run it on the data node that is to become the primary.");
+        return refuse("This node is not a data node of the cluster.",
+                      "Run it on the data node that should become the primary.");
     if (standing_.leads() && s->paused)
-        return refuse("This node is the primary of a paused cluster.",
-                      "If no majority answers, run \"replctl cluster resume --force\" here first.");
+        return refuse(
+            "This node is the primary of a paused cluster.",
+            "If no majority is reachable, run \"replctl cluster resume --force\" here first.");
     if (standing_.leads())
-        return refuse("This node leads, so there is a majority.",
-                      "Remove a member that is lost with \"replctl standby unregister\".");
+        return refuse("This node is the primary, so there is a majority.",
+                      "Remove a lost member with \"replctl standby unregister\".");
     if (r.lost.empty() && !durable_.other_era) return refuse("No node is named as lost.");
     if (durable_.other_era && includes(durable_.other_era->era, s->era()) &&
         others_.later_era_answers())
-        return refuse(
-            "The side of \"" + durable_.other_era->leader + "\" answers, so it is not lost.",
-            "See \"replctl cluster explain\" for how to join it.");
+        return refuse(fmt::format("The side of \"{}\" is reachable, so it is not lost.",
+                                  durable_.other_era->leader),
+                      "See \"replctl cluster explain\" for how to join it.");
     if (r.newest && r.newest->value.era() == s->era() && durable_.accepted->older_than(*r.newest))
         s = &r.newest->value;
     const duration recent =
         std::max<duration>(2 * s->settings.heartbeat_interval, std::chrono::seconds(1));
     for (const node_id id : r.lost) {
-        if (id == config_.id) return refuse("This node cannot be lost: it was asked.");
+        if (id == config_.id) return refuse("This node cannot declare itself lost.");
         if (s->find(id) == nullptr && durable_.state()->find(id) == nullptr)
-            return refuse("Node " + std::to_string(id) + " is no member.");
+            return refuse(fmt::format("Node {} is not a member.", id));
         const auto silent = others_.silent_for(id);
         // A node of a rival era answers, and is to be overridden.
         if (!durable_.other_era && (r.reachable.contains(id) || (silent && *silent < recent)))
-            return refuse(durable_.name_of(id) + " answers, so it is not lost.");
+            return refuse(fmt::format("{} is reachable, so it is not lost.", durable_.name_of(id)));
     }
     if (others_.leader_claims() || voter_.lease_granted())
-        return refuse("The lease of " +
-                          durable_.name_of(voter_.lease_granted() ? voter_.lease()->to.node
-                                                                  : others_.claims()) +
-                          " has not run out.",
-                      "Try again when it has, if there is no primary then.");
+        return refuse(fmt::format("The lease of {} has not expired.",
+                                  durable_.name_of(voter_.lease_granted() ? voter_.lease()->to.node
+                                                                          : others_.claims())),
+                      "Try again once it has expired, if there is still no primary.");
     const auto votes = [&](node_id id) { return !r.lost.contains(id); };
     const auto left =
         static_cast<std::size_t>(std::count_if(s->voters.begin(), s->voters.end(), votes));
     // Only a new era overrides another, and a node that went back needs the others' majority.
     const bool needed = durable_.other_era || durable_.went_back || s->next_voters;
     if (!needed && left >= majority_of(s->voters.size()))
-        return refuse("The voters that are not lost are a majority (" + std::to_string(left) +
-                          " of " + std::to_string(s->voters.size()) + ").",
-                      "See \"replctl cluster explain\" for the events that they wait for.");
+        return refuse(
+            fmt::format("The remaining voters are a majority ({} of {}).", left, s->voters.size()),
+            "Run \"replctl cluster explain\" to see what they are waiting for.");
     return std::nullopt;
 }
 

@@ -1,5 +1,7 @@
 #include "core/node/next_ballot.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/promises.hpp"
@@ -79,11 +81,14 @@ void next_ballot::ask() {
     const prepare request_again{next.under, next.attempt, server_.position.value_or(wal_position{}),
                                 guard_.token()};
     if (reign_.is_reclaiming())
-        out_.say(severity::info, "", "prepares ballot " + to_string(next.under) + " to lead on");
+        out_.say(
+            severity::debug, "",
+            fmt::format("requesting votes for term {} to remain the primary", next.under.term));
     else
         out_.say(severity::notice, "prepare_again",
-                 "a voter has promised ballot " + to_string(highest_seen_) + "; prepares " +
-                     to_string(next.under) + " and keeps the lead");
+                 fmt::format("a voter has moved on to term {}; requesting votes for term {} to "
+                             "remain the primary",
+                             highest_seen_.term, next.under.term));
     asked_ = std::move(next);
     out_.post_all(rounds_.everybody(), request_again, written);
 }
@@ -99,9 +104,9 @@ void next_ballot::judge() {
     // R20 applies to an elected node. This server never stopped being the primary, so it has every
     // commit that it acknowledged.
     if (basis.under > rounds_.under() && basis.value.leader != config_.id)
-        return reign_.stop(
-            durable_.name_of(basis.value.leader) + " leads under ballot " + to_string(basis.under),
-            now_);
+        return reign_.stop(fmt::format("{} was elected primary for term {}",
+                                       durable_.name_of(basis.value.leader), basis.under.term),
+                           now_);
     const auto said = [&](node_id id) {
         const auto it = asked_->promises.find(id);
         if (it == asked_->promises.end()) return ballot_answer::none;
@@ -116,7 +121,7 @@ void next_ballot::judge() {
     asked_.reset();
     reign_.reclaimed();
     out_.say(severity::notice, "prepared_again",
-             "leads under ballot " + to_string(rounds_.under()));
+             fmt::format("this node remains the primary in term {}", rounds_.under().term));
     rounds_.send_round_to_all();
 }
 

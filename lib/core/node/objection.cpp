@@ -1,5 +1,7 @@
 #include "core/node/objection.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld {
 
 namespace {
@@ -23,10 +25,11 @@ void objection::hear(const promotion_judged& e) {
     const bool refused = e.verdict == promotion_verdict::refused;
     counts_until_ = out_.now() + (refused ? no_counts : yes_counts);
     if (refused && !refusal_)
-        out_.say(severity::warning, "promotion_refused",
-                 "hooks.before_promotion refuses to make this node the primary: " + e.text);
+        out_.say(
+            severity::warning, "promotion_refused",
+            fmt::format("hooks.before_promotion refused the promotion of this node: {}", e.text));
     if (refused)
-        refusal_ = "hooks.before_promotion refuses: " + e.text;
+        refusal_ = fmt::format("hooks.before_promotion refused: {}", e.text);
     else
         refusal_.reset();
 }
@@ -39,7 +42,7 @@ void objection::forget() {
 
 void objection::time_passes() {
     if (deadline_ && out_.now() >= *deadline_)
-        hear({question_, promotion_verdict::silent, "no answer"});
+        hear({question_, promotion_verdict::silent, "timed out"});
 }
 
 }  // namespace repld

@@ -1,5 +1,7 @@
 #include "core/node/outbox.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 namespace repld {
@@ -104,8 +106,8 @@ void outbox::when_durable(std::uint64_t after, action a) {
     } else if (waiting_.size() < waiting_max || task != nullptr) {
         waiting_.emplace_back(after, std::move(a));
     } else if (const auto* r = std::get_if<reply>(&a)) {
-        put(reply{r->request, error{errc::io, "the state directory cannot be written",
-                                    "too much waits for the disk"}});
+        put(reply{r->request, error{errc::io, "could not write to the state directory",
+                                    "Too many writes are waiting for the disk."}});
     }
 }
 
@@ -167,8 +169,9 @@ std::vector<action> outbox::hear(const disk_done& e) {
     if (!e.ok) {
         if (disk_ok_)
             say(severity::error, "state_not_written",
-                "could not write the state directory; this node does not vote until it can: " +
-                    e.reason);
+                fmt::format(
+                    "could not write to the state directory, so this node is not voting: {}",
+                    e.reason));
         disk_ok_ = false;
         write_again_ = now_ + disk_retry_interval;
         std::vector<action> lost;
@@ -178,7 +181,7 @@ std::vector<action> outbox::hear(const disk_done& e) {
     }
     if (!disk_ok_ && e.sequence == sequence_) {
         disk_ok_ = true;
-        say(severity::notice, "state_written", "the state directory can be written again");
+        say(severity::notice, "state_written", "the state directory is writable again");
     }
     on_disk_ = std::max(on_disk_, e.sequence);
     while (!generations_.empty() && is_durable(generations_.front().first)) {

@@ -1,5 +1,7 @@
 #include "core/node/own_server.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -123,6 +125,11 @@ void own_server::shut_down() {
 void own_server::distrust(std::string why) {
     seen_.position.reset();
     seen_.position_unknown = std::move(why);
+}
+
+std::string own_server::why_no_position() const {
+    if (seen_.position_unknown.empty()) return "its WAL position is unknown";
+    return fmt::format("its WAL position is unknown: {}", seen_.position_unknown);
 }
 
 bool own_server::is_at_rest() const {

@@ -58,6 +58,8 @@ public:
     // A look or a freeze has just shown a standby that receives nothing. The next look would tell
     // the same position.
     [[nodiscard]] bool is_at_rest() const;
+    // Precondition: it has no position.
+    [[nodiscard]] std::string why_no_position() const;
     // R14: an early freeze has ended in this very moment, and told the position.
     [[nodiscard]] bool is_just_frozen() const;
 

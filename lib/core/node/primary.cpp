@@ -1,5 +1,7 @@
 #include "core/node/primary.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/quorum.hpp"
@@ -17,6 +19,11 @@ constexpr duration restart_limit = std::chrono::seconds(30);
 constexpr duration crash_loop_window = std::chrono::minutes(5);
 // For this long after the promotion a look may still show the server as a standby.
 constexpr duration seen_late = std::chrono::seconds(2);
+
+// The observation distinguishes a clean shutdown from a crash.
+std::string how_it_stopped(const server_observation& server) {
+    return server.reason.empty() ? "PostgreSQL is not running" : server.reason;
+}
 
 }  // namespace
 
@@ -46,7 +53,7 @@ void primary::promote_when_safe() {
     if (!reign_.is(reign::phase::electing) || !rounds_.committed()) return;
     // A person has promoted it, to a timeline that the register did not give out (R26).
     if (server_.state == server_state::primary)
-        return reign_.stop("its PostgreSQL was promoted by hand", now_);
+        return reign_.stop("PostgreSQL was promoted outside repld", now_);
     const auto end = rounds_.lease_end();
     const auto& settings = rounds_.committed()->settings;
     const duration least = rounds_.margin() + settings.lease_duration / 4;
@@ -57,8 +64,7 @@ void primary::promote_when_safe() {
     promoting_since_ = now_;
     const timeline_id timeline = rounds_.committed()->last_timeline();
     out_.say(severity::notice, "promote",
-             "promotes its PostgreSQL to timeline " + std::to_string(timeline) + " under ballot " +
-                 to_string(rounds_.under()));
+             fmt::format("promoting PostgreSQL to timeline {}", timeline));
     postgres_.run(promote_server{in_force(rule::timelines_from_register) ? timeline : 0,
                                  now_ + promote_limit});
 }
@@ -67,7 +73,7 @@ bool primary::promoted(const server_task_done& e) {
     if (!reign_.is(reign::phase::promoting)) return false;
     if (!e.ok) {
         standing_.step_back();
-        reign_.stop("the promotion failed: " + e.text, now_);
+        reign_.stop(fmt::format("the promotion failed: {}", e.text), now_);
         return false;
     }
     standing_.be_promoted();
@@ -79,8 +85,10 @@ bool primary::promoted(const server_task_done& e) {
     if (e.position) fork_ = *e.position;
     const std::string timeline = std::to_string(rounds_.committed()->last_timeline());
     out_.say(severity::notice, "promoted",
-             "is the primary on timeline " + timeline +
-                 (e.position ? ", which begins at " + to_string(e.position->end) : std::string()),
+             e.position
+                 ? fmt::format("this node is now the primary on timeline {}, which begins at {}",
+                               timeline, to_string(e.position->end))
+                 : fmt::format("this node is now the primary on timeline {}", timeline),
              {{"timeline", timeline}});
     out_.put(observe_now{});
     return true;
@@ -118,7 +126,7 @@ bool primary::look() {
             return true;
         case server_state::standby:
             if (leading && (rounds_.is_writable() || now_ - promoted_at_ > seen_late))
-                reign_.stop("its PostgreSQL came up as a standby", now_);
+                reign_.stop("PostgreSQL came up as a standby", now_);
     }
     return false;
 }
@@ -134,8 +142,9 @@ void primary::await_answer() {
     // R42: killing a shutdown that advances would only add a crash recovery to the outage.
     const bool planned = server_.shutting_down.contains(config_.id);
     if (now_ - advanced_at_ < patience && (planned || !has_alternative_within(waited))) return;
-    reign_.stop("its PostgreSQL does not answer" +
-                    (server_.reason.empty() ? std::string() : ": " + server_.reason),
+    reign_.stop(server_.reason.empty()
+                    ? std::string("PostgreSQL is not responding")
+                    : fmt::format("PostgreSQL is not responding: {}", server_.reason),
                 now_);
 }
 
@@ -152,11 +161,12 @@ void primary::judge_death() {
         (crashed_at_ == boot_time{} || now_ - crashed_at_ > crash_loop_window) &&
         rounds_.sent_value().settings.on_crash == crash_policy::restart)
         return restart_in_place();
-    reign_.stop("its PostgreSQL has died", now_);
+    reign_.stop(how_it_stopped(server_), now_);
 }
 
 void primary::restart_in_place() {
-    out_.say(severity::warning, "restart", "the postmaster died; restarts it in place (on_crash)");
+    out_.say(severity::warning, "restart",
+             fmt::format("{}; restarting it in place (on_crash)", how_it_stopped(server_)));
     crashed_at_ = now_;
     rules_.forget();
     postgres_.run(restart_server{now_ + restart_limit});
@@ -164,7 +174,7 @@ void primary::restart_in_place() {
 
 void primary::started_again(const server_task_done& e) {
     if (!e.ok && reign_.leads())
-        return reign_.stop("its PostgreSQL could not be restarted: " + e.text, now_);
+        return reign_.stop(fmt::format("could not restart PostgreSQL: {}", e.text), now_);
     if (reign_.leads()) {
         rules_.forget();
         postgres_.start();
@@ -187,9 +197,9 @@ void primary::await_recovery() {
                                                 [&](const member& m) { return is_available(m); })
                                   : has_alternative_within(waited);
     if (replaced)
-        reign_.stop("its PostgreSQL recovers from a crash for longer than recovery_limit (" +
-                        format_duration(limit) + ")",
-                    now_);
+        reign_.stop(
+            fmt::format("crash recovery has exceeded recovery_limit ({})", format_duration(limit)),
+            now_);
 }
 
 // --- alternatives to work that advances (R42) ---------------------------------------------------
@@ -208,11 +218,12 @@ void primary::yield_to_faster() {
         return;
     yielded_ = true;
     standing_.step_back();
-    reign_.stop("the promotion needs about " +
-                    format_duration(std::chrono::ceil<std::chrono::seconds>(server_.replay_time)) +
-                    " more of replay, and " + out_.durable().name_of(*other) +
-                    " can be writable sooner with the same WAL",
-                now_);
+    reign_.stop(
+        fmt::format("the promotion needs about {} more of replay, and {} can be writable sooner "
+                    "with the same WAL",
+                    format_duration(std::chrono::ceil<std::chrono::seconds>(server_.replay_time)),
+                    out_.durable().name_of(*other)),
+        now_);
 }
 
 bool primary::is_available(const member& m) const {

@@ -1,5 +1,7 @@
 #include "core/node/reign.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/assert.hpp"
@@ -61,13 +63,13 @@ void reign::wake(alarm& next) const {
 void reign::stop(const std::string& why, boot_time deadline) {
     if (!goes_on()) return;
     if (pause_.is_ending())
-        out_.put(
-            reply{pause_.end_answered(), error{errc::unreachable, "the leader steps down", why}});
+        out_.put(reply{pause_.end_answered(),
+                       error{errc::unreachable, "the primary is stepping down", why}});
     if (is(phase::electing) && server_.state == server_state::standby) return end(why);
     enter(phase::stopping);
     stop_reason_ = why;
     postgres_.explain("fenced: " + why);
-    out_.say(severity::warning, "fence", "stops accepting writes: " + why,
+    out_.say(severity::warning, "fence", fmt::format("fencing the primary: {}", why),
              {{"ballot", to_string(rounds_.under())},
               {"timeline", std::to_string(rounds_.sent_value().last_timeline())}});
     // A server that lives still sends WAL to its standbys while it is stopped.
@@ -102,7 +104,8 @@ void reign::stopped(const server_task_done& e) {
     if (!is(phase::stopping)) return;
     if (!e.ok) {
         // Never released while anything may still write: try again until it is certain.
-        out_.say(severity::error, "fence_failed", "could not stop its PostgreSQL: " + e.text);
+        out_.say(severity::error, "fence_failed",
+                 fmt::format("could not stop PostgreSQL: {}", e.text));
         fence_again_ = now_ + std::chrono::milliseconds(20);
         return;
     }
@@ -134,13 +137,14 @@ void reign::end(std::string why, node_id successor, std::optional<wal_position> 
             guard_.when_disarmed(written,
                                  send{id, {}, release{closed, successor, wal_end, why, returns}});
     for (const auto& request : waiting_)
-        out_.put(reply{request.request, error{errc::unreachable, "the leader stepped down", why}});
+        out_.put(reply{request.request, error{errc::unreachable, "the primary stepped down", why}});
     waiting_.clear();
     standing_.follow();
     standing_.wait(std::chrono::milliseconds(successor != 0 ? 900 : 300) +
                    out_.jitter(std::chrono::milliseconds(200)));
     standing_.explain(why);
-    out_.say(severity::notice, "released", "released ballot " + to_string(closed) + ": " + why);
+    out_.say(severity::notice, "released",
+             fmt::format("released the lease of term {}: {}", closed.term, why));
 }
 
 // No other node has accepted anything or could, so this node's own write is the commit. Afterwards
@@ -149,12 +153,14 @@ void reign::end_cluster(std::uint64_t request) {
     REPLD_ASSERT(rounds_.committed() && !rounds_.proposal());
     REPLD_ASSERT(rounds_.committed()->members.size() == 1);
     const auto refuse = [&](const std::string& why, const std::string& hint) {
-        out_.put(reply{request, error{errc::refused, "cannot end the cluster", why, hint}});
+        out_.put(reply{request, error{errc::refused, "cannot dissolve the cluster", why, hint}});
     };
     if (!is_unenforced() || guard_.is_armed())
-        return refuse("Its lease is enforced.", "Pause the cluster first.");
+        return refuse("The cluster is not paused.", "Run \"replctl cluster pause\" first.");
     if (!server_.marked.empty())
-        return refuse("The data directory bears the mark of " + server_.marked + " still.", "");
+        return refuse(
+            fmt::format("The data directory is still marked as belonging to {}.", server_.marked),
+            "");
     durable_state& kept = out_.change();
     cluster_state& last = kept.accepted->value;
     ++last.version;
@@ -163,8 +169,9 @@ void reign::end_cluster(std::uint64_t request) {
     last.paused.reset();
     last.planned.reset();
     kept.pause_committed = 0;
-    out_.say(severity::notice, "node_removed",
-             "the last member has left: cluster \"" + durable_.cluster + "\" is no more");
+    out_.say(
+        severity::notice, "node_removed",
+        fmt::format("cluster \"{}\" was dissolved because its last member left", durable_.cluster));
     end("the last member has left the cluster");
     guard_.when_disarmed(out_.last_write(), reply{request, {}});
 }
@@ -193,7 +200,7 @@ bool reign::may_change(std::uint64_t id, const decltype(operator_request::what)&
         !pause_.is_ending())
         return true;
     if (waiting_.size() >= waiting_changes_max)
-        out_.put(reply{id, error{errc::refused, "too many changes are waiting"}});
+        out_.put(reply{id, error{errc::refused, "too many changes are pending"}});
     else
         wait({id, what});
     return false;

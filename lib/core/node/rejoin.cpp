@@ -1,5 +1,7 @@
 #include "core/node/rejoin.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld {
 
 rejoin::rejoin(outbox& out, own_server& postgres)
@@ -28,7 +30,8 @@ void rejoin::frozen(const server_task_done& e) {
     if (e.ok) {
         return begin(std::move(what));
     }
-    postgres_.explain("cannot rejoin: it could not be cut off from its upstream: " + e.text);
+    postgres_.explain(
+        fmt::format("cannot rejoin: could not detach PostgreSQL from its upstream: {}", e.text));
     out_.say(severity::error, "rejoin_failed", postgres_.explanation());
     out_.put(observe_now{});
 }
@@ -47,7 +50,7 @@ bool rejoin::done(const server_task_done& e) {
         postgres_.explain({});
         out_.say(severity::notice, "node_rejoin", e.text);
     } else {
-        postgres_.explain("cannot rejoin: " + e.text);
+        postgres_.explain(fmt::format("cannot rejoin: {}", e.text));
         if (e.untouched && durable_.rejoining) {
             postgres_.undo_void(voided_before_);
             out_.change().rejoining = false;

@@ -1,3 +1,5 @@
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -88,8 +90,8 @@ void rounds::propose(cluster_state next, std::vector<std::uint64_t> requests) {
 void rounds::leave_open(const std::string& why) {
     for (const std::uint64_t id : requests_)
         out_.put(reply{
-            id, error{errc::timed_out, "the leader stepped down before the change was committed",
-                      why, "See \"replctl cluster show\" for the committed value."}});
+            id, error{errc::timed_out, "the primary stepped down before the change was committed",
+                      why, "Run \"replctl cluster show\" to see whether it took effect."}});
 }
 
 void rounds::check_committed() {
@@ -114,9 +116,9 @@ void rounds::check_committed() {
         out_.when_durable(committed_->paused ? pause_.write() : 0, reply{id, {}});
     requests_.clear();
     if (first)
-        out_.say(severity::info, "",
-                 "version " + std::to_string(committed_->version) + " is committed under ballot " +
-                     to_string(under_));
+        out_.say(severity::debug, "",
+                 fmt::format("committed version {} of the cluster state in term {}",
+                             committed_->version, under_.term));
     send_round_to_all();  // followers learn at once that it is committed
 }
 

@@ -1,5 +1,7 @@
 #include "core/node/standing.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/assert.hpp"
@@ -29,7 +31,8 @@ void standing::fail(std::string reason, const std::string& details, duration wai
     failure_ = std::move(reason);
     if (news || out_.now() - told_ >= told_again_after) {
         told_ = out_.now();
-        out_.say(severity::notice, "election_deferred", "is no leader yet: " + reason_);
+        out_.say(severity::notice, "election_deferred",
+                 fmt::format("not promoting this node yet: {}", reason_));
     }
 }
 

@@ -1,5 +1,7 @@
 #include "core/node/successor.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "core/node/switchover.hpp"
 
 namespace repld {
@@ -54,12 +56,12 @@ handover_answer successor::answer_to(const handover_question& m) const {
     answer.id = m.id;
     answer.position = server_.position;
     if (server_.state != server_state::standby)
-        answer.reason = "its PostgreSQL is not a running standby";
+        answer.reason = "PostgreSQL is not running as a standby";
     else if (!server_.position)
-        answer.reason = "its WAL position is not known";
+        answer.reason = "its WAL position is unknown";
     else if (server_.position->timeline != m.checkpoint.timeline ||
              !(server_.position->end > m.checkpoint.end))
-        answer.reason = "it stands at " + to_string(*server_.position);
+        answer.reason = fmt::format("it has received WAL up to {}", to_string(*server_.position));
     else if (const auto why = eligibility_.why_not_candidate(true))
         answer.reason = *why;  // otherwise the cluster would have no candidate afterwards
     answer.ready = answer.reason.empty();

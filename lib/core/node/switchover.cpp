@@ -1,5 +1,7 @@
 #include "core/node/switchover.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "core/ranking.hpp"
@@ -42,22 +44,23 @@ std::optional<std::string> switchover::why_not_successor(node_id to) const {
     const cluster_state& agreed = *rounds_.committed();
     const member* m = agreed.find(to);
     if (m == nullptr) return "it is not a member";
-    if (to == config_.id) return "it is the primary already";
+    if (to == config_.id) return "it is already the primary";
     if (m->role != node_role::data) return "it is a witness";
     if (m->priority <= 0) return "its priority is 0";
     if (m->leaving) return "it is being removed";
-    if (server_.shutting_down.contains(to)) return "its PostgreSQL is about to be stopped";
-    if (!rounds_.answered_lately(to)) return "it does not answer";
-    if (!rounds_.data_counts(to)) return "its data was replaced and has not been admitted again";
+    if (server_.shutting_down.contains(to)) return "its PostgreSQL server is about to be stopped";
+    if (!rounds_.answered_lately(to)) return "it is unreachable";
+    if (!rounds_.data_counts(to)) return "its data was replaced, and it has not caught up yet";
     if (agreed.sync && !agreed.sync->members.contains(to))
-        return "it is not one of the synchronous standbys (" + describe(*agreed.sync, agreed) + ")";
+        return fmt::format("it is not a synchronous standby; only {} can be promoted",
+                           quoted_names(agreed, agreed.sync->members));
     const auto seen = std::find_if(server_.standbys.begin(), server_.standbys.end(),
                                    [&](const auto& s) { return s.id == to; });
-    if (seen == server_.standbys.end()) return "it does not stream from the primary";
+    if (seen == server_.standbys.end()) return "it is not streaming from the primary";
     if (server_.position &&
         server_.position->end.value > seen->flushed.value + agreed.settings.max_lag_bytes)
-        return "it is " + format_size(server_.position->end.value - seen->flushed.value) +
-               " behind, more than max_lag";
+        return fmt::format("it is {} behind, more than max_lag",
+                           format_size(server_.position->end.value - seen->flushed.value));
     return std::nullopt;
 }
 
@@ -75,9 +78,14 @@ node_id switchover::best_successor(const node_set& unsuitable) const {
 }
 
 std::string switchover::one_is_planned(const planned_switchover& plan) const {
-    return "a switchover to " + durable_.name_of(plan.to) + " is planned" +
-           (plan.by.empty() ? "" : " by " + plan.by) + " (operation " + std::to_string(plan.id) +
-           ")";
+    return fmt::format("a switchover to {} is already scheduled by {} (operation {})",
+                       durable_.name_of(plan.to), plan.by.empty() ? "an operator" : plan.by,
+                       plan.id);
+}
+
+std::string switchover::one_is_running(const switchover_plan& plan) const {
+    return fmt::format("a switchover to {} is in progress (operation {})",
+                       durable_.name_of(plan.to), plan.id);
 }
 
 void switchover::request(std::uint64_t id, const switch_over& r) {
@@ -88,20 +96,19 @@ void switchover::request(std::uint64_t id, const switch_over& r) {
             reply{id, error{errc::refused, "cannot switch over", "no standby can take over"}});
     const auto refuse = [&](const std::string& why) {
         out_.put(
-            reply{id, error{errc::refused, "cannot switch over to " + durable_.name_of(to), why}});
+            reply{id, error{errc::refused,
+                            fmt::format("cannot switch over to {}", durable_.name_of(to)), why}});
     };
     if (rounds_.committed()->switchover)
-        return refuse("a switchover to " + durable_.name_of(rounds_.committed()->switchover->to) +
-                      " is under way (operation " +
-                      std::to_string(rounds_.committed()->switchover->id) + ")");
+        return refuse(one_is_running(*rounds_.committed()->switchover));
     const auto& planned = rounds_.committed()->planned;
     if (planned && (planned->id != r.planned || planned->from != config_.id))
         return refuse(one_is_planned(*planned));
     // Cancelled while the checks were made for it.
-    if (!planned && r.planned != 0) return refuse("it is not planned any more");
+    if (!planned && r.planned != 0) return refuse("it is no longer scheduled");
     if (rounds_.committed()->paused) return refuse("the cluster is paused");
     if (!rounds_.is_writable() || server_.state != server_state::primary)
-        return refuse("the PostgreSQL of the leader is not writable");
+        return refuse("the primary is not writable");
     if (const auto why = why_not_successor(to)) return refuse(*why);
     cluster_state next = *rounds_.committed();
     next.switchover =
@@ -109,7 +116,8 @@ void switchover::request(std::uint64_t id, const switch_over& r) {
     next.planned.reset();
     work_ = {};
     work_.stop_limit = r.stop_limit;
-    out_.say(severity::notice, "switchover", "prepares a switchover to " + durable_.name_of(to));
+    out_.say(severity::notice, "switchover",
+             fmt::format("starting a switchover to {}", durable_.name_of(to)));
     rounds_.propose(std::move(next), {id});
 }
 
@@ -120,15 +128,15 @@ void switchover::request(std::uint64_t id, const abort_switchover& r) {
     };
     if (!reign_.is(reign::phase::leading) || !rounds_.committed())
         return refuse("this node is not the leader");
-    if (!rounds_.committed()->switchover) return refuse("none is under way");
+    if (!rounds_.committed()->switchover) return refuse("no switchover is in progress");
     const switchover_plan& plan = rounds_.proposal() && rounds_.proposal()->switchover
                                       ? *rounds_.proposal()->switchover
                                       : *rounds_.committed()->switchover;
     if (plan.at == switchover_plan::phase::handing_over)
-        return refuse("the lease is being handed over to " + durable_.name_of(plan.to) +
-                      "; it is completed, or undone by an election");
+        return refuse(
+            fmt::format("the lease is already being handed over to {}", durable_.name_of(plan.to)));
     out_.put(reply{id, {}});
-    const std::string why = "aborted" + (r.by.empty() ? "" : " by " + r.by);
+    const std::string why = fmt::format("aborted by {}", r.by.empty() ? "an operator" : r.by);
     if (work_.stopped) return start_again(why);
     if (work_.undone.empty()) work_.deadline = now_ + aborted_stop_limit;
     work_.undone = why;
@@ -149,11 +157,12 @@ void switchover::drive() {
     if (!work_.stopped && rules_.should_hold()) return;
     const switchover_plan plan = *rounds_.committed()->switchover;
     if (!work_.undone.empty()) return undo(work_.undone);
-    if (plan.from != config_.id) return undo("another node leads now");
+    if (plan.from != config_.id) return undo("another node is now the primary");
     switch (plan.at) {
         case switchover_plan::phase::preparing:
             if (const auto why = why_not_successor(plan.to))
-                return undo(durable_.name_of(plan.to) + ": " + *why);
+                return undo(
+                    fmt::format("{} cannot take over: {}", durable_.name_of(plan.to), *why));
             if (!work_.checkpointed) {
                 postgres_.run(checkpoint_server{now_ + checkpoint_limit});
                 return;
@@ -162,7 +171,7 @@ void switchover::drive() {
         case switchover_plan::phase::stopping:
             if (work_.stopped) return await_successor();
             // A plan in this phase with a running server was left by a daemon that ended.
-            if (!work_.checkpointed) return undo("the daemon was restarted in the middle of it");
+            if (!work_.checkpointed) return undo("repld was restarted during the switchover");
             if (work_.stop_limit > duration::zero()) {
                 work_.latest = now_ + work_.stop_limit;
                 postgres_.run(stop_server{work_.latest, false, plan.to});
@@ -172,7 +181,7 @@ void switchover::drive() {
             }
             return;
         case switchover_plan::phase::handing_over:
-            if (!work_.stopped) return undo("the daemon was restarted in the middle of it");
+            if (!work_.stopped) return undo("repld was restarted during the switchover");
             if (work_.sealed) return consent();
             postgres_.run(seal_server{});
     }
@@ -186,14 +195,16 @@ void switchover::next_phase(switchover_plan::phase at) {
 
 void switchover::checkpoint_done(const server_task_done& e) {
     if (!reign_.is(reign::phase::leading)) return;
-    if (!e.ok && work_.undone.empty()) return undo("the checkpoint failed: " + e.text);
+    if (!e.ok && work_.undone.empty())
+        return undo(fmt::format("the checkpoint failed: {}", e.text));
     work_.checkpointed = true;
     drive();
 }
 
 void switchover::stop_done(const server_task_done& e) {
     if (!reign_.is(reign::phase::leading)) return;
-    if (!e.ok || !e.position) return start_again("it could not be stopped: " + e.text);
+    if (!e.ok || !e.position)
+        return start_again(fmt::format("could not stop PostgreSQL: {}", e.text));
     postgres_.stop();
     if (!work_.undone.empty()) return start_again(std::string(work_.undone));
     work_.stopped = true;
@@ -209,8 +220,9 @@ void switchover::stop_done(const server_task_done& e) {
 void switchover::await_successor() {
     const switchover_plan& plan = *rounds_.committed()->switchover;
     if (now_ >= work_.deadline)
-        return start_again(durable_.name_of(plan.to) + " has not received everything in time" +
-                           (work_.answered.empty() ? "" : ": " + work_.answered));
+        return start_again(
+            fmt::format("{} did not receive all WAL in time: {}", durable_.name_of(plan.to),
+                        work_.answered.empty() ? "it is not responding" : work_.answered));
     if (now_ < work_.ask_again) return;
     work_.ask_again = now_ + handover_interval;
     out_.post(plan.to, handover_question{plan.id, work_.checkpoint});
@@ -234,7 +246,7 @@ void switchover::hear(const envelope& from, const handover_answer& m) {
         return;
     }
     out_.say(severity::info, "",
-             durable_.name_of(from.from) + " has received the shutdown checkpoint");
+             fmt::format("{} has received the shutdown checkpoint", durable_.name_of(from.from)));
     next_phase(switchover_plan::phase::handing_over);
     // At the same time the others accept the phase. If the daemon restarts now, it undoes the plan
     // in either phase.
@@ -245,7 +257,7 @@ void switchover::seal_done(const server_task_done& e) {
     if (!reign_.is(reign::phase::leading) || !rounds_.committed() ||
         !rounds_.committed()->switchover)
         return;
-    if (!e.ok) return start_again("standby.signal could not be written: " + e.text);
+    if (!e.ok) return start_again(fmt::format("could not write standby.signal: {}", e.text));
     work_.sealed = true;
     drive();
 }
@@ -260,7 +272,7 @@ void switchover::consent() {
         postgres_.run(restart_server{now_ + undo_limit});
         return;
     }
-    reign_.end("switchover to " + durable_.name_of(to), to);
+    reign_.end(fmt::format("switchover to {}", durable_.name_of(to)), to);
     // R13: it cannot write any more, but may still be alive.
     postgres_.shut_down();
     out_.put(observe_now{});
@@ -274,7 +286,8 @@ void switchover::consent() {
 
 void switchover::undo(const std::string& why) {
     if (!rounds_.committed() || !rounds_.committed()->switchover || rounds_.proposal()) return;
-    out_.say(severity::warning, "switchover_undone", "the switchover is undone: " + why);
+    out_.say(severity::warning, "switchover_undone",
+             fmt::format("the switchover was rolled back: {}", why));
     cluster_state next = *rounds_.committed();
     next.switchover.reset();
     work_ = {};
@@ -287,7 +300,8 @@ void switchover::start_again(const std::string& why) {
     work_.sealed = false;
     work_.undone = why;
     work_.undone_at = now_;
-    out_.say(severity::warning, "switchover_undone", "starts its PostgreSQL again: " + why);
+    out_.say(severity::warning, "switchover_undone",
+             fmt::format("restarting the old primary: {}", why));
     if (!rules_.may_acknowledge(now_)) rounds_.send_round_to_all();
     start_when_answered();
 }
@@ -316,13 +330,11 @@ bool switchover::stopped_by_plan() const {
 void switchover::request(std::uint64_t id, const plan_switchover& r) {
     if (!reign_.may_change(id, r)) return;
     const auto refuse = [&](const std::string& why) {
-        out_.put(reply{id, error{errc::refused, "cannot plan a switchover", why}});
+        out_.put(reply{id, error{errc::refused, "cannot schedule a switchover", why}});
     };
     if (rounds_.committed()->planned) return refuse(one_is_planned(*rounds_.committed()->planned));
     if (rounds_.committed()->switchover)
-        return refuse("a switchover to " + durable_.name_of(rounds_.committed()->switchover->to) +
-                      " is under way (operation " +
-                      std::to_string(rounds_.committed()->switchover->id) + ")");
+        return refuse(one_is_running(*rounds_.committed()->switchover));
     cluster_state next = *rounds_.committed();
     next.planned = r.plan;
     next.planned->id = out_.random();
@@ -333,7 +345,7 @@ void switchover::request(std::uint64_t id, const plan_switchover& r) {
 void switchover::request(std::uint64_t id, const forget_planned& r) {
     if (!reign_.may_change(id, r)) return;
     if (!rounds_.committed()->planned || rounds_.committed()->planned->id != r.id)
-        return out_.put(reply{id, error{errc::refused, "that switchover is not planned any more"}});
+        return out_.put(reply{id, error{errc::refused, "that switchover is no longer scheduled"}});
     cluster_state next = *rounds_.committed();
     next.planned.reset();
     rounds_.propose(std::move(next), {id});

@@ -58,6 +58,7 @@ private:
     [[nodiscard]] std::optional<std::string> why_not_successor(node_id to) const;
     [[nodiscard]] node_id best_successor(const node_set& unsuitable) const;  // 0: none
     [[nodiscard]] std::string one_is_planned(const planned_switchover& plan) const;
+    [[nodiscard]] std::string one_is_running(const switchover_plan& plan) const;
     void next_phase(switchover_plan::phase at);
     void await_successor();
     void consent();

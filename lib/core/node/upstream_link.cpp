@@ -92,24 +92,24 @@ void upstream_link::hear(const envelope& from, const upstream_question&) {
 // (R4), and one and the same value defines all upstreams between here and the leader.
 std::optional<std::string> upstream_link::why_not_settled() const {
     if (config_.role != node_role::data) return "it is a witness";
-    if (standing_.leads()) return "it leads itself";
-    if (standing_.stands()) return "it takes part in an election";
-    if (durable_.went_back || !out_.disk_ok()) return "it does not vote at present";
+    if (standing_.leads()) return "it is the primary";
+    if (standing_.stands()) return "it is a candidate in an election";
+    if (durable_.went_back || !out_.disk_ok()) return "it is not voting";
     const node_id leader = others_.leader_to_follow();
-    if (leader == 0) return "it knows of no primary that it may follow";
-    if (!others_.knows_its_value()) return "it does not know the newest agreed value yet";
+    if (leader == 0) return "it has no primary to follow";
+    if (!others_.knows_its_value()) return "it has not received the latest cluster state yet";
     const cluster_state* s = durable_.state();
     if (postgres_.is_busy() || voter_.is_promising())
-        return "something is being done to its PostgreSQL";
-    if (server_.state != server_state::standby) return "its PostgreSQL is no running standby";
-    if (!server_.streaming) return "it does not stream itself";
+        return "an operation on its PostgreSQL server is in progress";
+    if (server_.state != server_state::standby) return "it is not running as a standby";
+    if (!server_.streaming) return "it is not streaming";
     if (!server_.position || server_.position->timeline != s->last_timeline())
         return "it is not on the timeline of the primary yet";
     if (server_.upstream == leader) return std::nullopt;
     if (server_.upstream == wished_upstream(*s, config_.id) &&
         watch_.wished() == server_.upstream && watch_.settled_by(own_mark()))
         return std::nullopt;
-    return "its upstream is not certain to follow the primary";
+    return "its own upstream may not be following the primary";
 }
 
 }  // namespace repld

@@ -1,4 +1,6 @@
 // Promises (R2, R4, R7, R9, R13 to R17), then grants.
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -35,26 +37,31 @@ voter::voter(const node_config& config, outbox& out, standing& standing, own_ser
 // --- may this ballot pass? --------------------------------------------------------------------
 
 std::optional<std::string> voter::refuse_ballot(const ballot& b, nonce token) const {
-    if (durable_.went_back) return "its state went back and it has not been admitted again";
-    if (!out_.disk_ok()) return "it cannot write its state directory";
+    if (durable_.went_back)
+        return "its state directory is outdated, and it has not been readmitted yet";
+    if (!out_.disk_ok()) return "its state directory is not writable";
     if (in_force(rule::closed_ballots) && durable_.is_closed(b))
-        return "ballot " + to_string(b) + " is closed";
-    if (b < durable_.promise.to) return "it has promised ballot " + to_string(durable_.promise.to);
-    if (b < durable_.floor) return "it may have promised ballot " + to_string(durable_.floor);
+        return fmt::format("term {} has ended", b.term);
+    if (b < durable_.promise.to)
+        return fmt::format("it has already voted for {} in term {}",
+                           durable_.name_of(durable_.promise.to.node), durable_.promise.to.term);
+    if (b < durable_.floor)
+        return fmt::format("it may already have voted in term {}", durable_.floor.term);
     if (b == durable_.promise.to) return std::nullopt;
     // R9: its grants from before its restart are forgotten.
     const bool own_and_guarded = b.node == config_.id && guard_.is_armed();
     if (in_force(rule::wait_after_start) && waits_after_start() && !own_and_guarded &&
         !held_before_start(b.node, token))
-        return "it was started lately and waits another " +
-               std::to_string((wait_until_ - now_) / std::chrono::milliseconds(1)) + " ms";
+        return fmt::format("it was restarted and will not vote for another {} ms",
+                           (wait_until_ - now_) / std::chrono::milliseconds(1));
     // R7
     if (in_force(rule::lease_blocks_others) && lease_granted() && grant_->to != b) {
         const bool same_holder = grant_->to.node == b.node &&
                                  ((token != 0 && token == grant_->token) || !in_force(rule::token));
         if (!same_holder)
-            return "the lease of " + durable_.name_of(grant_->to.node) + " runs for another " +
-                   std::to_string((grant_->until - now_) / std::chrono::milliseconds(1)) + " ms";
+            return fmt::format("the lease of {} is valid for another {} ms",
+                               durable_.name_of(grant_->to.node),
+                               (grant_->until - now_) / std::chrono::milliseconds(1));
     }
     return std::nullopt;
 }
@@ -70,7 +77,7 @@ bool voter::held_before_start(node_id candidate, nonce token) const {
 std::optional<std::string> voter::refuse_server() const {
     if (config_.role == node_role::witness || !in_force(rule::not_writable)) return std::nullopt;
     if (standing_.may_write() || (standing_.leads() && server_.state == server_state::primary))
-        return "its own PostgreSQL may be writable";
+        return "its PostgreSQL server may be writable";
     const bool starts_as_standby = postgres_.doing<start_standby>() != nullptr;
     if (starts_as_standby && server_.state != server_state::primary &&
         server_.state != server_state::orphaned)
@@ -80,11 +87,14 @@ std::optional<std::string> voter::refuse_server() const {
         case server_state::stopped:
         case server_state::standby: return std::nullopt;
         case server_state::unknown:
-            return "it does not know the state of its own PostgreSQL" +
-                   (server_.reason.empty() ? std::string() : " (" + server_.reason + ")");
-        case server_state::orphaned: return "a backend of its dead postmaster may still write";
-        case server_state::starting: return "its own PostgreSQL is starting";
-        case server_state::primary: return "its own PostgreSQL is writable";
+            return server_.reason.empty()
+                       ? std::string("the state of its PostgreSQL server is unknown")
+                       : fmt::format("the state of its PostgreSQL server is unknown ({})",
+                                     server_.reason);
+        case server_state::orphaned:
+            return "its postmaster has exited, but a backend may still write";
+        case server_state::starting: return "its PostgreSQL server is starting";
+        case server_state::primary: return "its PostgreSQL server is writable";
     }
     return "unknown server state";
 }
@@ -117,8 +127,7 @@ std::optional<std::string> voter::refuse_position(const wal_position& theirs,
         return std::nullopt;
     if (!server_.position) {
         if (!in_force(rule::position_known)) return std::nullopt;
-        return "its own WAL position is not known" +
-               (server_.position_unknown.empty() ? std::string() : ": " + server_.position_unknown);
+        return postgres_.why_no_position();
     }
     if (!in_force(rule::not_behind)) return std::nullopt;
     const auto& sync = durable_.state()->sync;
@@ -134,15 +143,16 @@ std::optional<std::string> voter::refuse_position(const wal_position& theirs,
     }
     // In synchronous mode a candidate must not lack any WAL that a member of S holds.
     if (sync)
-        return "the candidate stands at " + to_string(other) + ", behind its own " +
-               to_string(mine) + ", and it is a synchronous standby";
+        return fmt::format("it is a synchronous standby with more WAL ({}) than the candidate ({})",
+                           to_string(mine), to_string(other));
     if (!behind_since_) behind_since_ = now_;
     const bool within =
         mine.timeline == other.timeline &&
         mine.end.value - other.end.value <= durable_.state()->settings.max_lag_bytes;
     const duration patience = std::max(behind_patience, durable_.state()->settings.lease_duration);
     if (within && now_ - *behind_since_ >= patience) return std::nullopt;
-    return "the candidate stands at " + to_string(other) + ", behind its own " + to_string(mine);
+    return fmt::format("it has more WAL ({}) than the candidate ({})", to_string(mine),
+                       to_string(other));
 }
 
 // --- prepare ----------------------------------------------------------------------------------
@@ -169,24 +179,24 @@ void voter::hear(const envelope& from, const prepare& m) {
     if (m.under == durable_.promise.to && !durable_.went_back && !(m.under < durable_.floor)) {
         const bool same =
             m.attempt == durable_.promise.attempt || !in_force(rule::equal_ballot_other_attempt);
-        answer_prepare(
-            from.from, m,
-            same ? std::nullopt
-                 : std::optional<std::string>("it has promised another attempt of that ballot"),
-            promise_sequence_);
+        answer_prepare(from.from, m,
+                       same ? std::nullopt
+                            : std::optional<std::string>(
+                                  "it has already voted in another attempt of that term"),
+                       promise_sequence_);
         return;
     }
     auto refusal = in_force(rule::lease_in_prepare) ? refuse_ballot(m.under, m.token)
-                   : m.under < durable_.promise.to  ? std::optional<std::string>("promised higher")
+                   : m.under < durable_.promise.to  ? std::optional<std::string>("term is outdated")
                                                     : std::nullopt;
     // R2: this node may have promised that very ballot, and does not know to which attempt.
-    if (!refusal && m.under == durable_.floor) refusal = "it may have promised that ballot before";
+    if (!refusal && m.under == durable_.floor) refusal = "it may already have voted in that term";
     if (!refusal) refusal = refuse_server();
     // R15: a former primary that may not be started has the position of its shutdown checkpoint.
     const bool position_on_disk = server_.start_deferred && server_.position;
     if (!refusal && server_.state == server_state::stopped && !postgres_.holds_nothing() &&
         !position_on_disk && !(m.waived && m.waived->missing_wal) && in_force(rule::position_known))
-        refusal = "its PostgreSQL is stopped, so its WAL position is not known";
+        refusal = "its PostgreSQL server is stopped, so its WAL position is unknown";
     if (refusal) return answer_prepare(from.from, m, std::move(refusal));
     if (config_.role == node_role::witness || !in_force(rule::frozen)) {
         if (!shows_token(m))
@@ -215,7 +225,7 @@ void voter::hear(const envelope& from, const prepare& m) {
         return;
     }
     if (!is_free && !rejoins_in_vain(m.under.node))
-        return answer_prepare(from.from, m, "its PostgreSQL is busy");
+        return answer_prepare(from.from, m, "an operation on its PostgreSQL server is in progress");
     if (standing_.stands()) {
         // One with less WAL would not win, and this candidate may.
         if (!shows_token(m))
@@ -237,8 +247,8 @@ void voter::freeze_for(message_received cause, const ballot& to) {
     }
     if (postgres_.doing<rejoin_server>() != nullptr)
         out_.say(severity::notice, "rejoin_given_up",
-                 "gives up rejoining from " + durable_.name_of(postgres_.pointed_at_by_task()) +
-                     ", whose lease is over");
+                 fmt::format("cancelling the rejoin from {}, which is no longer the primary",
+                             durable_.name_of(postgres_.pointed_at_by_task())));
     promise_work_ = promise_work{std::move(cause), to, postgres_.run(freeze_server{})};
 }
 
@@ -251,7 +261,8 @@ std::optional<message_received> voter::frozen(const server_task_done& e) {
     if (const auto* m = std::get_if<prepare>(&work.cause.body)) {
         const node_id candidate = work.cause.from.from;
         std::optional<std::string> refusal;
-        if (!e.ok) refusal = "it could not cut off its PostgreSQL: " + e.text;
+        if (!e.ok)
+            refusal = fmt::format("it could not detach PostgreSQL from its upstream: {}", e.text);
         if (!refusal && in_force(rule::checked_again)) {
             if (in_force(rule::lease_in_prepare)) refusal = refuse_ballot(m->under, m->token);
             if (!refusal) refusal = refuse_server();
@@ -281,7 +292,7 @@ void voter::drop_promise_work() {
     const promise_work work = std::move(*promise_work_);
     promise_work_.reset();
     if (const auto* m = std::get_if<prepare>(&work.cause.body))
-        answer_prepare(work.cause.from.from, *m, "its PostgreSQL had to be stopped");
+        answer_prepare(work.cause.from.from, *m, "its PostgreSQL server had to be stopped");
 }
 
 std::uint64_t voter::record_promise(const ballot& to, nonce attempt) {
@@ -333,7 +344,7 @@ bool voter::raise_promise(const message_received& cause, const ballot& to, nonce
     if (auto refusal = refuse_ballot(to, token)) return refuse(std::move(*refusal));
     if (to == durable_.promise.to) {
         if (attempt != durable_.promise.attempt && in_force(rule::equal_ballot_other_attempt))
-            return refuse("it has promised another attempt of that ballot");
+            return refuse("it has already voted in another attempt of that term");
         return true;
     }
     if (leader != config_.id) {
@@ -344,15 +355,15 @@ bool voter::raise_promise(const message_received& cause, const ballot& to, nonce
         const bool in_vain = rejoins_in_vain(leader);
         if (in_force(rule::no_thaw) && postgres_.pointed_at_by_task() != 0 &&
             postgres_.pointed_at_by_task() != leader && !in_vain)
-            return refuse("its PostgreSQL is being pointed at " +
-                          durable_.name_of(postgres_.pointed_at_by_task()));
+            return refuse(fmt::format("it is switching its upstream to {}",
+                                      durable_.name_of(postgres_.pointed_at_by_task())));
         if (in_vain || postgres_.must_freeze(leader)) {
             if (promise_work_) {
                 refused_ = {cause, now_};
                 return false;
             }
             if (postgres_.is_busy() && !in_vain && !freezes_early())
-                return refuse("its PostgreSQL is busy");
+                return refuse("an operation on its PostgreSQL server is in progress");
             standing_.give_way();
             freeze_for(cause, to);
             return false;
@@ -385,8 +396,8 @@ void voter::hear(const envelope& from, const accept& m) {
     if (durable_.accepted && in_force(rule::version_order) &&
         offered.older_than(*durable_.accepted))
         return refuse_grant(from.from, m.under, m.round,
-                            "it has accepted version " +
-                                std::to_string(durable_.accepted->value.version) + " already");
+                            fmt::format("it already has version {} of the cluster state",
+                                        durable_.accepted->value.version));
     last_round_ = {m.under, m.round};
     accept_value(m);
     note_contact(from, m.under, m.report, 0);
@@ -443,16 +454,18 @@ void voter::tell_failover_limit(node_id leader_before) {
     const duration rest = standing_.failovers_rest();
     if (rest == duration::zero()) return;
     out_.say(severity::warning, "failover_limit",
-             "no automatic failover for the next " +
-                 format_duration(std::chrono::ceil<std::chrono::seconds>(rest)) + ": there were " +
-                 std::to_string(value.settings.failover_limit.count) + " within " +
-                 format_duration(value.settings.failover_limit.window) +
-                 " (failover_limit); \"replctl cluster resume --acknowledge\" allows it at once");
+             fmt::format(
+                 "automatic failover is disabled for the next {} after {} failovers within {} "
+                 "(failover_limit); run \"replctl cluster resume --acknowledge\" to enable it now",
+                 format_duration(std::chrono::ceil<std::chrono::seconds>(rest)),
+                 value.settings.failover_limit.count,
+                 format_duration(value.settings.failover_limit.window)));
 }
 
 void voter::hear(const envelope& from, const heartbeat& m) {
     REPLD_ASSERT(m.under.node == from.from);
-    if (!durable_.accepted) return refuse_grant(from.from, m.under, m.round, "it has no value yet");
+    if (!durable_.accepted)
+        return refuse_grant(from.from, m.under, m.round, "it has no cluster state yet");
     if (!raise_promise({from, m}, m.under, m.attempt, m.token)) return;
     if (in_force(rule::rounds_only_go_up) && last_round_.first == m.under &&
         m.round <= last_round_.second)
@@ -529,8 +542,9 @@ void voter::note_contact(const envelope& from, const ballot& under, const leader
     if (from.from == config_.id) return;
     standing_.settle();
     if (news)
-        out_.say(severity::info, "",
-                 "follows " + durable_.name_of(from.from) + " under ballot " + to_string(under));
+        out_.say(
+            severity::info, "",
+            fmt::format("{} is the leader for term {}", durable_.name_of(from.from), under.term));
 }
 
 void voter::note_closed(const ballot& closed) {
@@ -582,12 +596,19 @@ void voter::readmit() {
 void voter::drop_closed_lease(const std::string& why) {
     if (!grant_ || !durable_.is_closed(grant_->to)) return;
     grant_.reset();
-    dropped_because_ = "this node gave up its own lease: " + why;
+    dropped_because_ = fmt::format("this node released its lease: {}", why);
 }
 
 std::string voter::end_of_lease() const {
-    if (grant_) return "the lease of " + durable_.name_of(grant_->to.node) + " ran out";
-    return dropped_because_.empty() ? "a start without a leader" : dropped_because_;
+    if (grant_) {
+        const auto silent = others_.silent_for(grant_->to.node);
+        if (!silent || *silent < granted_figure() / 2)
+            return fmt::format("the lease of {} ran out", durable_.name_of(grant_->to.node));
+        return fmt::format("the lease of {} ran out after it had been unreachable for {:.1f} s",
+                           durable_.name_of(grant_->to.node),
+                           std::chrono::duration<double>(*silent).count());
+    }
+    return dropped_because_.empty() ? "the cluster had no primary" : dropped_because_;
 }
 
 void voter::wake(alarm& next) const {

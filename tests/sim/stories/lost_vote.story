@@ -10,38 +10,38 @@ calm at 7s
 ----
    0.000s  world the schedule begins; n1 leads
    2.000s  world n1 is cut off from everybody
-   2.359s  n1    two heartbeat rounds found no majority: commits wait instead of being acknowledged
-   2.603s  n1    stops accepting writes: the lease could not be renewed; no answer from "n2", "n3"
+   2.359s  n1    blocking commits because two consecutive heartbeats did not reach a majority
+   2.603s  n1    fencing the primary: the lease could not be renewed; no response from "n2", "n3"
    2.703s  n1    its guard fires: the deadline has passed
-   2.709s  n1    released ballot 1.1: the lease could not be renewed; no answer from "n2", "n3"
-   2.709s  n1    its PostgreSQL does not run; starts it as a standby
-   2.847s  n3    asks for the lead with ballot 2.3, WAL 0/3040E56 on timeline 1
-   2.873s  n3    was promised ballot 2.3 by a majority, after the lease of "n1" ran out
-   2.876s  n3    promotes its PostgreSQL to timeline 3 under ballot 2.3
+   2.709s  n1    released the lease of term 1: the lease could not be renewed; no response from "n2", "n3"
+   2.709s  n1    PostgreSQL is not running; starting it as a standby
+   2.847s  n3    requesting votes for term 2 with WAL up to 0/3040E56 on timeline 1
+   2.873s  n3    "n3" was elected primary for term 2 because the lease of "n1" ran out after it had been unreachable for 1.0 s
+   2.876s  n3    promoting PostgreSQL to timeline 3
    2.906s  n3    PostgreSQL accepts writes on 0/3040EA6 on timeline 3
-   2.906s  n3    is the primary on timeline 3, which begins at 0/3040E56
+   2.906s  n3    this node is now the primary on timeline 3, which begins at 0/3040E56
    2.916s  n3    archives 00000003.history
-   2.938s  n2    follows "n3"
+   2.938s  n2    now following "n3"
    3.016s  n3    archives 00000002.history
-   3.388s  n1    is no leader yet: no majority would promise (1 of 3 voters)
+   3.388s  n1    not promoting this node yet: no majority (1 of 3 voters agree)
    3.500s  world the daemon of n3 restarts with its state file of 1800ms ago
-   3.602s  n3    its PostgreSQL is writable without a lease; stops it
-   3.603s  n3    the state directory of this node is older than what "n2" remembers of it; it does not vote until a majority of the others has told what it knows and one lease has passed
-   3.643s  n3    its PostgreSQL does not run; starts it as a standby
-   4.710s  n2    is no leader yet: no majority would promise (1 of 3 voters)
+   3.602s  n3    fencing PostgreSQL because it is writable without a lease
+   3.603s  n3    the state directory is older than "n2" remembers, as after a restore from backup; this node will not vote until a majority has responded and one lease has passed
+   3.643s  n3    PostgreSQL is not running; starting it as a standby
+   4.710s  n2    not promoting this node yet: no majority (1 of 3 voters agree)
    5.000s  world the postmaster of n2 is killed; a busy backend lives up to 0s longer
-   5.001s  n2    its PostgreSQL does not run; starts it as a standby
-   5.104s  n3    a majority has answered and one lease has passed; votes again
-   5.116s  n2    does not try to become the leader: its WAL position is not known: replay has not reached the end of its WAL
-   5.227s  n3    asks for the lead with ballot 3.3, WAL 0/3053B6A on timeline 3
-   5.253s  n3    was promised ballot 3.3 by a majority, after a start without a leader
-   5.258s  n3    promotes its PostgreSQL to timeline 5 under ballot 3.3
+   5.001s  n2    PostgreSQL is not running; starting it as a standby
+   5.104s  n3    this node has been readmitted and is voting again
+   5.116s  n2    this node cannot be promoted: its WAL position is unknown: replay has not reached the end of its WAL
+   5.227s  n3    requesting votes for term 3 with WAL up to 0/3053B6A on timeline 3
+   5.253s  n3    "n3" was elected primary for term 3 because the cluster had no primary
+   5.258s  n3    promoting PostgreSQL to timeline 5
    5.355s  n3    PostgreSQL accepts writes on 0/3053BBA on timeline 5
-   5.357s  n3    is the primary on timeline 5, which begins at 0/3053B6A
-   5.361s  n1    its WAL (0/304F90B on timeline 1) left the cluster's history at 0/3040E56 on timeline 1; rejoins
+   5.357s  n3    this node is now the primary on timeline 5, which begins at 0/3053B6A
+   5.361s  n1    rejoining this node: its WAL (0/304F90B on timeline 1) has diverged from the cluster at 0/3040E56 on timeline 1
    5.365s  n3    archives 00000005.history
    5.465s  n3    archives 00000004.history
-   5.526s  n2    follows "n3"
+   5.526s  n2    now following "n3"
    5.596s  n1    throws away its WAL from 0/304F90B on timeline 1, is now at 0/305A438 on timeline 5
    5.649s  n1    was rewound
    7.000s  world all faults end

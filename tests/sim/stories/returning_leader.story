@@ -9,21 +9,21 @@ expect elections 1..2
 ----
    0.000s  world the schedule begins; n1 leads
    2.000s  world n1 is cut off from everybody
-   2.359s  n1    two heartbeat rounds found no majority: commits wait instead of being acknowledged
-   2.603s  n1    stops accepting writes: the lease could not be renewed; no answer from "n2", "n3"
+   2.359s  n1    blocking commits because two consecutive heartbeats did not reach a majority
+   2.603s  n1    fencing the primary: the lease could not be renewed; no response from "n2", "n3"
    2.703s  n1    its guard fires: the deadline has passed
-   2.709s  n1    released ballot 1.1: the lease could not be renewed; no answer from "n2", "n3"
-   2.709s  n1    its PostgreSQL does not run; starts it as a standby
-   2.847s  n3    asks for the lead with ballot 2.3, WAL 0/3040E56 on timeline 1
-   2.873s  n3    was promised ballot 2.3 by a majority, after the lease of "n1" ran out
-   2.876s  n3    promotes its PostgreSQL to timeline 3 under ballot 2.3
+   2.709s  n1    released the lease of term 1: the lease could not be renewed; no response from "n2", "n3"
+   2.709s  n1    PostgreSQL is not running; starting it as a standby
+   2.847s  n3    requesting votes for term 2 with WAL up to 0/3040E56 on timeline 1
+   2.873s  n3    "n3" was elected primary for term 2 because the lease of "n1" ran out after it had been unreachable for 1.0 s
+   2.876s  n3    promoting PostgreSQL to timeline 3
    2.906s  n3    PostgreSQL accepts writes on 0/3040EA6 on timeline 3
-   2.906s  n3    is the primary on timeline 3, which begins at 0/3040E56
+   2.906s  n3    this node is now the primary on timeline 3, which begins at 0/3040E56
    2.916s  n3    archives 00000003.history
-   2.938s  n2    follows "n3"
+   2.938s  n2    now following "n3"
    3.016s  n3    archives 00000002.history
-   3.388s  n1    is no leader yet: no majority would promise (1 of 3 voters)
-   6.158s  n1    its WAL (0/304F90B on timeline 1) left the cluster's history at 0/3040E56 on timeline 1; rejoins
+   3.388s  n1    not promoting this node yet: no majority (1 of 3 voters agree)
+   6.158s  n1    rejoining this node: its WAL (0/304F90B on timeline 1) has diverged from the cluster at 0/3040E56 on timeline 1
    6.405s  n1    throws away its WAL from 0/304F90B on timeline 1, is now at 0/309C9C2 on timeline 3
    6.528s  n1    was rewound
    7.000s  world all faults end

@@ -12,9 +12,9 @@ expect lost 0
    0.000s  world the schedule begins; n1 leads
    2.000s  world a person promotes n2 by hand
    2.027s  n2    PostgreSQL accepts writes on 0/3040D42 on timeline 2
-   2.029s  n2    its PostgreSQL is writable without a lease; stops it
-   2.060s  n2    its PostgreSQL does not run; starts it as a standby
-   2.173s  n2    its WAL (0/3040DBA on timeline 2) left the cluster's history; rejoins
+   2.029s  n2    fencing PostgreSQL because it is writable without a lease
+   2.060s  n2    PostgreSQL is not running; starting it as a standby
+   2.173s  n2    rejoining this node: its WAL (0/3040DBA on timeline 2) has diverged from the cluster
    2.633s  n2    throws away its WAL from 0/3040DBA on timeline 2, is now at 0/30506A4 on timeline 1
    2.746s  n2    was rewound
    4.000s  world all faults end

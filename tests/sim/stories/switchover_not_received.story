@@ -10,13 +10,13 @@ expect lost 0
 ----
    0.000s  world the schedule begins; n1 leads
    2.000s  world a person asks for a switchover to n2
-   2.000s  n1    prepares a switchover to "n2"
+   2.000s  n1    starting a switchover to "n2"
    2.002s  world done: a person asks for a switchover to n2
    2.080s  world n2 is cut off from everybody
-   3.340s  n2    is no leader yet: no majority would promise (1 of 3 voters)
-   4.189s  n1    starts its PostgreSQL again: "n2" has not received everything in time
+   3.340s  n2    not promoting this node yet: no majority (1 of 3 voters agree)
+   4.189s  n1    restarting the old primary: "n2" did not receive all WAL in time: it is not responding
    4.300s  n1    PostgreSQL accepts writes on 0/3041574 on timeline 1
-   4.305s  n1    the switchover is undone: "n2" has not received everything in time
+   4.305s  n1    the switchover was rolled back: "n2" did not receive all WAL in time: it is not responding
    7.000s  world all faults end
    8.600s  world healed
 healed; elections 0, promotions 0, acknowledged writes lost 0

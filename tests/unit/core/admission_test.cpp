@@ -36,7 +36,7 @@ TEST_CASE("the leader refuses texts that mislead, and says which") {
     m.name = "n1\x1b[2J";
     const auto refused = membership_conflict(state, m);
     REQUIRE(refused.has_value());
-    CHECK(refused->message == "node name \"n1\\x1b[2J\" is not allowed");
+    CHECK(refused->message == "invalid node name \"n1\\x1b[2J\"");
     // Admitted by an earlier version: it may come again as it is.
     state.members = {m};
     CHECK_FALSE(membership_conflict(state, m).has_value());

@@ -103,7 +103,7 @@ TEST_CASE("fault D6: a standby whose upstream has lost its WAL is cloned, where 
     forbidden.see(seen);
     forbidden.pass(10ms);
     CHECK(forbidden.last_task<rejoin_server>() == nullptr);
-    CHECK(forbidden.daemon.view().state.find("has to be cloned") != std::string::npos);
+    CHECK(forbidden.daemon.view().state.find("must be re-cloned") != std::string::npos);
     const auto outlook = forbidden.daemon.outlook({});
     CHECK(outlook.next == rejoin_outlook::rung::refused);
 }

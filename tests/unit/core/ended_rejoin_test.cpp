@@ -96,7 +96,7 @@ TEST_CASE("a node that is rewound from a leader without a lease promises the nex
         INFO("the lease is over: " << lease_is_over);
         CHECK(count<freeze_server>(n) == (lease_is_over ? 1 : 0));
         if (!lease_is_over) continue;
-        CHECK(n.notes.back().text.find("gives up rejoining") != std::string::npos);
+        CHECK(n.notes.back().text.find("cancelling the rejoin") != std::string::npos);
         n.task_done();
         REQUIRE(n.last<promise_answer>(4) != nullptr);
         INFO(n.last<promise_answer>(4)->reason);

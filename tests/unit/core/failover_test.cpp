@@ -41,15 +41,15 @@ TEST_CASE("the next primary tells how the lease before its own ended") {
     std::string cause;
     SECTION("released") {
         w.crash_postmaster(1);
-        cause = R"(after "n1" released its lease under ballot 1.1: its PostgreSQL has died)";
+        cause = R"("n1" released its lease: PostgreSQL is not running)";
     }
     SECTION("run out") {
         w.power_off(1);
-        cause = R"(after the lease of "n1" ran out)";
+        cause = R"(the lease of "n1" ran out after it had been unreachable for )";
     }
     REQUIRE(w.run_until([&] { return w.leader() == 2; }, 20s));
     INFO(w.tell());
-    CHECK(w.tell().find("by a majority, " + cause) != std::string::npos);
+    CHECK(w.tell().find("was elected primary for term 2 because " + cause) != std::string::npos);
 }
 
 TEST_CASE("the postmaster dies with WAL that nobody has: the old primary is rewound to the fork") {
@@ -92,7 +92,7 @@ TEST_CASE("with rejoin = follow nothing is thrown away: a person decides") {
     w.run_for(120s);
     CHECK(last_task<rejoin_server>(w, 1) == nullptr);
     CHECK_FALSE(w.streams_from(1, 2));
-    CHECK(w.core(1).view().state.find("needs a person") != std::string::npos);
+    CHECK(w.core(1).view().state.find("replctl node rejoin --allow rewind") != std::string::npos);
     CHECK_SAFE(w);
 }
 

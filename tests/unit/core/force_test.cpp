@@ -42,15 +42,16 @@ TEST_CASE("a forced quorum is refused where it is not the last resort") {
     script w({2, 1, {}, 1});
     lose_two(w);
     // The lease of the old primary counts, whichever nodes are declared lost.
-    CHECK(refused(wait_for(w, w.ask(2, force_quorum{{1, 3}, {}, {}})), "answers"));
+    CHECK(refused(wait_for(w, w.ask(2, force_quorum{{1, 3}, {}, {}})), "is reachable"));
     w.run_for(2s);
-    CHECK(refused(wait_for(w, w.ask(2, force_quorum{{1, 3}, {}, {}})), "has not run out"));
+    CHECK(refused(wait_for(w, w.ask(2, force_quorum{{1, 3}, {}, {}})), "has not expired"));
     w.run_for(20s);
-    CHECK(refused(wait_for(w, w.ask(2, force_quorum{{2, 3}, {}, {}})), "cannot be lost"));
-    CHECK(refused(wait_for(w, w.ask(2, force_quorum{{1, 9}, {}, {}})), "no member"));
+    CHECK(
+        refused(wait_for(w, w.ask(2, force_quorum{{2, 3}, {}, {}})), "cannot declare itself lost"));
+    CHECK(refused(wait_for(w, w.ask(2, force_quorum{{1, 9}, {}, {}})), "not a member"));
     CHECK(refused(wait_for(w, w.ask(2, force_quorum{{}, {}, {}})), "named as lost"));
     CHECK(refused(wait_for(w, w.ask(2, force_quorum{{3}, {}, {}})), "are a majority"));
-    CHECK(refused(wait_for(w, w.ask(2, force_quorum{{1, 3}, {3}, {}})), "answers"));
+    CHECK(refused(wait_for(w, w.ask(2, force_quorum{{1, 3}, {3}, {}})), "is reachable"));
     CHECK(w.leader() == 0);
     // It lasts a minute and is then forgotten: nobody is elected by it later.
     w.run_for(70s);

@@ -132,7 +132,7 @@ TEST_CASE("R34 resume --force: only where a person fenced the old primary") {
     w.create_and_join_all();
     wait_for(w, w.ask(1, pause_cluster{{"ann", "", {}}}));
     w.run_for(1s);
-    CHECK(refused(wait_for(w, w.ask(2, resume_cluster{true})), "alive"));
+    CHECK(refused(wait_for(w, w.ask(2, resume_cluster{true})), "still reachable"));
     w.power_off(1);
     w.run_for(30s);
     CHECK(w.leader() == 0);
@@ -153,7 +153,7 @@ TEST_CASE("failover is manual: nobody is elected before a person asks for it") {
     script w(o);
     w.create_and_join_all();
     REQUIRE(wait_for(w, w.ask(1, change_settings{{{"failover", "manual"}}})).has_value());
-    CHECK(refused(wait_for(w, w.ask(2, stand_for_election{})), "alive"));
+    CHECK(refused(wait_for(w, w.ask(2, stand_for_election{})), "still running"));
     w.power_off(1);
     w.run_for(40s);
     CHECK(w.leader() == 0);
@@ -228,10 +228,10 @@ TEST_CASE("the last member ends its cluster in a pause, and its server goes on")
     script w(o);
     w.create_and_join_all();
     w.run_for(3s);
-    CHECK(refused(wait_for(w, w.ask(1, remove_member{1, false})), "end the cluster"));
+    CHECK(refused(wait_for(w, w.ask(1, remove_member{1, false})), "dissolve the cluster"));
     REQUIRE(wait_for(w, w.ask(1, pause_cluster{})).has_value());
     w.run_for(1s);
-    CHECK(refused(wait_for(w, w.ask(1, remove_member{1, false})), "bears the mark"));
+    CHECK(refused(wait_for(w, w.ask(1, remove_member{1, false})), "still marked"));
     w.at(1).arranged.marked = false;
     w.run_for(1s);
     REQUIRE(wait_for(w, w.ask(1, remove_member{1, false})).has_value());
@@ -253,7 +253,7 @@ TEST_CASE("a cluster does not end while it has another member, or is about to ha
         w.create_and_join_all();
         REQUIRE(w.voters() == voter_set{1});
         REQUIRE(wait_for(w, w.ask(1, pause_cluster{})).has_value());
-        CHECK(refused(wait_for(w, w.ask(1, remove_member{1, false})), "it is the primary"));
+        CHECK(refused(wait_for(w, w.ask(1, remove_member{1, false})), "It is the primary"));
         CHECK(w.leader() == 1);
         CHECK(w.value(1).members.size() == 2);
     }
@@ -262,7 +262,7 @@ TEST_CASE("a cluster does not end while it has another member, or is about to ha
     REQUIRE(wait_for(w, w.ask(1, pause_cluster{})).has_value());
     w.run_for(1s);
     const auto joins = w.ask(1, add_member{w.member_of(2)});
-    CHECK(refused(wait_for(w, w.ask(1, remove_member{1, false})), "another change"));
+    CHECK(refused(wait_for(w, w.ask(1, remove_member{1, false})), "Another change"));
     CHECK(wait_for(w, joins).has_value());
     CHECK(w.leader() == 1);
 }

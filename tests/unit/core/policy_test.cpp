@@ -100,7 +100,7 @@ TEST_CASE("priority 0 is never elected") {
     const auto refused = w.ask(2, stand_for_election{});
     w.run_for(1s);
     REQUIRE(w.answer(refused) != nullptr);
-    CHECK(w.answer(refused)->error().detail == "This node is no candidate: its priority is 0.");
+    CHECK(w.answer(refused)->error().detail == "This node is not eligible: its priority is 0.");
     w.ask(2, stand_for_election{true});
     CHECK(w.run_until([&] { return w.leader() == 2; }, 10s));
     // It stays the primary after a crash, long after that request.

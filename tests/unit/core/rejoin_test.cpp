@@ -28,8 +28,8 @@ rejoin_now afresh() {
 bool refused(const lone_node& n, const std::string& why) {
     const auto& outcome = n.replies.back().outcome;
     if (outcome) return false;
-    INFO(outcome.error().detail);
-    CHECK(outcome.error().detail.find(why) != std::string::npos);
+    INFO(outcome.error().message);
+    CHECK(outcome.error().message.find(why) != std::string::npos);
     return true;
 }
 
@@ -139,9 +139,9 @@ TEST_CASE("one at a time: while a node is rejoined nothing else is begun") {
     wish_for(n, afresh());
     REQUIRE(n.tasks.size() == 1);
     wish_for(n, {});
-    CHECK(refused(n, "being rejoined already"));
+    CHECK(refused(n, "rejoin is already in progress"));
     wish_for(n, afresh());
-    CHECK(refused(n, "being rejoined already"));
+    CHECK(refused(n, "rejoin is already in progress"));
     CHECK(n.tasks.size() == 1);
 }
 
@@ -155,7 +155,7 @@ TEST_CASE("nobody rejoins a primary that has fallen silent, nor one that is not 
     other.receive(1, lone_node::heartbeat_of(1, 1, 1, false));
     other.forget();
     wish_for(other, afresh());
-    CHECK(refused(other, "no primary is known"));
+    CHECK(refused(other, "no primary to follow"));
     CHECK(other.last_task<rejoin_server>() == nullptr);
 }
 
@@ -167,7 +167,7 @@ TEST_CASE("R18 nobody rejoins a leader below the promise") {
     n.see_standby(5000, 0);
     n.forget();
     wish_for(n, afresh());
-    CHECK(refused(n, "no primary is known"));
+    CHECK(refused(n, "no primary to follow"));
     CHECK(n.tasks.empty());
 }
 
@@ -184,7 +184,7 @@ TEST_CASE("a witness, the leader, and a node that is no member have nothing to r
     without.voters = {1, 3};
     lone_node gone(stored(2, without));
     wish_for(gone, afresh());
-    CHECK(refused(gone, "not a member"));
+    CHECK(refused(gone, "no longer a member"));
 }
 
 TEST_CASE("rejoin = follow: a person may allow more for one time, and the setting stays") {

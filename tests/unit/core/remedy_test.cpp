@@ -110,7 +110,7 @@ TEST_CASE("R36: after a cold start a standby that lacks WAL waits for the primar
     }
     SECTION("until primary_wait is over, and reports the loss") {
         REQUIRE(w.run_until([&] { return w.leader() == 2; }, 5min));
-        CHECK(w.tell().find("of the last primary's WAL is missing here") != std::string::npos);
+        CHECK(w.tell().find("of the previous primary's WAL is missing") != std::string::npos);
     }
     SECTION("or until an operator promotes it") {
         CHECK(wait_for(w, w.ask(2, stand_for_election{})).has_value());

@@ -140,7 +140,7 @@ TEST_CASE("the number of waiting requests is bounded") {
             operator_request{i, change_settings{{{"max_lag", std::to_string(i + 1) + "MB"}}}});
     std::size_t refused = 0;
     for (const reply& r : leader.replies)
-        if (!r.outcome && r.outcome.error().message == "too many changes are waiting") ++refused;
+        if (!r.outcome && r.outcome.error().message == "too many changes are pending") ++refused;
     CHECK(refused >= 100);
 }
 

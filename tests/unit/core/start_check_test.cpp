@@ -29,7 +29,7 @@ TEST_CASE("R32 only the holder of the lease starts as it is") {
     CHECK(leader.lease_left > 3s);
     for (const node_id id : {2U, 3U}) {
         CHECK_FALSE(verdict(w, id).as_it_is);
-        CHECK(says(verdict(w, id), "does not hold the lease: follows \"n1\""));
+        CHECK(says(verdict(w, id), "does not hold the lease: following \"n1\""));
     }
 }
 
@@ -40,7 +40,7 @@ TEST_CASE("R32 a lease that is about to run out starts nothing, and one that has
     w.cut(1);
     // Nobody renews it: the answer turns before the server is fenced, and stays so.
     REQUIRE(w.run_until([&] { return !verdict(w, 1).as_it_is; }, 20s));
-    CHECK(says(verdict(w, 1), "about to run out"));
+    CHECK(says(verdict(w, 1), "about to expire"));
     CHECK(w.at(1).pg.is == condition::primary);
     while (w.at(1).pg.is == condition::primary) {
         CHECK_FALSE(verdict(w, 1).as_it_is);
@@ -56,7 +56,7 @@ TEST_CASE("R32 the clock of the question counts, not that of the last event") {
     n.lead({1, 2, 3});
     REQUIRE(n.daemon.may_start(n.now).as_it_is);
     CHECK_FALSE(n.daemon.may_start(n.now + 5s).as_it_is);
-    CHECK(says(n.daemon.may_start(n.now + 20s), "has run out"));
+    CHECK(says(n.daemon.may_start(n.now + 20s), "has expired"));
 }
 
 TEST_CASE("R32 what is elected and not promoted yet was no primary") {

@@ -29,12 +29,12 @@ TEST_CASE("a switchover is refused with its reason") {
     script w({3, 1, {}, 1});
     w.create_and_join_all();
     CHECK(refused(wait_for(w, w.ask(1, switch_over{4, {}})), "witness"));
-    CHECK(refused(wait_for(w, w.ask(1, switch_over{1, {}})), "primary already"));
+    CHECK(refused(wait_for(w, w.ask(1, switch_over{1, {}})), "already the primary"));
     CHECK(refused(wait_for(w, w.ask(1, switch_over{9, {}})), "not a member"));
     CHECK(refused(wait_for(w, w.ask(2, switch_over{3, {}})), "not the leader"));
     w.power_off(3);
     w.run_for(5s);
-    CHECK(refused(wait_for(w, w.ask(1, switch_over{3, {}})), "does not answer"));
+    CHECK(refused(wait_for(w, w.ask(1, switch_over{3, {}})), "unreachable"));
     CHECK(w.leader() == 1);
     CHECK_SAFE(w);
 }
@@ -45,7 +45,7 @@ TEST_CASE("two switchovers at once: the second is told of the first") {
     const auto first = w.ask(1, switch_over{2, {}});
     const auto second = w.ask(1, switch_over{3, {}});
     CHECK(wait_for(w, first).has_value());
-    CHECK(refused(wait_for(w, second), "under way"));
+    CHECK(refused(wait_for(w, second), "in progress"));
     REQUIRE(w.run_until([&] { return w.leader() == 2; }, 5s));
     CHECK_SAFE(w);
 }
@@ -246,7 +246,7 @@ TEST_CASE("R38: aborted at any moment it is undone, or it was too late and is co
 TEST_CASE("R38: nothing to abort, nobody to abort it") {
     script w({3, 0, {}, 1});
     w.create_and_join_all();
-    CHECK(refused(wait_for(w, w.ask(1, abort_switchover{})), "none is under way"));
+    CHECK(refused(wait_for(w, w.ask(1, abort_switchover{})), "no switchover is in progress"));
     CHECK(refused(wait_for(w, w.ask(2, abort_switchover{})), "not the leader"));
 }
 
@@ -284,7 +284,7 @@ TEST_CASE("R38: nothing is handed over to a node that would not stand") {
     n.receive(1, handover_question{78, at_lsn(5100)});
     REQUIRE(n.last<handover_answer>(1) != nullptr);
     CHECK_FALSE(n.last<handover_answer>(1)->ready);
-    CHECK(n.last<handover_answer>(1)->reason == "its daemon is ending");
+    CHECK(n.last<handover_answer>(1)->reason == "repld is shutting down");
 }
 
 namespace {
@@ -312,7 +312,7 @@ TEST_CASE("a planned switchover: the second is told of the first, and no other b
     CHECK(refused(wait_for(w, w.ask(1, planned(3))), id));
     CHECK(refused(wait_for(w, w.ask(1, switch_over{3, {}})), id));
     CHECK(refused(wait_for(w, w.ask(1, switch_over{2, {}, plan->id + 1})), id));
-    CHECK(refused(wait_for(w, w.ask(1, forget_planned{plan->id + 1})), "not planned any more"));
+    CHECK(refused(wait_for(w, w.ask(1, forget_planned{plan->id + 1})), "no longer scheduled"));
     REQUIRE(wait_for(w, w.ask(1, switch_over{2, {}, plan->id})).has_value());
     REQUIRE(w.run_until([&] { return w.leader() == 2; }, 5s));
     CHECK_FALSE(w.value(2).planned);
@@ -331,10 +331,10 @@ TEST_CASE("a planned switchover outlives a failover, and can be forgotten") {
     // Not by the planned successor.
     const node_id other = leads == 2 ? 3 : 2;
     REQUIRE(w.run_until([&] { return w.streams_from(other, leads); }, 30s));
-    CHECK(refused(wait_for(w, w.ask(leads, switch_over{other, {}, id})), "is planned"));
+    CHECK(refused(wait_for(w, w.ask(leads, switch_over{other, {}, id})), "already scheduled"));
     REQUIRE(wait_for(w, w.ask(leads, forget_planned{id})).has_value());
     CHECK_FALSE(w.value(leads).planned);
     // Its checks had begun before.
-    CHECK(refused(wait_for(w, w.ask(leads, switch_over{other, {}, id})), "not planned any more"));
+    CHECK(refused(wait_for(w, w.ask(leads, switch_over{other, {}, id})), "no longer scheduled"));
     CHECK_SAFE(w);
 }

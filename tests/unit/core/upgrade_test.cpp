@@ -108,7 +108,7 @@ TEST_CASE("upgrade: nobody with the old data leads again") {
     w.run_for(10s);
     CHECK(w.leader() == 1);
     CHECK(w.position(2).end > w.position(1).end);
-    CHECK(w.core(2).view().state.find("cloned when its turn comes") != std::string::npos);
+    CHECK(w.core(2).view().state.find("waiting for its turn to be upgraded") != std::string::npos);
 
     SECTION("whoever else is lost") {
         w.power_off(1);
@@ -148,7 +148,7 @@ TEST_CASE("upgrade: the new data are taken over in a pause, on a timeline of the
     w.create_and_join_all();
     CHECK(refused(wait_for(w, w.ask(1, to_17(3))), "not paused"));
     REQUIRE(wait_for(w, w.ask(1, pause_cluster{})).has_value());
-    CHECK(refused(wait_for(w, w.ask(1, to_17(1))), "had their timeline"));
+    CHECK(refused(wait_for(w, w.ask(1, to_17(1))), "already used that timeline"));
     CHECK(refused(wait_for(w, w.ask(2, to_17(3))), "not the leader"));
     CHECK(wait_for(w, w.ask(1, to_17(3))).has_value());
     // By a daemon that was started meanwhile.

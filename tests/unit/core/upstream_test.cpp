@@ -69,7 +69,8 @@ TEST_CASE("R27: wishes that would make a loop are refused, however long it is") 
     CHECK_FALSE(wish_conflict(value, 5, 2));
     const auto loop = wish_conflict(value, 2, 5);
     REQUIRE(loop);
-    CHECK(loop->detail == "That would be a loop: \"n2\" from \"n5\" from \"n4\" from \"n2\".");
+    CHECK(loop->detail ==
+          "That would create a replication loop: \"n2\" from \"n5\" from \"n4\" from \"n2\".");
     CHECK(wish_conflict(value, 2, 2));
     CHECK(wish_conflict(value, 2, 3));   // a witness
     CHECK(wish_conflict(value, 2, 77));  // nobody
@@ -78,10 +79,12 @@ TEST_CASE("R27: wishes that would make a loop are refused, however long it is") 
 TEST_CASE("R27: the wished one is followed when it says that it follows the same leader") {
     chooser c;
     CHECK(c.choose().upstream == 1);
-    CHECK(c.choose().reason == "not from \"n2\" as wished: it does not answer");
+    CHECK(c.choose().reason ==
+          "not streaming from its configured upstream \"n2\": it is unreachable");
     c.hear(false);
     CHECK(c.choose().upstream == 1);
-    CHECK(c.choose().reason == "not from \"n2\" as wished: it does not stream itself");
+    CHECK(c.choose().reason ==
+          "not streaming from its configured upstream \"n2\": it does not stream itself");
     c.hear(true, 4);  // it has not heard of version 5
     CHECK(c.choose().upstream == 1);
     c.hear(true);

@@ -23,7 +23,7 @@ fire_note example() {
     n.killed = 12;
     n.signal_there = true;
     n.daemon = {.pid = 42, .start_ticks = 1234};
-    n.why = std::string_view("the deadline passed; no daemon was attached");
+    n.why = std::string_view("the lease expired while repld was not running");
     return n;
 }
 
@@ -59,11 +59,11 @@ TEST_CASE("a note is reported once, and in one sentence") {
     std::ofstream(run / "guard.note") << "nonsense";
     CHECK(take_note(run).error().code == errc::corrupt);
     std::filesystem::remove_all(run);
-    CHECK(
-        describe(example(), boot_time(101s + 9ms)) ==
-        "the guard fenced PostgreSQL 1000 ms ago: the deadline passed; no daemon was attached; 12 "
-        "processes were killed, the last one gone 9 ms after the deadline");
+    CHECK(describe(example(), boot_time(101s + 9ms)) ==
+          "the guard fenced PostgreSQL 1000 ms ago: the lease expired while repld was not running; "
+          "12 "
+          "processes were killed, the last one 9 ms after the deadline");
     auto in_vain = example();
     in_vain.killed = 0;
-    CHECK(describe(in_vain, boot_time(101s + 9ms)).ends_with("; nothing of it ran any more"));
+    CHECK(describe(in_vain, boot_time(101s + 9ms)).ends_with("; no process was still running"));
 }
