@@ -28,10 +28,4 @@ result<node_id> upstream_called(const cluster_state& s, const std::string& name)
     return found->id;
 }
 
-std::string quoted_names(const cluster_state& s, const node_set& ids) {
-    std::vector<std::string> names;
-    for (const node_id id : ids) names.push_back(quoted_name(&s, id));
-    return fmt::format("{}", fmt::join(names, ", "));
-}
-
 }  // namespace repld

@@ -13,7 +13,5 @@ namespace repld {
 [[nodiscard]] error no_such_member(const cluster_state& s, const std::string& name);
 // "primary" or a member's name; 0: the current primary.
 [[nodiscard]] result<node_id> upstream_called(const cluster_state& s, const std::string& name);
-// "\"n1\", \"n2\"".
-[[nodiscard]] std::string quoted_names(const cluster_state& s, const node_set& ids);
 
 }  // namespace repld

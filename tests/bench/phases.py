@@ -18,23 +18,23 @@ class Border(NamedTuple):
 
 
 _ELECTION = (
-    Border("elect", "asks, is frozen", "new", "asks for the lead with ballot "),
-    Border("elect", "is promised", "new", "was promised ballot "),
-    Border("elect", "is accepted", "new", " is committed under ballot "),
-    Border("elect", "guard, commit rule", "new", "promotes its PostgreSQL to timeline "),
+    Border("elect", "asks, is frozen", "new", "requesting votes for term "),
+    Border("elect", "is promised", "new", "was elected primary for term "),
+    Border("elect", "is accepted", "new", " of the cluster state in term "),
+    Border("elect", "guard, commit rule", "new", "promoting PostgreSQL to timeline "),
 )
 CRASH = (
-    Border("detect", "", "old", "stops accepting writes: "),
+    Border("detect", "", "old", "fencing the primary: "),
     Border("fence", "nothing runs", "old", "PostgreSQL is fenced: nothing of it runs"),
-    Border("fence", "end of its WAL", "old", "released ballot "),
-    Border("release", "", "new", " released its lease under ballot "),
+    Border("fence", "end of its WAL", "old", "released the lease of term "),
+    Border("release", "", "new", " released its lease"),
     *_ELECTION,
 )
 SWITCHOVER = (
     Border("fence", "", "old", "the shutdown checkpoint is written"),
     Border("release", "is received", "old", " has received the shutdown checkpoint"),
-    Border("release", "sealed and agreed", "old", "released ballot "),
-    Border("release", "is heard", "new", " released its lease under ballot "),
+    Border("release", "sealed and agreed", "old", "released the lease of term "),
+    Border("release", "is heard", "new", " handed over to "),
     *_ELECTION,
 )
 # The same parts of the floor, by the names of its values.

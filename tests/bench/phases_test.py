@@ -51,7 +51,7 @@ class Times(unittest.TestCase):
 
     def test_a_failed_attempt_counts_where_it_began(self):
         logs = logs_of(phases.CRASH, 103, 10)
-        logs["new"] += [(135 * MS, "asks for the lead with ballot 6/2")]
+        logs["new"] += [(135 * MS, "requesting votes for term 6/2")]
         way = phases.times(phases.CRASH, logs, 100 * MS, write(220, 221))
         self.assertEqual((way[("elect", "asks, is frozen")], way[("elect", "is promised")]), (10.0, 10.0))
 

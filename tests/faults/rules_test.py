@@ -140,7 +140,7 @@ class Elected(unittest.TestCase):
     def test_without_a_promotion(self):
         writes = [write("a", 1, 1.0, 1.1, 1), write("b", 1, 2.0, 2.1, 3)]
         self.assertFalse(good(verdict.elected(trial(writes))))
-        log = "promotes its PostgreSQL to timeline 3 under ballot 2.2"
+        log = "promoting PostgreSQL to timeline 3"
         self.assertTrue(good(verdict.elected(trial(writes, log=log))))
 
     def test_nobody_acknowledged(self):

@@ -86,7 +86,7 @@ def one_writer(trial, observer):
 
 
 def _promotions(log):
-    return {int(number) for number in re.findall(r"promotes its PostgreSQL to timeline (\d+) under ballot", log)}
+    return {int(number) for number in re.findall(r"promoting PostgreSQL to timeline (\d+)", log)}
 
 
 def elected(trial):

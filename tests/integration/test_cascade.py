@@ -119,7 +119,7 @@ def test_upstream_dies_and_returns(four):
     print(f"streams from the primary after {time.monotonic() - moment:.1f} s")
     arrives(four, ["n2", "n4"])
     wait_for(lambda: "! n1" in row_of(four, "n4"), 10, "the upstream is marked")
-    assert "does not answer" in four["n1"].replctl("cluster", "show", check=False).out
+    assert "it is unreachable" in four["n1"].replctl("cluster", "show", check=False).out
     four.start_daemon(four["n3"])
     moment = time.monotonic()
     whole(four, {"n2": "n1", "n3": "n1", "n4": "n3"}, 90)

@@ -108,7 +108,7 @@ def test_renewed_while_all_runs(trio, site):
                 begin = len(host.log_text())
                 authority.equip(host, believed=both)
                 host.daemon.send_signal(1)  # else it looks every ten seconds
-                wait_for(lambda h=host, b=begin: logged(h, "shows the certificate in", b), 15, "the new one is used")
+                wait_for(lambda h=host, b=begin: logged(h, "now using the certificate in", b), 15, "the new one is used")
         # New links are made with the new ones.
         for host in (trio["w"], standby_of(trio)):
             restart(trio, host)
@@ -219,7 +219,7 @@ def test_from_the_key_to_certificates_and_back(new_lab, site):
         for host in hosts:
             os.unlink(host.key_file)
         for host in hosts:
-            wait_for(lambda h=host: logged(h, "accepts no cluster key any more"), 20, f"{host.name} has dropped the key")
+            wait_for(lambda h=host: logged(h, "no longer accepting the cluster key"), 20, f"{host.name} has dropped the key")
         for host in hosts:
             restart_alone(host)
             assert not os.path.exists(os.path.join(host.dir, "state", "cluster.key.accepted"))

@@ -88,7 +88,7 @@ def test_clone_from_a_standby_that_spares_the_primary(trio):
     wait_for(lambda: standby.value("select count(*) from kept") == 300000, 20, "it has the cluster's data")
     assert not record.lost(standby)
     log = standby.log_text()
-    assert "its PostgreSQL does not run" not in log[log.rfind("requested \"standby clone\""):], "the core was surprised"
+    assert "PostgreSQL is not running; starting" not in log[log.rfind("requested \"standby clone\""):], "the core was surprised"
 
 
 def copying_process(host):

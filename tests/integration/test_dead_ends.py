@@ -36,7 +36,7 @@ def test_a_standby_that_aims_at_a_dead_end_streams_again(trio, archive):
     trio.wait_healthy(60)
     os.unlink(os.path.join(archive.path, os.path.basename(heard)))   # as if a primary had told this one alone, and was lost
     switch_over(trio, other)
-    assert "may be waiting for timeline" in standby.log_text()[told:]
+    assert "may be waiting for abandoned timeline" in standby.log_text()[told:]
     last, _ = archive.add_row()
     history_is_archived(trio)
     assert archive.restored_rows() == list(range(1, last + 1))
@@ -86,7 +86,7 @@ def test_a_timeline_of_a_server_that_was_promoted_without_repld(trio, archive):
     all_have_a_new_row()
 
     def told():
-        return [each for each in trio.show()["warnings"] if "promoted without repld" in each["text"]]
+        return [each for each in trio.show()["warnings"] if "promoted outside repld" in each["text"]]
     fetch = f"cp {archive.path}/%f %p"
     primary.sql(f"alter system set restore_command = $$sleep 3; {fetch}$$")   # as through SSH, or from a cloud
     primary.sql("select pg_reload_conf()")

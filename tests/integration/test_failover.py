@@ -33,7 +33,7 @@ def test_crash_failover(trio):
     shown = trio.show(old)
     assert shown["leader"] == new.name and shown["term"] > term
     explained = trio["w"].replctl("cluster", "explain").out
-    assert f'by a majority, after "{old.name}" released its lease under ballot' in explained, explained
+    assert f'because "{old.name}" released its lease' in explained, explained
 
 
 def test_three_in_a_row(trio):

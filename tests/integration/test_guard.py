@@ -100,7 +100,7 @@ def test_switched_off_guard_is_told_of_in_every_status(trio):
         trio.start_daemon(standby)
         assert guard_of(standby) == {"enabled": False}
         assert "disabled" in standby.replctl("daemon", "status").out
-        assert "guard is switched off" in standby.log_text()
+        assert "guard is disabled" in standby.log_text()
 
         def warned(host):
             shown = trio.show(host)

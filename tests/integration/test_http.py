@@ -230,4 +230,4 @@ def test_address_changes(trio):
     wait_for(lambda: answers(8500), 10, "taken once it is free")
     listen(settings.HTTP_PORT)
     wait_for(lambda: http.ask(host, "/liveness").code == 200, 10, "back")
-    assert "next start: " not in host.log_text(), "nothing is left for the next start"
+    assert "require a restart" not in host.log_text(), "nothing is left for the next start"

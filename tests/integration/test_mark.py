@@ -135,7 +135,7 @@ def test_a_stray_is_never_elected_and_keeps_nobody_from_it(trio):
         trio.start_daemon(rogue)
         wait_for(lambda: "rejoin clone" in rogue.replctl("node", "status", check=False).out
                  or "rejoin clone" in trio.show(rogue)["nodes"].__str__()
-                 or "has to be cloned" in rogue.replctl("cluster", "explain", check=False).out, 60, "it says what to do")
+                 or "must be re-cloned" in rogue.replctl("cluster", "explain", check=False).out, 60, "it says what to do")
         assert rogue.value("select count(*) from pg_stat_wal_receiver") == 0
         wait_mark(rogue, allowed="standby")
         assert mark(rogue)["strayed"] != "0"
@@ -180,7 +180,7 @@ def test_state_directory_of_a_former_primary_is_lost(trio, checked):
         trio.start_daemon(old)
         answered = time.monotonic_ns()
         if not checked:
-            wait_for(lambda: "its PostgreSQL is writable" in old.log_text()[told:], 20, "its daemon fences it")
+            wait_for(lambda: "fencing PostgreSQL" in old.log_text()[told:], 20, "its daemon fences it")
             wait_for(lambda: old.postmaster() is None, 20, "it is stopped")
             late = record.acknowledged(old.name, since=answered)
             assert not late or late[-1].end - answered < 2 * fence_limit() * 1e9

@@ -234,7 +234,7 @@ def test_a_standby_that_only_a_person_may_clone(archived):
     done = primary.replctl("cluster", "restore", "--to", moment, "--yes", limit=240, form="json").json
     assert "standby clone" in done["steps"][0], done
     wait_for(lambda: note_of(primary) is None, 60, "nothing of the restore is left")
-    wait_for(lambda: "has to be cloned" in standby.replctl("node", "rejoin", "--dry-run", check=False).err, 30,
+    wait_for(lambda: "must be re-cloned" in standby.replctl("node", "rejoin", "--dry-run", check=False).err, 30,
              "it says what it needs")
     assert standby.value("select count(*) from later") == 1000
     standby.replctl("standby", "clone", "--yes", limit=120)

@@ -69,7 +69,7 @@ def test_a_long_promotion_is_not_interrupted(trio, hosts):
     primary.power_off()
     wait_for(lambda: trio.primaries(standbys), 2 * LONG_REPLAY, "a new primary")
     for host, begin in zip(standbys, logged):
-        assert "stops accepting writes" not in host.log_text()[begin:]
+        assert "fencing the primary" not in host.log_text()[begin:]
     trio.start_daemon(primary)
 
 
@@ -92,7 +92,7 @@ def test_crash_recovery_is_abandoned_for_a_slower_standby_only_when_it_hangs(tri
     else:
         wait_for(lambda: child(primary, "startup"), 20, "recovery begins")
         wait_for(lambda: trio.primaries([primary]), 60, "recovery ends")
-        assert "stops accepting writes" not in primary.log_text()[logged:]
+        assert "fencing the primary" not in primary.log_text()[logged:]
         slow_disk.restore(trio)
     trio.wait_healthy(90).replctl("cluster", "settings", "recovery_limit", "1min")
 
@@ -225,7 +225,7 @@ def test_a_promotion_yields_to_a_ready_standby_that_was_away(new_lab):
     replay_for_a_while(slow)
     assert ready.stop_daemon() == 0
     primary.power_off()
-    wait_for(lambda: "promotes its PostgreSQL" in slow.log_text(), 30, "the slow standby is elected")
+    wait_for(lambda: "promoting PostgreSQL" in slow.log_text(), 30, "the slow standby is elected")
     lab.start_daemon(ready)
     assert wait_for(lambda: lab.primaries([slow, ready]), 90, "a new primary") == [ready]
 
@@ -247,9 +247,9 @@ def test_a_restart_outlasts_service_commands_that_give_up(new_lab):
     slow_disk.write_wal(host, 4)
     slow_disk.slow_down(host, "read")
     host.kill_postmaster()
-    wait_for(lambda: "restarts it in place" in host.log_text(), 20, "it is restarted")
+    wait_for(lambda: "restarting it in place" in host.log_text(), 20, "it is restarted")
     lab.wait_healthy(60)
-    assert "stops accepting writes" not in host.log_text()
+    assert "fencing the primary" not in host.log_text()
 
 
 @with_all

@@ -103,7 +103,7 @@ def test_second_daemon_while_the_socket_is_gone(patient, which):
             wait_writes(record, primary)
             moment = time.monotonic_ns()
             outcome = host.run(patient.binary("repld"), "--config", host.config, check=False, limit=60)
-            assert outcome.code == 2 and f"Process {daemon} does not answer" in outcome.err
+            assert outcome.code == 2 and f"Process {daemon} is running, but not responding" in outcome.err
             writes_continue(record, 2)
         undisturbed(record, primary, moment)
     finally:
@@ -137,4 +137,4 @@ def test_standby_restarted_by_a_person(patient):
                    os.path.join(standby.dir, "log", "start.log"))
         patient.wait_healthy(60)
     said = standby.log_text()[told:]
-    assert "fencing PostgreSQL" not in said and "starts it as a standby" not in said
+    assert "fencing PostgreSQL" not in said and "starting it as a standby" not in said

@@ -58,7 +58,7 @@ def test_restored_history_wins(archived):
     assert "cloned" in told, told
     primary.power_off()
     wait_for(lambda: archived.show(standby)["leader"] is None, 20, "the lease is over")
-    wait_for(lambda: "left the cluster's history" in standby.replctl("cluster", "explain", check=False).out, 20,
+    wait_for(lambda: "has diverged from the cluster" in standby.replctl("cluster", "explain", check=False).out, 20,
              "it says why it is not elected")
     assert standby.value("select pg_is_in_recovery()") and standby.value("select count(*) from mistake") == 1000
     archived.start_daemon(primary)

@@ -70,5 +70,5 @@ def test_a_host_that_does_not_answer_holds_up_nobody_for_long(trio, burst):
     print(f"another primary after {seconds * 1000:.0f} ms")
     assert seconds < 3 * PATIENCE
     assert new.value("select count(*) from burst") == 0
-    assert "could not be salvaged" in new.log_text()
+    assert "could not recover" in new.log_text()
     trio.wait_healthy(90)

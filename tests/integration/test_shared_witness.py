@@ -65,7 +65,7 @@ def build(lab):
     # The process finds a new file by itself.
     write_configuration(witness, "blog")
     join(lab, "blog")
-    assert "blog: its file is new" in witness.log_text()
+    assert "blog: starting the witness for a new" in witness.log_text()
 
 
 def is_whole(lab, cluster):

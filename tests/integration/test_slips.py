@@ -125,9 +125,9 @@ def mended(host, words):
 @pytest.mark.parametrize("found, replacement, words, checked", [
     ("  role: data", "  role: data\n  prioritty: 100", "prioritty", 1),
     ("peer:", "peer: [", "YAML syntax error", 1),
-    ("  id: 1", "  id: 7", "a member keeps its id", 1),
+    ("  id: 1", "  id: 7", "a member's id cannot change", 1),
     # Where a clone may yet go: the file alone is not wrong.
-    ("/pgdata\n", "/pgdta\n", "postgres.data_directory of", 0)])
+    ("/pgdata\n", "/pgdta\n", "postgres.data_directory in", 0)])
 def test_restart_with_a_wrong_file(lone, host, found, replacement, words, checked):
     text = settings.repld_text(host)
     assert found in text
@@ -147,7 +147,7 @@ def test_file_of_another_node_is_told_before_a_restart(lone, host):
     assert lone.show(host)["leader"] == "n1"
     # Nor does a reload make it the file that the next start falls back on.
     host.daemon.send_signal(signal.SIGHUP)
-    wait_for(lambda: "the configuration was not reloaded" in host.log_text(), 10, "the reload is refused")
+    wait_for(lambda: "configuration was not reloaded" in host.log_text(), 10, "the reload is refused")
     time.sleep(11)   # repld looks at its files every 10 s
     with open(os.path.join(host.dir, "state", "repld.yaml.accepted"), encoding="utf-8") as file:
         assert "id: 7" not in file.read()
@@ -255,10 +255,10 @@ def test_run_directory_is_removed_and_made_again(lone, host):
 def test_run_directory_is_open_to_all(lone, host):
     """A stranger could put a socket of his own there: that is told, with the command to type, and all goes on."""
     before = os.stat(host.run_dir).st_mode & 0o7777
-    restarts_unnoticed(lone, host, "everybody may remove the sockets", between=lambda: os.chmod(host.run_dir, 0o777))
+    restarts_unnoticed(lone, host, "any user can remove the sockets", between=lambda: os.chmod(host.run_dir, 0o777))
     assert "chmod o-w" in shown(host).err + shown(host).out
     os.chmod(host.run_dir, before)
-    mended(host, "everybody may remove the sockets")
+    mended(host, "any user can remove the sockets")
 
 
 def test_the_last_member_leaves(lone, host):

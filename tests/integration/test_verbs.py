@@ -183,7 +183,7 @@ def has_left_history(standby):
     """Promotes it by hand; again where it was fenced before that was through, and has left nothing."""
     told = standby.replctl("node", "rejoin", "--wait", "30s", check=False)
     assert told.code != 4, f"it waited although it needs a person: {told}"
-    if told.code == 2 and "left the cluster's history" in told.err:
+    if told.code == 2 and "has diverged from the cluster" in told.err:
         return True
     try:
         if standby.value("select count(*) from pg_stat_wal_receiver where status = 'streaming'"):

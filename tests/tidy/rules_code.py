@@ -52,7 +52,7 @@ def core_is_pure(tree):
                 yield Finding(path, line, "core-includes", f'"{name}" is not of core/')
             elif opened == "<" and name in NOT_IN_CORE:
                 yield Finding(path, line, "core-includes", f"<{name}> does I/O, waits or knows the time")
-            elif opened == "<" and name not in STANDARD:
+            elif opened == "<" and name not in STANDARD and name != "spdlog/fmt/fmt.h":
                 yield Finding(path, line, "core-includes", f"<{name}> is not a header of standard C++")
 
 

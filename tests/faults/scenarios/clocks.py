@@ -55,7 +55,7 @@ def _jump(trial, steps):
         clock(host, "+0")
     time.sleep(LEASE)
     trial.undisturbed()
-    trial.must_tell("the clocks of this host moved apart", trial.old)
+    trial.must_tell("the system clock jumped", trial.old)
 
 
 @scenario("T1", fresh=True)

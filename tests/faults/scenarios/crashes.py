@@ -18,7 +18,7 @@ def postmaster_killed(trial):
     # Normally another server leads within 0.3 s. Where it was refused at first the old one, which has all of the WAL,
     # may be back sooner.
     trial.await_writes(20, "writes on whichever server leads now")
-    trial.must_tell("its PostgreSQL has died", trial.old)
+    trial.must_tell("exited unexpectedly", trial.old)
 
 
 @scenario("K1.host", topology="trio", failover="yes")
@@ -26,7 +26,7 @@ def host_loses_power(trial):
     """The primary's host loses power."""
     trial.power_off(trial.old)
     trial.await_successor()
-    trial.must_tell(r"was promised ballot", *trial.standbys)
+    trial.must_tell(r"was elected primary", *trial.standbys)
     trial.power_on(trial.old)
 
 
@@ -86,7 +86,7 @@ def synchronous_standby_dies(trial):
     trial.await_writes(20, "writes go on with fewer")
     gap = trial.record.longest_gap(since=trial.faults[0].begin).seconds
     trial.check(gap >= DEGRADE_DELAY * 0.5, f"commits waited for {gap:.2f} s before that", "I2")
-    trial.must_tell(r"commits wait for \d+ standbys instead of", trial.old)
+    trial.must_tell(r"no synchronous standby is available|only \d+ of \d+ synchronous standbys", trial.old)
     trial.power_on(standby)
 
 
@@ -123,7 +123,7 @@ def two_equal_candidates(trial):
     trial.end(number)
     trial.kill_postmaster(old)
     trial.await_writes(20, "writes on whichever server leads now")
-    asked = trial.logs().count("asks for the lead with ballot")
+    asked = trial.logs().count("requesting votes for term")
     trial.check(asked <= 6, f"{asked} times somebody asked for the lead", "I5")
 
 

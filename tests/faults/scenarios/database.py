@@ -204,7 +204,7 @@ def fell_off(trial):
     trial.stand_still(4)
     trial.check(not trial.lab.primaries([standby]), f"{standby.name} is not promoted", "I2")
     explained = standby.replctl("cluster", "explain", check=False)
-    trial.check("max_lag" in explained.out or "may be elected" in explained.out,
+    trial.check("max_lag" in explained.out or "not a synchronous standby" in explained.out,
                 f"`cluster explain` says why: {explained.out[-300:].strip()}", "I7")
     trial.power_on(old)
     trial.await_writes(40, f"writes on {old.name} again")
@@ -277,7 +277,7 @@ def promotion_hangs(trial):
     trial.kill_and_await_restart(trial.old)
     trial.await_writes(60, "writes on a server that could be promoted")
     # Where the old primary was not back before one of them had been asked.
-    if trial.told("promotes its PostgreSQL", trial.standbys):
+    if trial.told("promoting PostgreSQL", trial.standbys):
         trial.must_tell("its restore_command hangs", *trial.standbys)
     for host, hold in holds.items():
         os.unlink(hold)

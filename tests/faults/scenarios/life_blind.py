@@ -32,7 +32,7 @@ def in_background(link, statement):
 @scenario("L.A1", failover="back")
 def superuser_needs_a_password(trial):
     """pg_hba.conf asks the local superuser for a password: that is told, and when the daemons restart the primary goes on."""
-    refused = "cannot log in to its PostgreSQL"
+    refused = "cannot log in to PostgreSQL"
     with contextlib.ExitStack() as all_hosts:
         for host in trial.lab.data_hosts():
             path = os.path.join(host.data, "pg_hba.conf")

@@ -41,7 +41,7 @@ def silent_primary_is_fenced(trial):
     trial.await_successor()
     took = time.monotonic() - moment
     trial.check(took < LONG_LEASE / 2, f"writes {took:.1f} s after the cut, with a lease of {LONG_LEASE:g} s")
-    trial.must_tell("has fenced", *trial.standbys)
+    trial.must_tell("fenced .* with fence_command", *trial.standbys)
 
 
 @scenario("L.H2", topology="trio", failover="yes")
@@ -54,7 +54,7 @@ def owner_refuses_a_promotion(trial):
     trial.kill_postmaster(trial.old)
     new = trial.await_successor()
     trial.check(new is other, f"{new.name} was promoted, {refused.name} was refused")
-    trial.must_tell("hooks.before_promotion refuses", refused)
+    trial.must_tell("hooks.before_promotion refused", refused)
     settings.write_repld(refused)
     trial.whole()
     restart_with(trial, refused, settings.repld_text(refused))

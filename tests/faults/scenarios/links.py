@@ -25,7 +25,7 @@ def _cut_off(trial, how):
     trial.stand_still(1)   # in which a cut-off primary that still takes writes would be caught
     trial.silent_within_lease(moment)
     trial.must_tell("the lease could not be renewed", old)
-    trial.must_tell("was promised ballot", *trial.standbys)
+    trial.must_tell("was elected primary", *trial.standbys)
     trial.heal()
 
 
@@ -56,7 +56,7 @@ def _bridge(trial):
     trial.cut_pair(trial.old, standby)
     trial.stand_still(3)
     trial.undisturbed()
-    trial.must_tell(f"link to node {standby.node_id} is down|no answer", trial.old)
+    trial.must_tell(f"link to node {standby.node_id} is down|no response", trial.old)
     trial.heal()
 
 

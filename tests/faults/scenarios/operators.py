@@ -15,7 +15,7 @@ def promoted_by_hand(trial):
     trial.fault(rogue, "pg_promote() by hand")
     trial.rogues[rogue.name] = [(time.monotonic_ns(), FENCED)]
     rogue.promote_by_hand()
-    trial.wait(lambda: trial.lab.primaries([rogue]) == [] and trial.told("(?i)fenc|stops accepting", [rogue]), 15,
+    trial.wait(lambda: trial.lab.primaries([rogue]) == [] and trial.told("(?i)fenc", [rogue]), 15,
                f"{rogue.name} is fenced")
     trial.whole()
     trial.undisturbed()

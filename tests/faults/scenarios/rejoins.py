@@ -8,7 +8,7 @@ from lab.lab import wait_for
 from faults.catalogue import scenario
 
 # By pg_rewind itself, before or after it had begun to write; or ended for the promise to the next leader.
-GIVEN_UP = "(cannot|could not) rewind|gives up rejoining"
+GIVEN_UP = "(cannot|could not) rewind|cancelling the rejoin"
 # Much of it is new on the source: pg_rewind copies for long enough to be caught at it.
 ROWS = 120_000
 

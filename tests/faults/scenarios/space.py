@@ -71,11 +71,11 @@ def wal_disk_full_on_the_primary(trial):
             _bulk(host)
         trial.await_successor()
         trial.stand_still(5)
-        starts = trial.log_of(host).count("starts it as a standby")
+        starts = trial.log_of(host).count("starting it as a standby")
         trial.check(starts <= 6, f"its server was started {starts} times within {5 * LEASE:g} s", "I5")
     trial.end(number)
     # The server dies of it, or, started again, lacks the room for its first segment.
-    trial.must_tell("No space left|its PostgreSQL has died", host)
+    trial.must_tell("No space left|exited unexpectedly", host)
 
 
 @scenario("S2", topology="trio", failover="yes", fresh=True)

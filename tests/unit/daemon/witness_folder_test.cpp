@@ -144,8 +144,8 @@ TEST_CASE("a witness goes on when its file is renamed, and the new name is told 
     std::filesystem::rename(rig.file("shop"), rig.file("store"));
     const witness_opening again = open_witness(rig.file("store"), process_logs{});
     REQUIRE_FALSE(again.witness.has_value());
-    CHECK(again.why.message == "paths.state of \"" + rig.file("store").string() + "\" is in use");
-    CHECK(again.why.hint.find("when repld restarts") != std::string::npos);
+    CHECK(again.why.message == "paths.state in \"" + rig.file("store").string() + "\" is in use");
+    CHECK(again.why.hint.find("until repld restarts") != std::string::npos);
     rig.look_again();
     CHECK(rig.ask("shop").contains("result"));
 }
