@@ -56,8 +56,6 @@ SELECT coalesce((SELECT setting FROM pg_catalog.pg_file_settings
     WHERE name = 'restore_command' ORDER BY seqno DESC LIMIT 1),
   current_setting('restore_command')))";
 
-using postgres::archive_state;
-
 // The archiver itself knows no limit. A command that is killed may leave half a file.
 constexpr duration archive_command_limit = 30s;
 constexpr unsigned leftover_refusals = 3;
@@ -296,8 +294,8 @@ task<bool> archive_keeper::mark(std::string name, archive_state wanted) {
 
 // The order starts anew, since it remembers the files that it has withdrawn.
 task<bool> archive_keeper::give_marks_back() {
-    std::function<result<void>()> work = [marks = marks_] { return marks.give_back(); };
-    const auto given = co_await server_.on_disk(std::move(work), look_limit);
+    const auto given =
+        co_await server_.on_disk(async::job(&archive_marks::give_back, marks_), look_limit);
     if (given) order_ = {};
     co_return given.has_value();
 }
@@ -486,10 +484,8 @@ task<archive_answer> archive_keeper::archive_one(std::string name) {
     if (!exists) co_return archive_answer::not_asked;
     if (*exists) {
         const fs::path file = data / "pg_wal" / name;
-        std::function<result<bool>()> begin = [attempts = attempts_, file] {
-            return attempts.begin(file);
-        };
-        const auto cut_off = co_await server_.read_disk(std::move(begin), look_limit);
+        const auto cut_off = co_await server_.read_disk(
+            async::job(&archive_attempts::begin, attempts_, file), look_limit);
         if (!cut_off) co_return archive_answer::not_asked;
         process::command what(
             {"/bin/sh", "-c", postgres::archive_command_for(facts_.command, name)});
@@ -567,10 +563,7 @@ task<bool> archive_keeper::settle(std::string name, archived_copy there) {
     // Every node has the same history files.
     if (marked && there == archived_copy::same && !postgres::parse_history_name(name))
         say(severity::notice, "archive_refused", same_copy_text(name));
-    if (marked && !*kept)
-        say(severity::notice, "archive_refused",
-            fmt::format("the archive refuses \"{}\" and takes others: it has a file of that name",
-                        name));
+    if (marked && !*kept) say(severity::notice, "archive_refused", other_copy_text(name));
     co_return marked;
 }
 

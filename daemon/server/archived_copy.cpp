@@ -87,11 +87,9 @@ unsigned looks_needed(archived_copy there) {
 
 result<archived_copy> compare_copies(const fs::path& own, const fs::path& archived) {
     std::ifstream ours(own, std::ios::binary);
-    if (!ours)
-        return platform::os_error(fmt::format(R"(could not read "{}")", own.string()), errno);
+    if (!ours) return platform::path_error("read", own, errno);
     std::ifstream theirs(archived, std::ios::binary);
-    if (!theirs)
-        return platform::os_error(fmt::format(R"(could not read "{}")", archived.string()), errno);
+    if (!theirs) return platform::path_error("read", archived, errno);
     std::array<char, 64 * 1024> mine{};
     std::array<char, 64 * 1024> other{};
     for (;;) {
@@ -99,8 +97,7 @@ result<archived_copy> compare_copies(const fs::path& own, const fs::path& archiv
         theirs.read(other.data(), other.size());
         const auto wanted = static_cast<std::size_t>(ours.gcount());
         const auto got = static_cast<std::size_t>(theirs.gcount());
-        if (ours.bad() || theirs.bad())
-            return platform::os_error(fmt::format(R"(could not compare "{}")", own.string()), EIO);
+        if (ours.bad() || theirs.bad()) return platform::path_error("compare", own, EIO);
         const std::string_view begin(other.data(), got);
         if (got > wanted || !std::string_view(mine.data(), wanted).starts_with(begin))
             return archived_copy::other;
@@ -139,8 +136,8 @@ task<std::optional<bool>> archive_has(postgres::local_server& server, std::strin
                                       std::string name, fs::path scratch, duration limit) {
     const fs::path got = scratch / "asked-for";
     if (restore_command.empty() || needs_quotes(got.string())) co_return false;
-    std::function<result<void>()> prepare = [got] { return make_room(0, got); };
-    const auto prepared = co_await server.on_disk(std::move(prepare), compare_limit);
+    const auto prepared =
+        co_await server.on_disk(async::job(make_room, std::uintmax_t{0}, got), compare_limit);
     if (!prepared) co_return std::nullopt;
     const auto given =
         co_await get_copy(server, std::move(restore_command), std::move(name), got, limit);

@@ -16,15 +16,24 @@
 
 namespace repld::async {
 
+// A function that cannot fail can still time out as a job.
+template <class T>
+struct job_result {
+    using type = result<T>;
+};
+template <class T>
+struct job_result<result<T>> : job_result<T> {};
+
 // The call `function(arguments...)` as work for a disk_worker. It owns copies of the arguments.
 // Unlike a lambda with captures, which g++ 12 destroys twice, it may be written inside a co_await
 // expression: co_await disk.run(job(remove_file_durably, path), limit).
 template <class Function, class... Arguments>
 [[nodiscard]] auto job(Function function, Arguments&&... arguments) {
     using outcome = std::invoke_result_t<const Function&, const std::decay_t<Arguments>&...>;
-    return std::function<outcome()>([function, ... owned = std::forward<Arguments>(arguments)] {
-        return std::invoke(function, owned...);
-    });
+    return std::function<typename job_result<outcome>::type()>(
+        [function, ... owned = std::forward<Arguments>(arguments)] {
+            return std::invoke(function, owned...);
+        });
 }
 
 // One piece of work at a time, first in, first out. The last writes of a fence must come after all

@@ -30,7 +30,7 @@ result<void> write_all(int fd, std::string_view content, const fs::path& path) {
         const ssize_t n = ::write(fd, content.data(), content.size());
         if (n < 0) {
             if (errno == EINTR) continue;
-            return os_error("could not write file " + quoted(path), errno);
+            return path_error("write file", path, errno);
         }
         content.remove_prefix(static_cast<std::size_t>(n));
     }
@@ -43,12 +43,10 @@ result<void> write_new(const fs::path& path, std::string_view content, mode_t mo
     // elsewhere.
     const unique_fd fd(::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
                               S_IRUSR | S_IWUSR));
-    if (!fd.valid()) return os_error("could not create file " + quoted(path), errno);
-    if (::fchmod(fd.get(), mode) != 0) {
-        return os_error("could not set permissions of file " + quoted(path), errno);
-    }
+    if (!fd.valid()) return path_error("create file", path, errno);
+    if (::fchmod(fd.get(), mode) != 0) return path_error("set permissions of file", path, errno);
     if (auto written = write_all(fd.get(), content, path); !written) return written;
-    if (::fsync(fd.get()) != 0) return os_error("could not fsync file " + quoted(path), errno);
+    if (::fsync(fd.get()) != 0) return path_error("fsync file", path, errno);
     return {};
 }
 
@@ -56,10 +54,8 @@ result<void> write_new(const fs::path& path, std::string_view content, mode_t mo
 
 result<void> sync_directory(const fs::path& directory) {
     const unique_fd fd(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!fd.valid()) return os_error("could not open directory " + quoted(directory), errno);
-    if (::fsync(fd.get()) != 0) {
-        return os_error("could not fsync directory " + quoted(directory), errno);
-    }
+    if (!fd.valid()) return path_error("open directory", directory, errno);
+    if (::fsync(fd.get()) != 0) return path_error("fsync directory", directory, errno);
     return {};
 }
 
@@ -84,9 +80,8 @@ result<void> write_file_durably(const fs::path& path, std::string_view content, 
 }
 
 result<void> remove_file_durably(const fs::path& path) {
-    if (::unlink(path.c_str()) != 0 && errno != ENOENT) {
-        return os_error("could not remove file " + quoted(path), errno);
-    }
+    if (::unlink(path.c_str()) != 0 && errno != ENOENT)
+        return path_error("remove file", path, errno);
     return sync_directory(folder_of(path));
 }
 
@@ -102,7 +97,7 @@ result<std::string> read_file(const fs::path& path, std::size_t size_max) {
         const ssize_t n = ::read(fd.get(), chunk.data(), chunk.size());
         if (n < 0) {
             if (errno == EINTR) continue;
-            return os_error("could not read file " + quoted(path), errno);
+            return path_error("read file", path, errno);
         }
         if (n == 0) return content;
         content.append(chunk.data(), static_cast<std::size_t>(n));

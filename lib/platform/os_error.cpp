@@ -1,5 +1,7 @@
 #include "platform/os_error.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <cerrno>
 
 namespace repld::platform {
@@ -14,8 +16,10 @@ error os_error(const std::string& what, int number, errc code) {
 }
 
 error path_error(const std::string& what, const std::filesystem::path& path,
-                 const std::error_code& code) {
-    return os_error("could not " + what + " \"" + path.string() + "\"", code.value());
+                 const std::error_code& code) return path_error(what, path, code.value());
+
+error path_error(const std::string& what, const std::filesystem::path& path, int number) {
+    return os_error(fmt::format(R"(could not {} "{}")", what, path.string()), number);
 }
 
 }  // namespace repld::platform

@@ -16,5 +16,7 @@ namespace repld::platform {
 // The message is "could not <what> "<path>": <text of the errno>".
 [[nodiscard]] error path_error(const std::string& what, const std::filesystem::path& path,
                                const std::error_code& code);
+[[nodiscard]] error path_error(const std::string& what, const std::filesystem::path& path,
+                               int number);
 
 }  // namespace repld::platform

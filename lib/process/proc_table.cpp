@@ -7,11 +7,11 @@
 
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <memory>
 #include <string_view>
 
 #include "platform/os_error.hpp"
+#include "platform/parse_number.hpp"
 #include "platform/unique_fd.hpp"
 
 namespace repld::process {
@@ -26,15 +26,6 @@ constexpr std::size_t file_bytes_max = 65536;
 
 std::string proc_path(pid_t pid, const char* name) {
     return "/proc/" + std::to_string(pid) + "/" + name;
-}
-
-template <class T>
-std::optional<T> number(std::string_view text) {
-    T value{};
-    const char* const end = text.data() + text.size();
-    const auto [stop, code] = std::from_chars(text.data(), end, value);
-    if (code != std::errc{} || stop != end) return std::nullopt;
-    return value;
 }
 
 struct close_directory {
@@ -52,7 +43,8 @@ result<void> for_each_pid(Visit visit) {
             if (errno != 0) return platform::os_error("could not read directory \"/proc\"", errno);
             return {};
         }
-        if (const auto pid = number<pid_t>(entry->d_name); pid && *pid > 0) visit(*pid);
+        if (const auto pid = platform::parse_number<pid_t>(entry->d_name); pid && *pid > 0)
+            visit(*pid);
     }
 }
 
@@ -71,7 +63,7 @@ std::optional<std::vector<pid_t>> listed_children(pid_t pid) {
     std::vector<pid_t> pids;
     for (std::string_view rest = text; !rest.empty();) {
         const auto blank = rest.find(' ');
-        const auto child = number<pid_t>(rest.substr(0, blank));
+        const auto child = platform::parse_number<pid_t>(rest.substr(0, blank));
         if (!child || blank == std::string_view::npos) return std::nullopt;
         pids.push_back(*child);
         rest.remove_prefix(blank + 1);
@@ -103,8 +95,9 @@ std::optional<process_info> parse_stat(const std::string& text) {
     if (open == std::string::npos || close == std::string::npos || close < open)
         return std::nullopt;
     process_info info;
-    const auto pid =
-        open > 0 ? number<pid_t>(std::string_view(text).substr(0, open - 1)) : std::nullopt;
+    const auto pid = open > 0
+                         ? platform::parse_number<pid_t>(std::string_view(text).substr(0, open - 1))
+                         : std::nullopt;
     if (!pid) return std::nullopt;
     info.pid = *pid;
     info.comm = text.substr(open + 1, close - open - 1);
@@ -122,15 +115,15 @@ std::optional<process_info> parse_stat(const std::string& text) {
             info.state = gone ? process_state::zombie : process_state::alive;
             info.held = word == "T" || word == "t";
         } else if (field == parent_field) {
-            const auto parent = number<pid_t>(word);
+            const auto parent = platform::parse_number<pid_t>(word);
             if (!parent) return std::nullopt;
             info.parent = *parent;
         } else if (field == flags_field) {
-            const unsigned flags = number<unsigned>(word).value_or(0);
+            const unsigned flags = platform::parse_number<unsigned>(word).value_or(0);
             info.exits = (flags & exiting_flag) != 0;
             info.killed = info.exits && (flags & signaled_flag) != 0;
         } else if (field == start_field) {
-            const auto ticks = number<std::uint64_t>(word);
+            const auto ticks = platform::parse_number<std::uint64_t>(word);
             if (!ticks) return std::nullopt;
             info.start_ticks = *ticks;
         }
@@ -175,9 +168,8 @@ result<std::vector<process_info>> children_of(pid_t pid) {
 
 result<std::vector<process_info>> processes_with_cwd(const fs::path& directory) {
     struct stat wanted {};
-    if (::stat(directory.c_str(), &wanted) != 0) {
-        return platform::os_error("could not stat directory \"" + directory.string() + "\"", errno);
-    }
+    if (::stat(directory.c_str(), &wanted) != 0)
+        return platform::path_error("stat directory", directory, errno);
     std::vector<process_info> found;
     auto scanned = for_each_pid([&](pid_t pid) {
         struct stat cwd {};

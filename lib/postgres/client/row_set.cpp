@@ -1,7 +1,8 @@
 #include "postgres/client/row_set.hpp"
 
 #include <algorithm>
-#include <charconv>
+
+#include "platform/parse_number.hpp"
 
 namespace repld::postgres {
 
@@ -25,12 +26,7 @@ bool row_set::flag(std::size_t row, std::string_view column) const {
 
 std::optional<long long> row_set::number(std::size_t row, std::string_view column) const {
     const auto digits = at(row, column);
-    if (!digits) return std::nullopt;
-    long long n = 0;
-    const char* const end = digits->data() + digits->size();
-    const auto [stop, code] = std::from_chars(digits->data(), end, n);
-    if (code != std::errc{} || stop != end || digits->empty()) return std::nullopt;
-    return n;
+    return digits ? platform::parse_number<long long>(*digits) : std::nullopt;
 }
 
 }  // namespace repld::postgres

@@ -312,7 +312,7 @@ result<void> copy_file_durably(const fs::path& from, const fs::path& to) {
     const platform::unique_fd in(::open(from.c_str(), O_RDONLY | O_CLOEXEC));
     struct stat info {};
     if (!in.valid() || ::fstat(in.get(), &info) != 0)
-        return platform::os_error(fmt::format(R"(could not open file "{}")", from.string()), errno);
+        return platform::path_error("open file", from, errno);
     // Written beside and then renamed: a partial copy must not pass for the file.
     fs::path fresh = to;
     fresh += ".repld-new";
@@ -321,15 +321,12 @@ result<void> copy_file_durably(const fs::path& from, const fs::path& to) {
     // PostgreSQL accepts a group-readable private key only if root owns it, and the copy is ours.
     const mode_t mode = info.st_mode & (info.st_uid == ::geteuid() ? 07777 : 0700);
     if (!out.valid() || ::fchmod(out.get(), mode) != 0)
-        return platform::os_error(fmt::format(R"(could not create file "{}")", fresh.string()),
-                                  errno);
+        return platform::path_error("create file", fresh, errno);
     std::vector<char> chunk(1024 * 1024);
     for (;;) {
         const ssize_t n = ::read(in.get(), chunk.data(), chunk.size());
         if (n < 0 && errno == EINTR) continue;
-        if (n < 0)
-            return platform::os_error(fmt::format(R"(could not read file "{}")", from.string()),
-                                      errno);
+        if (n < 0) return platform::path_error("read file", from, errno);
         if (n == 0) break;
         for (ssize_t done = 0; done < n;) {
             const ssize_t w =
@@ -338,18 +335,14 @@ result<void> copy_file_durably(const fs::path& from, const fs::path& to) {
             if (w < 0) {
                 const int number = errno;
                 ::unlink(fresh.c_str());
-                return platform::os_error(
-                    fmt::format(R"(could not write file "{}")", fresh.string()), number);
+                return platform::path_error("write file", fresh, number);
             }
             done += w;
         }
     }
-    if (::fsync(out.get()) != 0)
-        return platform::os_error(fmt::format(R"(could not fsync file "{}")", fresh.string()),
-                                  errno);
+    if (::fsync(out.get()) != 0) return platform::path_error("fsync file", fresh, errno);
     if (::rename(fresh.c_str(), to.c_str()) != 0)
-        return platform::os_error(fmt::format(R"(could not rename file "{}")", fresh.string()),
-                                  errno);
+        return platform::path_error("rename file", fresh, errno);
     return {};
 }
 

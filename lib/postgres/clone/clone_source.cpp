@@ -1,10 +1,10 @@
 #include "postgres/clone/clone_source.hpp"
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/units.hpp"
 #include "platform/boottime.hpp"
+#include "platform/parse_number.hpp"
 #include "postgres/client/connection.hpp"
 
 namespace repld::postgres {
@@ -35,10 +35,7 @@ SELECT oid, pg_catalog.pg_tablespace_location(oid) LIKE '/%' AS elsewhere,
   pg_catalog.pg_tablespace_size(oid) AS bytes FROM pg_catalog.pg_tablespace)";
 
 std::uint64_t whole_number(const row_set& rows, std::size_t row, std::string_view column) {
-    const std::string text = rows.text(row, column);
-    std::uint64_t value = 0;
-    std::from_chars(text.data(), text.data() + text.size(), value);
-    return value;
+    return platform::parse_number<std::uint64_t>(rows.text(row, column)).value_or(0);
 }
 
 void put_sizes(clone_source& out, const row_set& rows) {

@@ -313,8 +313,7 @@ result<datadir_swap> plan_clone_swap(const fs::path& data_directory,
     // A directory that stays in place was made by hand, and PostgreSQL accepts only two modes.
     if (platform::is_inside(swap.old, swap.live) &&
         ::chmod(swap.live.c_str(), mode_of_copy(swap.staged, swap.live)) != 0)
-        return platform::os_error(
-            fmt::format(R"(could not set permissions of "{}")", swap.live.string()), errno);
+        return platform::path_error("set permissions of", swap.live, errno);
     return swap;
 }
 

@@ -167,8 +167,7 @@ bool has_tablespaces(const fs::path& data_directory) {
 result<foreign_folders> find_foreign_folders(const fs::path& data_directory) {
     struct stat data {};
     if (::stat(data_directory.c_str(), &data) != 0)
-        return platform::os_error(fmt::format(R"(could not look at "{}")", data_directory.string()),
-                                  errno);
+        return platform::path_error("look at", data_directory, errno);
     const auto tablespaces = list_directory(data_directory / "pg_tblspc");
     if (!tablespaces) return tablespaces.error();
     std::vector<fs::path> parents{"", "pg_wal"};

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "platform/files.hpp"
+#include "platform/parse_number.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "process/runner.hpp"
 
@@ -32,15 +33,6 @@ std::string_view trimmed(std::string_view text) {
     const auto begin = text.find_first_not_of(blanks);
     if (begin == std::string_view::npos) return {};
     return text.substr(begin, text.find_last_not_of(blanks) - begin + 1);
-}
-
-template <class T>
-std::optional<T> number(std::string_view text) {
-    T n{};
-    const char* const end = text.data() + text.size();
-    const auto [stop, code] = std::from_chars(text.data(), end, n);
-    if (code != std::errc{} || stop != end) return std::nullopt;
-    return n;
 }
 
 std::optional<cluster_state_on_disk> parse_state(std::string_view text) {
@@ -117,19 +109,23 @@ result<control_data> parse_control_data(std::string_view text) {
     }
     control_data c;
     label_reader lines(text);
-    lines.read(c.pg_control_version, "pg_control version number", number<std::uint32_t>);
-    lines.read(c.system_identifier, "Database system identifier", number<std::uint64_t>);
+    lines.read(c.pg_control_version, "pg_control version number",
+               platform::parse_number<std::uint32_t>);
+    lines.read(c.system_identifier, "Database system identifier",
+               platform::parse_number<std::uint64_t>);
     lines.read(c.state, "Database cluster state", parse_state);
     lines.read(c.checkpoint, "Latest checkpoint location", parse_lsn);
     lines.read(c.redo, "Latest checkpoint's REDO location", parse_lsn);
-    lines.read(c.timeline, "Latest checkpoint's TimeLineID", number<timeline_id>);
-    lines.read(c.previous_timeline, "Latest checkpoint's PrevTimeLineID", number<timeline_id>);
+    lines.read(c.timeline, "Latest checkpoint's TimeLineID", platform::parse_number<timeline_id>);
+    lines.read(c.previous_timeline, "Latest checkpoint's PrevTimeLineID",
+               platform::parse_number<timeline_id>);
     lines.read(c.min_recovery_end, "Minimum recovery ending location", parse_lsn);
     lines.read(c.min_recovery_end_timeline, "Min recovery ending loc's timeline",
-               number<timeline_id>);
+               platform::parse_number<timeline_id>);
     lines.read(c.wal_log_hints, "wal_log_hints setting", parse_on_off);
-    lines.read(c.data_checksum_version, "Data page checksum version", number<std::uint32_t>);
-    lines.read(c.wal_segment_size, "Bytes per WAL segment", number<std::uint64_t>);
+    lines.read(c.data_checksum_version, "Data page checksum version",
+               platform::parse_number<std::uint32_t>);
+    lines.read(c.wal_segment_size, "Bytes per WAL segment", platform::parse_number<std::uint64_t>);
     constexpr std::array limits{
         std::pair{"max_connections", "max_connections setting"},
         std::pair{"max_worker_processes", "max_worker_processes setting"},
@@ -137,7 +133,7 @@ result<control_data> parse_control_data(std::string_view text) {
         std::pair{"max_prepared_transactions", "max_prepared_xacts setting"},
         std::pair{"max_locks_per_transaction", "max_locks_per_xact setting"}};
     for (const auto& [name, label] : limits)
-        lines.read(c.primary_limits[name], label, number<std::int64_t>);
+        lines.read(c.primary_limits[name], label, platform::parse_number<std::int64_t>);
     if (lines.failure()) return *lines.failure();
     if (!valid_segment_size(c.wal_segment_size)) {
         return error{errc::corrupt, "the control file names an impossible WAL segment size",
@@ -216,7 +212,7 @@ result<int> data_directory_version(const fs::path& data_directory) {
     const auto path = data_directory / "PG_VERSION";
     auto text = platform::read_file(path, 64);
     if (!text) return std::move(text).error();
-    const auto version = number<int>(trimmed(*text));
+    const auto version = platform::parse_number<int>(trimmed(*text));
     if (!version || *version < 10) {
         return error{errc::corrupt, "file \"" + path.string() + "\" holds no version that is known",
                      "It holds \"" + std::string(trimmed(*text)) + "\"."};

@@ -34,7 +34,7 @@ mode_t mode_of_copy(const fs::path& copy, const fs::path& data_directory) {
 
 result<void> set_mode(const fs::path& copy, mode_t mode) {
     if (::chmod(copy.c_str(), mode) != 0)
-        return platform::os_error("could not set permissions of \"" + copy.string() + "\"", errno);
+        return platform::path_error("set permissions of", copy, errno);
     // The mode of the folder alone keeps others out. PostgreSQL gave the files the mode that they
     // have at the source.
     if (mode == own_only || group_may_read(copy / "PG_VERSION")) return {};

@@ -4,9 +4,9 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 
 #include "platform/files.hpp"
+#include "platform/parse_number.hpp"
 #include "postgres/format/data_mode.hpp"
 #include "postgres/format/list_note.hpp"
 #include "postgres/server/server_files.hpp"
@@ -58,11 +58,9 @@ public:
     }
     template <class T>
     T number(std::string_view key) {
-        const auto text = value(key);
-        T n{};
-        const auto [stop, code] = std::from_chars(text.data(), text.data() + text.size(), n);
-        good_ = good_ && code == std::errc{} && stop == text.data() + text.size();
-        return n;
+        const auto n = platform::parse_number<T>(value(key));
+        good_ = good_ && n.has_value();
+        return n.value_or(0);
     }
     [[nodiscard]] bool good() const { return good_; }
 

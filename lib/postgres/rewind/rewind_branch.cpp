@@ -31,15 +31,13 @@ using bytes_if_there = std::optional<std::string>;
 result<bytes_if_there> read_piece(const fs::path& path, std::uint64_t offset, std::uint64_t size) {
     const platform::unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     if (!fd.valid() && errno == ENOENT) return bytes_if_there();
-    if (!fd.valid())
-        return platform::os_error("could not open file \"" + path.string() + "\"", errno);
+    if (!fd.valid()) return platform::path_error("open file", path, errno);
     std::string bytes(size, '\0');
     for (std::size_t done = 0; done < size;) {
         const ssize_t n =
             ::pread(fd.get(), bytes.data() + done, size - done, static_cast<off_t>(offset + done));
         if (n < 0 && errno == EINTR) continue;
-        if (n < 0)
-            return platform::os_error("could not read file \"" + path.string() + "\"", errno);
+        if (n < 0) return platform::path_error("read file", path, errno);
         if (n == 0) return bytes_if_there();
         done += static_cast<std::size_t>(n);
     }

@@ -30,23 +30,17 @@ constexpr std::uint64_t chunk_bytes = 4 * 1024 * 1024;
 result<void> write_chunk(const fs::path& path, std::uint64_t offset, const std::string& bytes) {
     const int flags = O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW | (offset == 0 ? O_TRUNC : 0);
     const platform::unique_fd fd(::open(path.c_str(), flags, S_IRUSR | S_IWUSR));
-    if (!fd.valid())
-        return platform::os_error(fmt::format(R"(could not create file "{}")", path.string()),
-                                  errno);
+    if (!fd.valid()) return platform::path_error("create file", path, errno);
     static_cast<void>(::fchmod(fd.get(), file_mode_in(path.parent_path())));
     std::size_t done = 0;
     while (done < bytes.size()) {
         const ssize_t n = ::pwrite(fd.get(), bytes.data() + done, bytes.size() - done,
                                    static_cast<off_t>(offset + done));
         if (n < 0 && errno == EINTR) continue;
-        if (n < 0)
-            return platform::os_error(fmt::format(R"(could not write file "{}")", path.string()),
-                                      errno);
+        if (n < 0) return platform::path_error("write file", path, errno);
         done += static_cast<std::size_t>(n);
     }
-    if (::fsync(fd.get()) != 0)
-        return platform::os_error(fmt::format(R"(could not fsync file "{}")", path.string()),
-                                  errno);
+    if (::fsync(fd.get()) != 0) return platform::path_error("fsync file", path, errno);
     return {};
 }
 
@@ -54,8 +48,7 @@ result<void> write_chunk(const fs::path& path, std::uint64_t offset, const std::
 result<void> name_segment(const fs::path& fresh, const fs::path& path, const fs::path& data,
                           const wal_fork& where) {
     if (::rename(fresh.c_str(), path.c_str()) != 0)
-        return platform::os_error(fmt::format(R"(could not rename file "{}")", fresh.string()),
-                                  errno);
+        return platform::path_error("rename file", fresh, errno);
     if (auto synced = platform::sync_directory(path.parent_path()); !synced) return synced;
     return keep_common_wal(data, where);
 }

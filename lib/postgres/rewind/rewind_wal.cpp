@@ -55,14 +55,13 @@ result<std::uint64_t> written_bytes(const fs::path& path, std::uint64_t number,
     const platform::unique_fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     // The server may still run and recycle segments.
     if (!file.valid() && errno == ENOENT) return std::uint64_t{0};
-    if (!file.valid())
-        return platform::os_error("could not open file \"" + path.string() + "\"", errno);
+    if (!file.valid()) return platform::path_error("open file", path, errno);
     std::uint64_t end = 0;
     for (std::uint64_t page = 0; page < segment_size; page += wal_page_size) {
         std::uint64_t address = 0;
         if (::pread(file.get(), &address, sizeof address,
                     static_cast<off_t>(page + address_offset)) < 0)
-            return platform::os_error("could not read file \"" + path.string() + "\"", errno);
+            return platform::path_error("read file", path, errno);
         if (address == number * segment_size + page) end = page + wal_page_size;
         if (end == 0) break;
     }
@@ -109,7 +108,7 @@ result<void> save_segments(const std::vector<written_segment>& segments, std::ui
         const platform::unique_fd file(::open(copy.c_str(), O_WRONLY | O_CLOEXEC));
         if (!file.valid() || ::ftruncate(file.get(), static_cast<off_t>(segment_size)) != 0 ||
             ::fsync(file.get()) != 0)
-            return platform::os_error("could not extend file \"" + copy.string() + "\"", errno);
+            return platform::path_error("extend file", copy, errno);
     }
     return platform::sync_directory(to);
 }

@@ -179,4 +179,22 @@ conninfo local_conninfo(const postmaster_file& file, std::string_view user) {
     return c;
 }
 
+result<std::vector<server_child>> server_children(pid_t postmaster) {
+    const auto children = process::children_of(postmaster);
+    if (!children) return children.error();
+    std::vector<server_child> found;
+    for (const process::process_info& child : *children) {
+        const auto words = process::command_line(child.pid);
+        if (!words.empty()) found.push_back({child, words.front(), role_of_title(words.front())});
+    }
+    return found;
+}
+
+std::optional<server_child> find_child(pid_t postmaster, server_role role) {
+    for (const server_child& child :
+         server_children(postmaster).value_or(std::vector<server_child>()))
+        if (child.role == role) return child;
+    return std::nullopt;
+}
+
 }  // namespace repld::postgres

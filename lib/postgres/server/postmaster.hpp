@@ -13,6 +13,8 @@
 
 #include "core/result.hpp"
 #include "postgres/client/conninfo.hpp"
+#include "postgres/server/server_title.hpp"
+#include "process/proc_table.hpp"
 
 namespace repld::postgres {
 
@@ -70,5 +72,14 @@ struct server_process {
 // dbname=postgres. Precondition: the port is known. `user` empty: the name of the owner of the data
 // directory, else "postgres".
 [[nodiscard]] conninfo local_conninfo(const postmaster_file& file, std::string_view user = {});
+
+struct server_child : process::process_info {
+    std::string title{};
+    server_role role = server_role::other;
+};
+// The postmaster's children that still have a process title. Errors: io.
+[[nodiscard]] result<std::vector<server_child>> server_children(pid_t postmaster);
+// The first of them with this role. Nothing: there is none, or /proc cannot be read.
+[[nodiscard]] std::optional<server_child> find_child(pid_t postmaster, server_role role);
 
 }  // namespace repld::postgres

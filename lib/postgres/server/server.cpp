@@ -117,22 +117,6 @@ task<result<std::string>> local_server::terminate_duplicate_walsenders(node_id i
     co_return ended->text(0, "places");
 }
 
-task<result<stop_report>> local_server::stop_watched(stop_server order) {
-    const auto held = state_;
-    shutdown_deadline deadline(*held, until(order.deadline), held->describe_senders(),
-                               order.successor);
-    if (!order.follows_progress) deadline.fix();
-    auto report = co_await held->stopping.run(deadline);
-    if (report && report->stopped)
-        held->note(note_level::debug, "the shutdown checkpoint is written");
-    co_return report;
-}
-
-task<result<void>> local_server::seal(duration limit) {
-    const auto held = state_;
-    co_return co_await held->stopping.seal(platform::boot_now() + limit);
-}
-
 task<result<unsigned>> local_server::end_earlier_sessions(duration limit) {
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + limit;
@@ -168,41 +152,17 @@ task<result<void>> local_server::checkpoint(duration limit) {
     co_return result<void>{};
 }
 
-task<result<std::optional<postmaster_process>>> server_base::find(duration limit) {
-    auto found = co_await looking.run(async::job(find_postmaster, settings.data_directory), limit);
-    if (found && found->has_value()) last_postmaster = {(*found)->file.pid, (*found)->start_ticks};
-    co_return found;
+task<result<void>> local_server::reload(duration limit) {
+    const auto held = state_;
+    const boot_time deadline = platform::boot_now() + limit;
+    if (held->settings.service.reload.empty())
+        co_return co_await held->running.reload_unedited(deadline);
+    service_command what{"reload", held->settings.service.reload, "reload PostgreSQL"};
+    co_return co_await held->run_service(std::move(what), limit);
 }
 
-task<result<std::vector<server_process>>> server_base::living(duration limit) {
-    return living_server_processes(looking, settings.data_directory, limit);
-}
-
-task<result<std::optional<std::string>>> server_base::stored_setting(std::string name,
-                                                                     duration limit) {
-    co_return co_await looking.run(async::job(read_auto_setting, settings.data_directory, name),
-                                   limit);
-}
-
-std::vector<server_process> server_base::known_processes() const {
-    std::vector<server_process> known;
-    if (!lives(last_postmaster)) return known;
-    const auto kind =
-        is_killed(last_postmaster) ? server_process_kind::child : server_process_kind::postmaster;
-    known.push_back({last_postmaster.pid, last_postmaster.start_ticks, "postgres", kind, true});
-    if (const auto children = process::children_of(last_postmaster.pid)) {
-        for (const auto& child : *children)
-            known.push_back(
-                {child.pid, child.start_ticks, child.comm, server_process_kind::child, true});
-    }
-    return known;
-}
-
-task<result<void>> server_base::signal(int number, duration limit) {
-    auto alive = co_await find(limit);
-    if (!alive) co_return std::move(alive).error();
-    if (!alive->has_value()) co_return result<void>{};
-    co_return signal_process(executor, last_postmaster, number);
+start_gate& local_server::gate() {
+    return state_->starter.gate();
 }
 
 }  // namespace repld::postgres

@@ -16,8 +16,6 @@
 #include "postgres/format/settings_file.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_kill.hpp"
-#include "postgres/server/server_start.hpp"
-#include "postgres/server/unborn_timeline.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -32,7 +30,6 @@ constexpr const char* kept_name = "repld.restore_command";
 // that WAL.
 constexpr const char* no_archive = "false";
 constexpr std::size_t kept_bytes_max = 64 * 1024;
-constexpr duration archive_end_limit = 3s;
 constexpr duration archive_file_limit = 5s;
 constexpr duration rest_time = 1min;
 
@@ -81,12 +78,6 @@ result<std::string> archive_command(const fs::path& data) {
     return std::string();
 }
 
-result<bool> has_archive(const fs::path& data) {
-    const auto command = archive_command(data);
-    if (!command) return command.error();
-    return !command->empty();
-}
-
 bool was_primary(cluster_state_on_disk state) {
     return state == cluster_state_on_disk::shut_down ||
            state == cluster_state_on_disk::shutting_down ||
@@ -105,13 +96,34 @@ result<bool> is_former_primary(const fs::path& data) {
 
 }  // namespace
 
+result<bool> has_archive(const fs::path& data) {
+    const auto command = archive_command(data);
+    if (!command) return command.error();
+    return !command->empty();
+}
+
+result<void> bypass_archive(const fs::path& data) {
+    const auto has = has_archive(data);
+    if (!has) return has.error();
+    return *has ? take_away(data) : result<void>{};
+}
+
 result<void> keep_primary_from_archive(const fs::path& data_directory) {
     const auto primary = is_former_primary(data_directory);
     if (!primary) return primary.error();
-    if (!*primary) return {};
-    const auto has = has_archive(data_directory);
-    if (!has) return has.error();
-    return *has ? take_away(data_directory) : result<void>{};
+    return *primary ? bypass_archive(data_directory) : result<void>{};
+}
+
+result<std::string> restore_command_at_start(const fs::path& data) {
+    // A former primary starts without the archive anyway.
+    const auto primary = is_former_primary(data);
+    if (!primary) return primary.error();
+    if (*primary) return std::string();
+    // An earlier start may have taken it away. This one gives it back.
+    const auto away = read_taken(data);
+    if (!away) return away.error();
+    if (const auto saved = away->value_or(std::nullopt)) return *saved;
+    return archive_command(data);
 }
 
 result<void> give_archive_back(const fs::path& data_directory) {
@@ -123,90 +135,11 @@ result<void> give_archive_back(const fs::path& data_directory) {
     return platform::remove_file_durably(data_directory / kept_name);
 }
 
-task<result<void>> server_starter::end_failed_start() {
-    co_return co_await kill_all(server_.looking, server_.settings.data_directory,
-                                server_.known_processes(),
-                                platform::boot_now() + archive_end_limit);
-}
-
-task<result<void>> server_starter::start_without_archive(
-    std::function<result<void>()> prepare_files, duration limit, std::string why) {
-    server_.note(note_level::warning, why + ": starts PostgreSQL without restore_command");
-    const fs::path directory = server_.settings.data_directory;
-    std::function<result<void>()> work = [directory,
-                                          prepare = std::move(prepare_files)]() -> result<void> {
-        if (auto prepared = prepare(); !prepared) return prepared;
-        const auto has = has_archive(directory);
-        if (!has) return has.error();
-        return *has ? take_away(directory) : result<void>{};
-    };
-    auto started = co_await start(std::move(work), limit);
-    archive_.begin();
-    if (started) co_return started;
-    // The server may need WAL that only the archive has before it accepts connections.
-    if (const auto given =
-            co_await server_.disk.run(async::job(give_archive_back, directory), archive_file_limit);
-        !given)
-        co_return given.error();
-    const auto told = co_await server_.signal(SIGHUP, archive_file_limit);
-    static_cast<void>(told.has_value());  // the error of the start says more
-    co_return started;
-}
-
-task<std::string> server_starter::command_of_start(duration limit) {
-    std::function<result<std::string>()> read =
-        [data = server_.settings.data_directory]() -> result<std::string> {
-        // It starts without the archive anyway.
-        const auto primary = is_former_primary(data);
-        if (!primary) return primary.error();
-        if (*primary) return std::string();
-        // An earlier start may have taken it away. This one gives it back.
-        const auto away = read_taken(data);
-        if (!away) return away.error();
-        return *away && **away ? result<std::string>(***away) : archive_command(data);
-    };
-    auto command = co_await server_.looking.run(std::move(read), limit);
-    co_return command ? std::move(*command) : std::string();
-}
-
-task<std::optional<server_starter::shunning>> server_starter::why_without_archive(duration limit) {
-    const bool ended = std::exchange(promotion_ended_, false);
-    std::string command = co_await command_of_start(limit);
-    if (command.empty()) co_return std::nullopt;
-    const auto own = co_await server_.looking.run(
-        async::job(newest_with_wal, server_.settings.data_directory), limit);
-    shunning found;
-    if (own && server_.settings.dead_end)
-        found.timeline = co_await server_.settings.dead_end(std::move(command), *own);
-    if (found.timeline != 0)
-        found.why =
-            fmt::format("the archive ends with timeline {}, which the cluster does not go on with",
-                        found.timeline);
-    else if (ended)
-        found.why = "its promotion ended PostgreSQL, as half a file in the archive does";
-    else
-        co_return std::nullopt;
-    co_return found;
-}
-
-// Recovery keeps the history file of its target timeline (readTimeLineHistory in timeline.c). It
-// fails if the server has left that timeline's history.
-task<bool> server_starter::led_astray(control_data control, duration limit) {
-    std::function<result<bool>()> look = [data = server_.settings.data_directory,
-                                          control]() -> result<bool> {
-        if (newest_history(data) <= control.timeline) return false;
-        if (has_archive(data).value_or(false)) return true;
-        return has_left_newest_timeline(data, control);
-    };
-    const auto seen = co_await server_.looking.run(std::move(look), limit);
-    co_return seen&&* seen;
-}
-
-void archive_rest::cut_short() {
+void archive_bypass::cut_short() {
     if (lasts()) since_ = platform::boot_now() - rest_time;
 }
 
-task<result<void>> archive_rest::give_back(boot_time deadline) {
+task<result<void>> archive_bypass::give_back(boot_time deadline) {
     const auto earlier = co_await server_.looking.run(
         async::job(read_taken, server_.settings.data_directory), until(deadline));
     if (!earlier) co_return earlier.error();
@@ -223,10 +156,9 @@ task<result<void>> archive_rest::give_back(boot_time deadline) {
     auto changed = co_await running_.change(std::move(command), deadline);
     if (!changed) co_return changed;
     since_ = {};
-    std::function<result<void>()> forget = [directory = server_.settings.data_directory] {
-        return platform::remove_file_durably(directory / kept_name);
-    };
-    co_return co_await server_.disk.run(std::move(forget), archive_file_limit);
+    co_return co_await server_.disk.run(
+        async::job(platform::remove_file_durably, server_.settings.data_directory / kept_name),
+        archive_file_limit);
 }
 
 }  // namespace repld::postgres

@@ -7,9 +7,16 @@
 
 namespace repld::postgres {
 
-class archive_rest {
+// These three block on the disk. Errors: io, corrupt.
+[[nodiscard]] result<bool> has_archive(const std::filesystem::path& data);
+// Disables restore_command, if there is one, until give_archive_back().
+[[nodiscard]] result<void> bypass_archive(const std::filesystem::path& data);
+// Empty: the next start as a standby has none.
+[[nodiscard]] result<std::string> restore_command_at_start(const std::filesystem::path& data);
+
+class archive_bypass {
 public:
-    archive_rest(server_base& server, inside_view& inside, running_settings& running)
+    archive_bypass(server_base& server, inside_view& inside, running_settings& running)
         : server_(server), inside_(inside), running_(running) {}
 
     void begin() { since_ = platform::boot_now(); }

@@ -46,8 +46,7 @@ struct server_base : std::enable_shared_from_this<server_base> {
     // The postmaster seen last and its children, from /proc alone. One that is killed is no
     // postmaster any more, and has its children for a moment.
     [[nodiscard]] std::vector<server_process> known_processes() const;
-    // Runs the command. Kills it with its process group at the limit. Its output goes to the log
-    // (server_service.cpp).
+    // Runs the command. Kills it with its process group at the limit. Its output is logged.
     task<result<void>> run_service(service_command what, duration limit);
 
     // The postmaster that was seen last. It can be signalled even if the data directory does not
@@ -91,5 +90,8 @@ protected:
 [[nodiscard]] inline error time_is_up(std::string what, std::string detail = {}) {
     return error{errc::timed_out, "could not " + std::move(what) + " in time", std::move(detail)};
 }
+
+// `action`: as in "cannot <action>".
+[[nodiscard]] error not_a_standby(std::string_view action, const observation& seen);
 
 }  // namespace repld::postgres

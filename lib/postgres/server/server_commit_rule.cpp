@@ -25,7 +25,6 @@
 #include "postgres/format/settings_file.hpp"
 #include "postgres/server/server_reload.hpp"
 #include "postgres/server/server_rule.hpp"
-#include "postgres/server/server_rule_view.hpp"
 #include "process/pidfd.hpp"
 
 namespace repld::postgres {

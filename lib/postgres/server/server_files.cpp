@@ -72,15 +72,14 @@ enum class forced { no, yes };
 result<void> put_history(const fs::path& path, std::string_view text, forced to_disk) {
     const platform::unique_fd fd(
         ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR));
-    if (!fd.valid())
-        return platform::os_error("could not create file \"" + path.string() + "\"", errno);
+    if (!fd.valid()) return platform::path_error("create file", path, errno);
     static_cast<void>(::fchmod(fd.get(), file_mode_in(path.parent_path())));
     const ssize_t written = ::write(fd.get(), text.data(), text.size());
     const bool whole = written == static_cast<ssize_t>(text.size());
     if (whole && (to_disk == forced::no || ::fsync(fd.get()) == 0)) return {};
     const int failed = whole || written < 0 ? errno : ENOSPC;
     ::unlink(path.c_str());
-    return platform::os_error("could not write file \"" + path.string() + "\"", failed);
+    return platform::path_error("write file", path, failed);
 }
 
 // A standby that was away asks for the files of earlier promotions, and a clone has none of them.
@@ -112,8 +111,7 @@ result<void> put_standby_signal(const fs::path& data_directory) {
     int failed = make_empty(path);
     if (failed != 0 && ::rename((data_directory / spare_name).c_str(), path.c_str()) == 0)
         failed = 0;
-    if (failed != 0)
-        return platform::os_error("could not create file \"" + path.string() + "\"", failed);
+    if (failed != 0) return platform::path_error("create file", path, failed);
     return platform::sync_directory(data_directory);
 }
 
@@ -123,13 +121,13 @@ result<void> leave_as_standby(const fs::path& data_directory) {
     const int failed = ::unlink(promote.c_str()) == 0 || errno == ENOENT ? 0 : errno;
     if (auto put = put_standby_signal(data_directory); !put) return put;
     if (failed == 0) return {};
-    return platform::os_error("could not remove file \"" + promote.string() + "\"", failed);
+    return platform::path_error("remove file", promote, failed);
 }
 
 result<void> put_promote(const fs::path& data_directory) {
     const fs::path path = data_directory / promote_name;
     if (create_empty(path).valid()) return {};
-    return platform::os_error("could not create file \"" + path.string() + "\"", errno);
+    return platform::path_error("create file", path, errno);
 }
 
 result<void> put_spare_signal(const fs::path& data_directory) {
@@ -137,7 +135,7 @@ result<void> put_spare_signal(const fs::path& data_directory) {
     std::error_code ignored;
     if (fs::exists(path, ignored)) return {};
     if (const int failed = make_empty(path); failed != 0)
-        return platform::os_error("could not create file \"" + path.string() + "\"", failed);
+        return platform::path_error("create file", path, failed);
     return platform::sync_directory(data_directory);
 }
 
@@ -177,7 +175,7 @@ result<void> drop_reservations(const fs::path& data_directory, timeline_id above
         if (!is_reserved(data_directory, timeline)) continue;
         const fs::path path = wal / history_name(timeline);
         if (::unlink(path.c_str()) != 0 && errno != ENOENT)
-            return platform::os_error("could not remove file \"" + path.string() + "\"", errno);
+            return platform::path_error("remove file", path, errno);
         removed = true;
     }
     return removed ? platform::sync_directory(wal) : result<void>{};

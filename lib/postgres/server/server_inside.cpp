@@ -218,10 +218,8 @@ task<void> inside_view::locate_by_files(observation& seen, boot_time deadline) {
 
 // If the folder does not answer, the result is above all timelines, so that nothing is concluded.
 task<timeline_id> inside_view::newest_local_history(duration limit) {
-    std::function<result<timeline_id>()> look = [directory = server_.settings.data_directory] {
-        return result<timeline_id>(newest_history(directory));
-    };
-    const auto newest = co_await server_.looking.run(std::move(look), limit);
+    const auto newest = co_await server_.looking.run(
+        async::job(newest_history, server_.settings.data_directory), limit);
     co_return newest ? *newest : std::numeric_limits<timeline_id>::max();
 }
 

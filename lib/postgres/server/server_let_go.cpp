@@ -95,8 +95,8 @@ task<result<void>> local_server::let_go(duration limit) {
         co_return error{errc::refused, "PostgreSQL is no standby, and is not let go"};
     auto outcome = co_await held->take_settings_back(deadline);
     std::vector<std::string> no_slots;
-    std::map<std::string, lsn> no_positions;
-    note_first(outcome, co_await ensure_slots(std::move(no_slots), std::move(no_positions)));
+
+    note_first(outcome, co_await ensure_slots(std::move(no_slots)));
     std::function<result<void>()> files = [directory = held->settings.data_directory] {
         auto gone = drop_spare_signal(directory);
         if (auto dropped = drop_reservations(directory); gone && !dropped) gone = dropped;
@@ -128,10 +128,8 @@ task<result<void>> local_server::state::return_kept_wal(boot_time deadline) {
     if (!changed) co_return changed;
     note(note_level::info, "wal_keep_size, which an earlier version of repld had raised, is " +
                                found->earlier.value_or("no longer set in postgresql.auto.conf"));
-    std::function<result<void>()> forget = [data] {
-        return platform::remove_file_durably(data / earlier_name);
-    };
-    co_return co_await disk.run(std::move(forget), file_limit);
+    co_return co_await disk.run(async::job(platform::remove_file_durably, data / earlier_name),
+                                file_limit);
 }
 
 }  // namespace repld::postgres

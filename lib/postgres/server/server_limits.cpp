@@ -3,18 +3,14 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <vector>
 
 #include "async/disk_worker.hpp"
 #include "platform/files.hpp"
+#include "platform/parse_number.hpp"
 #include "postgres/format/conf_files.hpp"
-#include "postgres/format/controldata.hpp"
 #include "postgres/format/data_mode.hpp"
-#include "postgres/server/server_start.hpp"
-#include "postgres/server/server_starting.hpp"
-#include "postgres/server/server_state.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -34,11 +30,7 @@ const limit_values& defaults() {
 }
 
 std::optional<std::int64_t> number_of(const std::string& text) {
-    std::int64_t value = 0;
-    const char* const end = text.data() + text.size();
-    const auto read = std::from_chars(text.data() + (text.starts_with('+') ? 1 : 0), end, value);
-    if (read.ec != std::errc() || read.ptr != end) return std::nullopt;
-    return value;
+    return platform::parse_number<std::int64_t>(text.substr(text.starts_with('+') ? 1 : 0));
 }
 
 // The operator's entries that repld's overrides have replaced, by the name of each override.
@@ -131,51 +123,6 @@ result<setting_changes> unneeded_overrides(const fs::path& data_directory,
     return overrides;
 }
 
-namespace {
-
-// `standby`: the server has to replay WAL, so the limits in its control file apply.
-task<result<setting_changes>> overrides_to_drop(server_base& server, bool standby, duration limit) {
-    const fs::path data = server.settings.data_directory;
-    std::function<result<setting_changes>()> all = [data] { return unneeded_overrides(data, {}); };
-    auto found = co_await server.looking.run(std::move(all), limit);
-    if (!found || found->empty() || !standby) co_return found;
-    const auto control = co_await read_control_data(server.settings.bin_directory, data, limit);
-    if (!control) co_return control.error();
-    co_return co_await server.looking.run(
-        async::job(unneeded_overrides, data, control->primary_limits), limit);
-}
-
-void log_dropped(const server_base& server, const setting_changes& overrides) {
-    for (const auto& [name, value] : overrides)
-        server.note(
-            note_level::info,
-            fmt::format(
-                "removed repld's override of {}; the configured value applies from the next start",
-                name));
-}
-
-}  // namespace
-
-// A failure is no reason not to start: the override stays until the next attempt.
-task<void> server_starter::drop_limit_overrides(bool standby, duration limit) {
-    const auto changes = co_await overrides_to_drop(server_, standby, limit);
-    if (!changes || changes->empty()) co_return;
-    const auto written = co_await server_.disk.run(
-        async::job(write_auto_settings, server_.settings.data_directory, *changes), limit);
-    if (written) log_dropped(server_, *changes);
-}
-
-task<result<void>> local_server::drop_limit_overrides(bool standby, duration limit) {
-    const auto held = state_;
-    const auto changes = co_await overrides_to_drop(*held, standby, limit);
-    if (!changes) co_return changes.error();
-    if (changes->empty()) co_return result<void>{};
-    const boot_time deadline = platform::boot_now() + limit;
-    auto stored = co_await held->running.change(*changes, deadline);
-    if (stored) log_dropped(*held, *changes);
-    co_return stored;
-}
-
 std::string too_low(const limit_values& own, const limit_values& wanted) {
     std::vector<std::string> low;
     for (const auto& [name, least] : wanted) {
@@ -184,47 +131,6 @@ std::string too_low(const limit_values& own, const limit_values& wanted) {
         low.push_back(fmt::format("{} {} < {}", name, has->second, least));
     }
     return fmt::format("{}", fmt::join(low, ", "));
-}
-
-// PostgreSQL does not start, or ends while it replays, if a limit is lower than the primary's.
-task<result<bool>> server_starter::raise_limits_after_failure(duration limit) {
-    const auto control = co_await read_control_data(server_.settings.bin_directory,
-                                                    server_.settings.data_directory, limit);
-    if (!control) co_return control.error();
-    const auto changed = co_await server_.disk.run(
-        async::job(raise_limits, server_.settings.data_directory, control->primary_limits), limit);
-    if (!changed) co_return changed.error();
-    if (changed->empty()) co_return false;
-    server_.note(note_level::warning,
-                 "raised what a standby may not have less of than its primary, in "
-                 "postgresql.auto.conf: " +
-                     *changed);
-    co_return true;
-}
-
-// From 14 on a running standby pauses its replay for good instead, and refuses to be promoted.
-task<void> halted_recovery::explain_pause(observation& seen, pid_t startup, boot_time deadline) {
-    if (!seen.replay_paused) {
-        paused_ = {};
-        co_return;
-    }
-    if (paused_.startup != startup || paused_.replay != seen.replay) {
-        auto rows = co_await link_.statement_until(
-            "SELECT name, setting FROM pg_catalog.pg_settings WHERE name IN ('max_connections', "
-            "'max_worker_processes', 'max_wal_senders', 'max_prepared_transactions', "
-            "'max_locks_per_transaction')",
-            deadline);
-        const auto control = co_await read_control_data(
-            server_.settings.bin_directory, server_.settings.data_directory, until(deadline));
-        if (!rows || !control) co_return;
-        limit_values own;
-        for (std::size_t row = 0; row < rows->size(); ++row)
-            own[rows->text(row, "name")] = number_of(rows->text(row, "setting")).value_or(0);
-        paused_ = {startup, seen.replay, too_low(own, control->primary_limits)};
-    }
-    if (!paused_.why.empty())
-        seen.core.start_again =
-            "its replay is paused, since it has less than the primary: " + paused_.why;
 }
 
 }  // namespace repld::postgres

@@ -78,6 +78,14 @@ signal_files signals_in(const fs::path& directory) {
     return {!failed && !standby && !recovery, !failed && !standby && recovery};
 }
 
+// The reason is also why its WAL position is not known.
+observation not_serving(server_state state, const std::string& reason) {
+    observation seen;
+    seen.core.state = state;
+    seen.core.reason = seen.core.position_unknown = reason;
+    return seen;
+}
+
 }  // namespace
 
 // No postmaster lives. A backend can outlive it by seconds and still commit.
@@ -97,26 +105,16 @@ task<observation> local_server::state::without_postmaster(duration limit) {
             return process::command_line(p.pid).empty() ||
                    (alone && process_life{p.pid, p.start_ticks} == last_postmaster);
         });
-    if (all_end) {
-        seen.core.reason = "PostgreSQL is shutting down";
-        seen.core.position_unknown = seen.core.reason;
-        co_return seen;
-    }
-    if (server_being_started(*left)) {
-        seen.core.state = server_state::starting;
-        seen.core.reason = "PostgreSQL is being started";
-        seen.core.position_unknown = seen.core.reason;
-        co_return seen;
-    }
+    if (all_end) co_return not_serving(server_state::unknown, "PostgreSQL is shutting down");
+    if (server_being_started(*left))
+        co_return not_serving(server_state::starting, "PostgreSQL is being started");
     if (!left->empty()) {
         seen.core.state = server_state::orphaned;
         seen.core.reason =
             fmt::format("the postmaster is dead and {} of its processes still live", left->size());
         co_return seen;
     }
-    seen.core.state = server_state::stopped;
-    seen.core.reason = "PostgreSQL does not run";
-    seen.core.position_unknown = "PostgreSQL does not run";
+    seen = not_serving(server_state::stopped, "PostgreSQL does not run");
     std::function<result<bool>()> look = [directory = settings.data_directory] {
         std::error_code failed;
         return result<bool>(!fs::exists(directory / "postmaster.pid", failed) && !failed);
@@ -221,12 +219,8 @@ task<observation> local_server::state::observe_server(boot_time deadline, bool& 
     if (!answered || !answered->has_value()) {
         auto alive = co_await find(for_folder());
         if (!alive) co_return silent_folder(alive.error());
-        if (stopping.ending()) {
-            observation ending;
-            ending.core.reason = "PostgreSQL is shutting down";
-            ending.core.position_unknown = ending.core.reason;
-            co_return ending;
-        }
+        if (stopping.ending())
+            co_return not_serving(server_state::unknown, "PostgreSQL is shutting down");
         if (!alive->has_value()) co_return co_await without_postmaster(for_folder());
         death.arm(last_postmaster);
         if (!answered) answered = co_await inside.answer(deadline);
@@ -273,7 +267,9 @@ task<observation> local_server::state::observe_server(boot_time deadline, bool& 
     }
     const bool left = mark.wish().mark == mark_wish::kind::remove;
     if (spare_ready != life && !left && !passed(deadline)) {
-        if (co_await keep_spare_signal(until(deadline))) spare_ready = life;
+        const auto put = co_await disk.run(async::job(put_spare_signal, settings.data_directory),
+                                           until(deadline));
+        if (put) spare_ready = life;
     }
     co_return seen;
 }
@@ -304,11 +300,9 @@ task<void> local_server::state::judge_standby(observation& seen, signal_files fi
     // Replay that is held up is reason enough not to stream, and a start would end a person's
     // pause.
     if (seen.replay_paused || inside.startup_wait() == "RecoveryApplyDelay") co_return;
-    std::function<result<std::vector<timeline_id>>()> read = [directory = settings.data_directory,
-                                                              own = seen.core.position->timeline] {
-        return result<std::vector<timeline_id>>(later_histories(directory, own));
-    };
-    auto later = co_await looking.run(std::move(read), until(deadline));
+    auto later = co_await looking.run(
+        async::job(later_histories, settings.data_directory, seen.core.position->timeline),
+        until(deadline));
     if (later) seen.core.heard_of = std::move(*later);
 }
 
@@ -332,14 +326,6 @@ void local_server::know_members(member_names names) {
 task<observation> local_server::observe(duration limit) {
     const auto held = state_;
     co_return co_await held->look(limit);
-}
-
-task<result<void>> local_server::state::raise_standby_signal(duration limit) {
-    co_return co_await disk.run(async::job(put_standby_signal, settings.data_directory), limit);
-}
-
-task<result<void>> local_server::state::keep_spare_signal(duration limit) {
-    co_return co_await disk.run(async::job(put_spare_signal, settings.data_directory), limit);
 }
 
 }  // namespace repld::postgres

@@ -1,16 +1,15 @@
 #include "postgres/server/server_outside.hpp"
 
-#include <fcntl.h>
 #include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <string>
 
 #include "async/disk_worker.hpp"
-#include "platform/unique_fd.hpp"
+#include "platform/os_error.hpp"
+#include "platform/parse_number.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/list_note.hpp"
 #include "postgres/format/settings_file.hpp"
@@ -181,8 +180,7 @@ result<files_view> look_at_disk(const fs::path& data_directory, const std::strin
     const auto list = read_auto_setting(data_directory, "synchronous_standby_names");
     view.own_list = list && *list && is_own_entry(data_directory, **list);
     view.role.control = view.control.state;
-    view.role.promote_file = false;
-    view.role.signal_file = false;
+
     // If the search for a file fails, the file may still be there. Without it a standby would pass
     // for a primary.
     for (const auto& [name, there] : {std::pair{"promote", &view.role.promote_file},
@@ -191,20 +189,16 @@ result<files_view> look_at_disk(const fs::path& data_directory, const std::strin
         std::error_code failed;
         const fs::path file = data_directory / name;
         *there = fs::exists(file, failed) || *there;
-        if (failed)
-            return error{errc::io, fmt::format(R"(could not look for "{}": {})", file.string(),
-                                               failed.message())};
+        if (failed) return platform::path_error("stat file", file, failed);
     }
-    const auto children = process::children_of(postmaster);
+    const auto children = server_children(postmaster);
     if (!children) return children.error();
-    for (const auto& child : *children) {
-        const auto words = process::command_line(child.pid);
-        if (words.empty()) continue;
-        if (is_startup_title(words.front())) view.startup = child.pid;
-        if (is_walwriter_title(words.front())) view.role.walwriter = true;
-        if (!is_walreceiver_title(words.front())) continue;
+    for (const server_child& child : *children) {
+        if (child.role == server_role::startup) view.startup = child.pid;
+        if (is_walwriter_title(child.title)) view.role.walwriter = true;
+        if (!is_walreceiver_title(child.title)) continue;
         view.walreceiver = child.pid;
-        view.streams = words.front().find("streaming") != std::string::npos;
+        view.streams = child.title.find("streaming") != std::string::npos;
     }
     view.role.startup = view.startup != 0;
     view.role.walreceiver = view.walreceiver != 0;
@@ -213,14 +207,10 @@ result<files_view> look_at_disk(const fs::path& data_directory, const std::strin
 
 // CPU time that the process has used.
 std::optional<duration> worked(pid_t pid) {
-    const std::string path = fmt::format("/proc/{}/schedstat", pid);
-    const platform::unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-    std::array<char, 64> text{};
-    const ssize_t n = fd.valid() ? ::read(fd.get(), text.data(), text.size()) : -1;
-    std::int64_t nanoseconds = 0;
-    if (n <= 0 || std::from_chars(text.data(), text.data() + n, nanoseconds).ec != std::errc())
-        return std::nullopt;
-    return std::chrono::nanoseconds(nanoseconds);
+    const std::string text = process::read_proc(pid, "schedstat");
+    const auto nanoseconds = platform::parse_number<std::int64_t>(text.substr(0, text.find(' ')));
+    if (!nanoseconds) return std::nullopt;
+    return std::chrono::nanoseconds(*nanoseconds);
 }
 
 }  // namespace
@@ -235,10 +225,8 @@ task<life_signs> outside_view::gather_signs(postmaster_process alive, error fail
     signs.refused = failure.code == errc::postgres;
     if (signs.held || signs.refused) co_return signs;
     signs.answer = co_await ask_postmaster(alive.file);
-    std::function<result<process_signs>()> look = [pid, since = link_.login_begun()] {
-        return result<process_signs>(look_at_processes(pid, since));
-    };
-    const auto found = co_await server_.looking.run(std::move(look), signs_within);
+    const auto found = co_await server_.looking.run(
+        async::job(look_at_processes, pid, link_.login_begun()), signs_within);
     if (found) {
         signs.login = failure.code == errc::timed_out ? found->login : login_process::ended;
         if (signs.login == login_process::stands) {

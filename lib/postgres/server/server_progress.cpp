@@ -11,13 +11,13 @@ namespace {
 
 constexpr duration activity_limit = std::chrono::milliseconds(500);
 
-process_activity activity_of(const process::process_info& child, const std::string& title) {
+process_activity activity_of(const server_child& child) {
     process_activity found;
     found.pid = child.pid;
     found.start_ticks = child.start_ticks;
-    found.role = role_of_title(title);
+    found.role = child.role;
     if (found.role == server_role::session || found.role == server_role::other) return found;
-    found.segment = segment_in_title(title);
+    found.segment = segment_in_title(child.title);
     // The counters of the whole process include its children's, such as a restore_command that
     // fetches the same file at every retry.
     const std::string counters = fmt::format("task/{}/io", child.pid);
@@ -35,13 +35,10 @@ process_activity activity_of(const process::process_info& child, const std::stri
 }
 
 result<server_activity> activity_of_children(pid_t postmaster) {
-    const auto children = process::children_of(postmaster);
+    const auto children = server_children(postmaster);
     if (!children) return children.error();
     server_activity all;
-    for (const auto& child : *children) {
-        const auto words = process::command_line(child.pid);
-        if (!words.empty()) all.push_back(activity_of(child, words.front()));
-    }
+    for (const server_child& child : *children) all.push_back(activity_of(child));
     return all;
 }
 

@@ -15,6 +15,7 @@
 #include "postgres/server/server_state.hpp"
 #include "postgres/server/server_title.hpp"
 #include "process/proc_table.hpp"
+#include "process/runner.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -47,6 +48,29 @@ error took_another(timeline_id wanted, timeline_id taken) {
 constexpr duration ends_within = 200ms;
 constexpr duration looks_within = 200ms;
 constexpr duration look_whether_moved = 1ms;
+
+// Time between the end of a command and the first sign that the server leaves recovery.
+constexpr duration taken_up_within = 500ms;
+// A command without effect by then may wait for a person, and at night nobody comes.
+constexpr duration hangs_after = 3s;
+
+struct promote_run {
+    asio::cancellation_signal stop{};
+    std::optional<result<void>> outcome{};
+    boot_time ended{};
+    bool helped = false;
+};
+
+// Ends the command of a promotion that fails or is given up.
+struct stop_promote_run {
+    explicit stop_promote_run(std::shared_ptr<promote_run> r) : run(std::move(r)) {}
+    stop_promote_run(const stop_promote_run&) = delete;
+    stop_promote_run& operator=(const stop_promote_run&) = delete;
+    ~stop_promote_run() {
+        if (run) run->stop.emit(asio::cancellation_type::terminal);
+    }
+    std::shared_ptr<promote_run> run;
+};
 
 }  // namespace
 
@@ -169,9 +193,7 @@ task<result<promotion>> local_server::promote(timeline_id timeline, boot_time de
     const auto held = state_;
     observation seen = co_await held->look_before_promotion(deadline);
     if (seen.core.state != server_state::standby) {
-        co_return error{
-            errc::refused, "cannot promote PostgreSQL, which is no standby",
-            seen.core.reason.empty() ? std::string() : fmt::format("State: {}.", seen.core.reason)};
+        co_return not_a_standby("promote", seen);
     }
     if (seen.timeline == 0) {
         co_return error{errc::refused, "cannot promote PostgreSQL",
@@ -248,6 +270,44 @@ task<bool> local_server::state::end_conflict(boot_time deadline) {
         if (!after || after->sleeps > before->sleeps) break;
     }
     co_return true;
+}
+
+// The command runs beside the wait. It may wait for the server, and the server may wait for
+// sessions that wait_until_writable() ends. The command is ended if the promotion fails or is given
+// up, and at the first deadline, so that it cannot promote the server later.
+task<result<void>> local_server::state::promote_by_service(progress_deadline& deadline) {
+    const auto under_way = std::make_shared<promote_run>();
+    service_command what{"promote", settings.service.promote, "promote PostgreSQL", 0s};
+    auto work = [](std::shared_ptr<state> held, std::shared_ptr<promote_run> of,
+                   service_command command, duration limit) -> task<void> {
+        auto outcome = co_await held->run_service(std::move(command), limit);
+        if (!outcome) held->note(note_level::warning, to_string(outcome.error()));
+        of->outcome = std::move(outcome);
+        of->ended = platform::boot_now();
+    };
+    asio::co_spawn(executor, work(self(), under_way, std::move(what), until(deadline.at())),
+                   asio::bind_cancellation_slot(under_way->stop.slot(),
+                                                [under_way](const std::exception_ptr&) {}));
+    stop_promote_run guard(under_way);
+    // The exit code alone says nothing: the command may have told the server before it failed. If
+    // it has not, repld promotes the server itself: a command that fails today must not leave the
+    // cluster without a primary.
+    const boot_time begun = platform::boot_now();
+    std::function<task<result<void>>()> look = [this, under_way, &deadline,
+                                                begun]() -> task<result<void>> {
+        const auto& outcome = under_way->outcome;
+        const boot_time due = outcome ? under_way->ended + taken_up_within : begun + hangs_after;
+        if (under_way->helped || !passed(due)) co_return result<void>{};
+        const auto told = co_await inside.promotion_taken_up(deadline.at());
+        if (!told || *told) co_return result<void>{};
+        under_way->helped = true;
+        note(note_level::warning,
+             "postgres.service.promote has not promoted PostgreSQL; repld does it itself");
+        co_return co_await signal_promotion(deadline.at());
+    };
+    auto writable = co_await wait_until_writable(deadline, std::move(look));
+    if (writable) guard.run.reset();
+    co_return writable;
 }
 
 }  // namespace repld::postgres

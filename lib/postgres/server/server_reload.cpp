@@ -1,15 +1,12 @@
 #include "postgres/server/server_reload.hpp"
 
-#include <fcntl.h>
-#include <unistd.h>
 #include <csignal>
 
-#include <array>
-#include <charconv>
 #include <string>
 
-#include "platform/unique_fd.hpp"
+#include "platform/parse_number.hpp"
 #include "process/pidfd.hpp"
+#include "process/proc_table.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -34,37 +31,21 @@ std::string_view field(std::string_view status, std::string_view name) {
     return {};
 }
 
-std::optional<std::uint64_t> number(std::string_view text, int base) {
-    std::uint64_t value = 0;
-    const auto read = std::from_chars(text.data(), text.data() + text.size(), value, base);
-    if (read.ec != std::errc() || text.empty()) return std::nullopt;
-    return value;
-}
-
 }  // namespace
 
 std::optional<process_rest> parse_rest(std::string_view status) {
     const auto state = field(status, "State");
-    const auto own = number(field(status, "SigPnd"), 16);
-    const auto shared = number(field(status, "ShdPnd"), 16);
-    const auto sleeps = number(field(status, "voluntary_ctxt_switches"), 10);
+    const auto own = platform::parse_number<std::uint64_t>(field(status, "SigPnd"), 16);
+    const auto shared = platform::parse_number<std::uint64_t>(field(status, "ShdPnd"), 16);
+    const auto sleeps =
+        platform::parse_number<std::uint64_t>(field(status, "voluntary_ctxt_switches"), 10);
     if (state.empty() || !own || !shared || !sleeps) return std::nullopt;
     constexpr std::uint64_t hangup = std::uint64_t{1} << (SIGHUP - 1);
     return process_rest{state.front(), ((*own | *shared) & hangup) != 0, *sleeps};
 }
 
 std::optional<process_rest> rest_of(pid_t pid) {
-    const std::string path = "/proc/" + std::to_string(pid) + "/status";
-    const platform::unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-    if (!fd.valid()) return std::nullopt;
-    std::string text;
-    std::array<char, 4096> chunk{};
-    for (;;) {
-        const ssize_t n = ::read(fd.get(), chunk.data(), chunk.size());
-        if (n <= 0) break;
-        text.append(chunk.data(), static_cast<std::size_t>(n));
-    }
-    return parse_rest(text);
+    return parse_rest(process::read_proc(pid, "status"));
 }
 
 result<reload_watch> reload_watch::begin(const asio::any_io_executor& executor, pid_t pid) {

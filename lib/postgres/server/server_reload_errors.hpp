@@ -16,6 +16,8 @@ namespace repld::postgres {
 
 inline constexpr std::string_view disabled_mark = "#disabled by repld# ";
 
+inline constexpr std::size_t config_file_bytes_max = std::size_t{4} * 1024 * 1024;
+
 struct config_error {
     std::string file{};  // empty: postgresql.conf itself cannot be read
     std::size_t line = 0;

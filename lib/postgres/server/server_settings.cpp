@@ -1,10 +1,17 @@
 #include "postgres/server/server_settings.hpp"
 
 #include <spdlog/fmt/fmt.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <csignal>
 
 #include "async/disk_worker.hpp"
+#include "platform/files.hpp"
+#include "platform/os_error.hpp"
+#include "postgres/server/server_reload_errors.hpp"
 #include "postgres/server/server_title.hpp"
 #include "process/proc_table.hpp"
 
@@ -24,12 +31,65 @@ std::string alter(const std::string& name, const std::optional<std::string>& val
 
 // The title of a process shows its command.
 bool somebody_alters(pid_t postmaster) {
-    const auto children = process::children_of(postmaster);
+    const auto children = server_children(postmaster);
     if (!children) return true;
-    return std::any_of(children->begin(), children->end(), [](const process::process_info& child) {
-        const auto words = process::command_line(child.pid);
-        return !words.empty() && short_title(words.front()).ends_with(" ALTER SYSTEM");
+    return std::any_of(children->begin(), children->end(), [](const server_child& child) {
+        return short_title(child.title).ends_with(" ALTER SYSTEM");
     });
+}
+
+constexpr int repair_rounds_max = 20;
+
+// The values in force that the next reload would drop, since their files no longer set them.
+constexpr const char* orphaned_values_query = R"(
+WITH f AS MATERIALIZED (SELECT * FROM pg_catalog.pg_show_all_file_settings())
+SELECT s.name, s.reset_val, s.sourcefile FROM pg_catalog.pg_show_all_settings() s
+  WHERE s.source = 'configuration file' AND s.sourcefile NOT LIKE '%/postgresql.auto.conf'
+    AND NOT EXISTS (SELECT FROM f WHERE lower(f.name) = lower(s.name)
+                    AND f.sourcefile NOT LIKE '%/postgresql.auto.conf'))";
+
+std::vector<config_error> reload_blockers(const row_set& rows) {
+    auto errors = read_config_errors(nlohmann::json::parse(rows.text(0, "errors"), nullptr, false));
+    std::erase_if(errors, [](const config_error& e) { return !e.blocks_reload; });
+    return errors;
+}
+
+error reload_is_blocked(const std::vector<config_error>& errors, const std::string& more = {}) {
+    return error{errc::configuration, "PostgreSQL ignores every reload", describe(errors) + more,
+                 "Fix the configuration file."};
+}
+
+using text_edit = std::function<std::optional<std::string>(std::string)>;
+
+// Follows a symbolic link, and keeps the group and the bits of the mode that `mode_mask` allows. A
+// file that this user does not own or may not write is left alone, although a rename could replace
+// it.
+result<void> edit_config_file(const std::string& file, const text_edit& edit,
+                              mode_t mode_mask = 07777U) {
+    std::error_code failed;
+    const auto path = std::filesystem::canonical(file, failed);
+    struct stat status {};
+    if (failed || ::stat(path.c_str(), &status) != 0 || ::access(path.c_str(), W_OK) != 0)
+        return platform::os_error("could not write file \"" + file + "\"",
+                                  failed ? failed.value() : errno);
+    if (status.st_uid != ::geteuid())
+        return error{errc::refused, "file \"" + file + "\" belongs to another user"};
+    auto text = platform::read_file(path, config_file_bytes_max);
+    if (!text) return text.error();
+    const auto edited = edit(std::move(*text));
+    if (!edited) return error{errc::refused, "file \"" + file + "\" has changed meanwhile"};
+    // Not "FILE.new", which the owner may have staged.
+    const std::string staged = path.string() + ".repld";
+    if (auto written = platform::write_file_durably(staged, *edited, status.st_mode & mode_mask);
+        !written)
+        return written;
+    if (::chown(staged.c_str(), status.st_uid, status.st_gid) != 0 ||
+        ::rename(staged.c_str(), path.c_str()) != 0) {
+        const int number = errno;
+        ::unlink(staged.c_str());
+        return platform::path_error("replace file", file, number);
+    }
+    return platform::sync_directory(path.parent_path());
 }
 
 }  // namespace
@@ -81,11 +141,9 @@ task<result<void>> running_settings::store(setting_changes changes, boot_time de
         if (!repaired || !*repaired) co_return altered;
         co_return co_await alter_system(std::move(changes), deadline);
     }
-    std::function<result<bool>()> look = [pid = server_.last_postmaster.pid] {
-        return result<bool>(somebody_alters(pid));
-    };
     for (;;) {
-        const auto busy = co_await server_.looking.run(look, sessions_limit);
+        const auto busy = co_await server_.looking.run(
+            async::job(somebody_alters, server_.last_postmaster.pid), sessions_limit);
         if (busy && !*busy) break;
         if (passed(deadline))
             co_return time_is_up("change the configuration of PostgreSQL",
@@ -95,6 +153,86 @@ task<result<void>> running_settings::store(setting_changes changes, boot_time de
     co_return co_await server_.disk.run(
         async::job(write_auto_settings, server_.settings.data_directory, std::move(changes)),
         until(deadline));
+}
+
+task<result<void>> running_settings::reload_unedited(boot_time deadline) {
+    if (server_.is_shut_out()) co_return co_await server_.signal(SIGHUP, until(deadline));
+    if (const auto kept = co_await keep_running_values(deadline); !kept) co_return kept;
+    // The signal comes first: the server reads its files while this session does.
+    std::string sql = "SELECT pg_reload_conf(), " + config_errors_sql() + " AS errors";
+    const auto rows = co_await link_.statement_until(std::move(sql), deadline);
+    if (!rows) co_return rows.error();
+    const auto errors = reload_blockers(*rows);
+    if (!errors.empty()) co_return reload_is_blocked(errors);
+    co_return result<void>{};
+}
+
+task<result<void>> running_settings::force_reload(boot_time deadline) {
+    auto reloaded = co_await reload_unedited(deadline);
+    if (reloaded || reloaded.error().code != errc::configuration) co_return reloaded;
+    const auto repaired = co_await disable_blocking_lines(deadline);
+    if (!repaired) co_return repaired.error();
+    co_return co_await reload_unedited(deadline);
+}
+
+// True if it has edited a file. PostgreSQL reports some errors only once others are gone, so it is
+// asked again after each edit.
+task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) {
+    bool edited = false;
+    for (int round = 0; round < repair_rounds_max; ++round) {
+        std::string sql = "SELECT " + config_errors_sql() + " AS errors";
+        const auto rows = co_await link_.statement_until(std::move(sql), deadline);
+        if (!rows) co_return rows.error();
+        const auto errors = reload_blockers(*rows);
+        if (errors.empty()) break;
+        const config_error& wrong = errors.front();
+        if (wrong.file.empty()) co_return reload_is_blocked(errors);
+        std::function<result<void>()> edit = [wrong] {
+            return edit_config_file(wrong.file, [&](std::string text) {
+                // Without the last newline, a syntax error there gets the previous line's number.
+                if (!text.ends_with('\n')) return std::optional(text + "\n");
+                return disable_line(std::move(text), wrong);
+            });
+        };
+        const bool first = edited_file_.empty();
+        if (first) edited_file_ = wrong.file;
+        const auto done = co_await server_.disk.run(std::move(edit), until(deadline));
+        if (!done && first && done.error().code != errc::timed_out) edited_file_.clear();
+        if (!done)
+            co_return reload_is_blocked(
+                errors, "; repld cannot comment the line out: " + words_of(done.error()));
+        server_.note(note_level::warning,
+                     "commenting out a configuration line that makes PostgreSQL ignore every "
+                     "reload: " +
+                         describe(std::vector{wrong}));
+        edited = true;
+    }
+    co_return edited;
+}
+
+// The faulty line may have replaced a good one, as "sssl = on" or an archive_command without its
+// quotes would. The reload must not reset that parameter to its default.
+task<result<void>> running_settings::keep_running_values(boot_time deadline) {
+    if (edited_file_.empty()) co_return result<void>{};
+    const std::string file = edited_file_;
+    const auto rows = co_await link_.statement_until(orphaned_values_query, deadline);
+    if (!rows) co_return rows.error();
+    std::string lines;
+    mode_t mode_mask = 07777U;
+    for (std::size_t row = 0; row < rows->size(); ++row) {
+        lines += rows->text(row, "name") + " = " + quote_setting(rows->text(row, "reset_val")) +
+                 "  # added by repld: the value in force\n";
+        // A file that is no longer included may have been a private one.
+        if (rows->text(row, "sourcefile") != file) mode_mask = 0600U;
+    }
+    // At the top, so that the owner's corrected line wins.
+    std::function<result<void>()> prepend = [file, lines, mode_mask] {
+        const text_edit edit = [&](const std::string& text) { return std::optional(lines + text); };
+        return lines.empty() ? result<void>{} : edit_config_file(file, edit, mode_mask);
+    };
+    auto kept = co_await server_.disk.run(std::move(prepend), until(deadline));
+    if (kept || kept.error().code != errc::timed_out) edited_file_.clear();
+    co_return kept;
 }
 
 }  // namespace repld::postgres

@@ -22,7 +22,6 @@ public:
 
 private:
     task<result<void>> alter_system(setting_changes changes, boot_time deadline);
-    // server_reload_errors.cpp
     task<result<void>> force_reload(boot_time deadline);
     task<result<bool>> disable_blocking_lines(boot_time deadline);
     task<result<void>> keep_running_values(boot_time deadline);

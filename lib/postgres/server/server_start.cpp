@@ -2,25 +2,28 @@
 
 #include <algorithm>
 #include <array>
-#include <fstream>
+#include <optional>
 #include <utility>
 
 #include <unistd.h>
 
 #include <spdlog/fmt/fmt.h>
 
+#include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "postgres/archive/archive_watch.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
-#include "postgres/format/debian_cluster.hpp"
 #include "postgres/format/member_mark.hpp"
+#include "postgres/format/programs.hpp"
 #include "postgres/format/settings_file.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/rewind/rewind_marker.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_kill.hpp"
+#include "postgres/server/server_limits.hpp"
+#include "postgres/server/server_log.hpp"
 #include "postgres/server/server_state.hpp"
 #include "postgres/server/server_title.hpp"
 #include "postgres/server/unborn_timeline.hpp"
@@ -40,8 +43,6 @@ constexpr duration log_limit = 1s;
 constexpr duration start_file_limit = 500ms;
 constexpr duration limits_limit = 10s;
 constexpr duration last_steps_limit = 1s;  // of a dying process on a busy machine
-constexpr std::size_t log_lines_shown = 12;
-constexpr std::size_t log_bytes_read = 8192;
 constexpr std::string_view start_purpose = "start PostgreSQL as a standby";
 
 result<void> prepare(const fs::path& data_directory, const upstream_target& upstream,
@@ -69,88 +70,11 @@ result<void> prepare(const fs::path& data_directory, const upstream_target& upst
     return keep_primary_from_archive(data_directory);
 }
 
-bool can_append_to(const fs::path& file) {
-    return ::access(file.c_str(), W_OK) == 0 ||
-           (::access(file.c_str(), F_OK) != 0 && ::access(file.parent_path().c_str(), W_OK) == 0);
-}
-
-fs::path log_beside(fs::path data_directory) {
-    if (!data_directory.has_filename()) data_directory = data_directory.parent_path();
-    return data_directory += ".log";
-}
-
-fs::path log_file_of(const server_settings& settings) {
-    if (!settings.log_file.empty()) return settings.log_file;
-    if (const auto configuration = conf_outside(settings.data_directory)) {
-        const auto debian = debian_log_file(configuration->parent_path());
-        if (debian && can_append_to(*debian)) return *debian;
-    }
-    const fs::path beside = log_beside(settings.data_directory);
-    return can_append_to(beside) ? beside : settings.data_directory / "repld-start.log";
-}
-
-// The log is beside the data directory on other systems, and was on Debian in earlier versions.
-// Whoever looks there is sent on, and does not take old lines for the latest.
-void point_to_log(const server_settings& settings, const fs::path& log) {
-    const fs::path usual = log_beside(settings.data_directory);
-    if (!settings.log_file.empty() || log == usual || !can_append_to(usual)) return;
-    const std::string line = fmt::format("repld: this server logs to {}\n", log.string());
-    std::string last(line.size(), '\0');
-    const auto size = static_cast<std::streamoff>(line.size());
-    std::ifstream(usual, std::ios::binary).seekg(-size, std::ios::end).read(last.data(), size);
-    if (last != line) std::ofstream(usual, std::ios::app) << line;
-}
-
-// The last lines of the log: the collector's file, else repld's.
-std::string log_tail(const server_settings& settings) {
-    fs::path path = log_file_of(settings);
-    if (auto text = platform::read_file(settings.data_directory / "current_logfiles", 4096)) {
-        if (const auto at = text->find("stderr "); at != std::string::npos) {
-            const auto begin = at + 7;
-            fs::path collected = text->substr(begin, text->find('\n', begin) - begin);
-            if (collected.is_relative()) collected = settings.data_directory / collected;
-            std::error_code failed;
-            const auto ours = fs::last_write_time(path, failed);
-            const bool no_ours = static_cast<bool>(failed);
-            const auto theirs = fs::last_write_time(collected, failed);
-            if (!failed && (no_ours || theirs >= ours)) path = collected;
-        }
-    }
-    std::ifstream file(path, std::ios::binary | std::ios::ate);
-    if (!file) return {};
-    const auto size = static_cast<std::size_t>(std::max<std::streamoff>(0, file.tellg()));
-    const std::size_t from = size > log_bytes_read ? size - log_bytes_read : 0;
-    file.seekg(static_cast<std::streamoff>(from));
-    std::string text(size - from, '\0');
-    file.read(text.data(), static_cast<std::streamsize>(text.size()));
-    text.resize(static_cast<std::size_t>(std::max<std::streamsize>(0, file.gcount())));
-    while (!text.empty() && text.back() == '\n') text.pop_back();
-    std::size_t at = text.size();
-    for (std::size_t lines = 0; lines < log_lines_shown && at != std::string::npos && at > 0;
-         ++lines)
-        at = text.rfind('\n', at - 1);
-    return at == std::string::npos || at == 0 ? text : text.substr(at + 1);
-}
-
 task<error> did_not_start(async::disk_worker& looking, server_settings settings, std::string what) {
     error e{errc::io, "could not start PostgreSQL as a standby", std::move(what)};
-    std::function<result<std::string>()> read = [settings = std::move(settings)] {
-        return result<std::string>(log_tail(settings));
-    };
-    const auto tail = co_await looking.run(std::move(read), log_limit);
+    const auto tail = co_await looking.run(async::job(log_tail, std::move(settings)), log_limit);
     if (tail && !tail->empty()) e.detail += " Its log ends with:\n" + *tail;
     co_return e;
-}
-
-// The title of the startup process, which names the current segment.
-std::string recovery_title(pid_t postmaster) {
-    const auto children = process::children_of(postmaster);
-    if (!children) return {};
-    for (const auto& child : *children) {
-        const auto words = process::command_line(child.pid);
-        if (!words.empty() && is_startup_title(words.front())) return words.front();
-    }
-    return {};
 }
 
 // `arguments`: see start_arguments(). `log`: the file that pg_ctl gives the server for its output.
@@ -181,6 +105,55 @@ bool are_last_ones(const std::vector<server_process>& living) {
         return p.kind == server_process_kind::postmaster;
     });
 }
+
+constexpr duration version_limit = 5s;
+
+// Fault O6: checked before anything in the data directory is changed.
+result<void> fits(const std::filesystem::path& directory, int programs,
+                  const std::optional<mark_owner>& owner) {
+    const auto version = data_directory_version(directory);
+    if (version && programs != 0 && *version != programs) {
+        return error{errc::configuration,
+                     "cannot start PostgreSQL: its programs are of another major version",
+                     fmt::format(R"("{}" is of version {}, the programs are of version {}.)",
+                                 directory.string(), *version, programs),
+                     "Set postgres.bin_directory; nothing was touched."};
+    }
+    // If it cannot be read, the start itself reports that.
+    const auto identifier = stored_system_identifier(directory);
+    if (owner && identifier && *identifier != owner->system_identifier) {
+        return error{errc::refused,
+                     "cannot start PostgreSQL: the data directory holds another cluster",
+                     fmt::format(R"("{}" has system identifier {}, this node's cluster has {}.)",
+                                 directory.string(), *identifier, owner->system_identifier),
+                     "Put the right one in its place, or clone this node; nothing was touched."};
+    }
+    return {};
+}
+
+// `standby`: the server has to replay WAL, so the limits in its control file apply.
+task<result<setting_changes>> overrides_to_drop(server_base& server, bool standby, duration limit) {
+    const fs::path data = server.settings.data_directory;
+    const limit_values none;
+    auto found = co_await server.looking.run(async::job(unneeded_overrides, data, none), limit);
+    if (!found || found->empty() || !standby) co_return found;
+    const auto control = co_await read_control_data(server.settings.bin_directory, data, limit);
+    if (!control) co_return control.error();
+    co_return co_await server.looking.run(
+        async::job(unneeded_overrides, data, control->primary_limits), limit);
+}
+
+void log_dropped(const server_base& server, const setting_changes& overrides) {
+    for (const auto& [name, value] : overrides)
+        server.note(
+            note_level::info,
+            fmt::format(
+                "removed repld's override of {}; the configured value applies from the next start",
+                name));
+}
+
+constexpr duration failed_start_limit = 3s;
+constexpr duration give_back_limit = 5s;
 
 }  // namespace
 
@@ -221,9 +194,12 @@ task<result<void>> server_starter::wait_until_up(progress_deadline& deadline) {
                 seen_alive ? "The postmaster ended." : "No postmaster appeared.");
         }
         if (passed(deadline.at())) {
-            const std::string title = seen_alive ? recovery_title(server_.last_postmaster.pid) : "";
-            co_return time_is_up(std::string(start_purpose),
-                                 title.empty() ? "" : "Recovery stands at \"" + title + "\".");
+            const auto startup = seen_alive
+                                     ? find_child(server_.last_postmaster.pid, server_role::startup)
+                                     : std::nullopt;
+            co_return time_is_up(
+                std::string(start_purpose),
+                startup ? fmt::format(R"(Recovery is at "{}".)", startup->title) : "");
         }
         co_await pause_for(start_look_again);
     }
@@ -254,10 +230,8 @@ task<result<void>> server_starter::start(std::function<result<void>()> prepare_f
     if (!prepared) co_return prepared;
     const boot_time dead_by = platform::boot_now() + last_steps_limit;
     for (bool dies = true; dies && !passed(dead_by);) {
-        std::function<result<bool>()> drop = [data = server_.settings.data_directory] {
-            return drop_stale_pid_file(data);
-        };
-        const auto left = co_await server_.disk.run(std::move(drop), limit);
+        const auto left = co_await server_.disk.run(
+            async::job(drop_stale_pid_file, server_.settings.data_directory), limit);
         if (!left) co_return left.error();
         dies = *left;
         if (dies) co_await pause_for(start_look_again);
@@ -302,17 +276,18 @@ task<result<void>> server_starter::start(std::function<result<void>()> prepare_f
 }
 
 task<result<void>> server_starter::try_standby(std::function<result<void>()> prepare_files,
-                                               std::optional<shunning> shun, duration limit) {
-    if (shun) {
+                                               std::optional<bypass_reason> bypass,
+                                               duration limit) {
+    if (bypass) {
         std::function<result<void>()> without_it =
-            [prepare = std::move(prepare_files), timeline = shun->timeline,
+            [prepare = std::move(prepare_files), timeline = bypass->timeline,
              wal = server_.settings.data_directory / "pg_wal"] {
                 if (timeline == 0) return prepare();
                 auto gone = platform::remove_file_durably(wal / history_name(timeline));
                 return gone ? prepare() : gone;
             };
         co_return co_await start_without_archive(std::move(without_it), limit,
-                                                 std::move(shun->why));
+                                                 std::move(bypass->why));
     }
     auto started = co_await start(prepare_files, limit);
     if (!archive_hangs_) co_return started;
@@ -325,16 +300,16 @@ task<result<void>> server_starter::try_standby(std::function<result<void>()> pre
 task<result<void>> server_starter::start_standby(std::function<result<void>()> prepare_files,
                                                  duration limit) {
     co_await drop_limit_overrides(true, limits_limit);
-    const auto shun = co_await why_without_archive(limits_limit);
-    auto started = co_await try_standby(prepare_files, shun, limit);
+    const auto bypass = co_await why_without_archive(limits_limit);
+    auto started = co_await try_standby(prepare_files, bypass, limit);
     if (started || started.error().code != errc::io) co_return started;
     const auto raised = co_await raise_limits_after_failure(limits_limit);
-    if (raised && *raised) co_return co_await try_standby(std::move(prepare_files), shun, limit);
+    if (raised && *raised) co_return co_await try_standby(std::move(prepare_files), bypass, limit);
     const fs::path data = server_.settings.data_directory;
     const auto control =
         co_await read_control_data(server_.settings.bin_directory, data, limits_limit);
     if (!control) co_return started;
-    if (!co_await led_astray(*control, limits_limit)) co_return started;
+    if (!co_await targets_wrong_timeline(*control, limits_limit)) co_return started;
     if (auto ended = co_await end_failed_start(); !ended) co_return ended;
     std::function<result<void>()> anew = [prepare = std::move(prepare_files), data,
                                           control = *control] {
@@ -347,11 +322,8 @@ task<result<void>> server_starter::start_standby(std::function<result<void>()> p
 
 task<result<void>> local_server::start_as_standby(duration limit, upstream_target upstream) {
     const auto held = state_;
-    std::function<result<void>()> work =
-        [directory = held->settings.data_directory, upstream = std::move(upstream),
-         owner = held->mark.owner(), own_settings = held->settings.standby] {
-            return prepare(directory, upstream, owner, own_settings);
-        };
+    auto work = async::job(prepare, held->settings.data_directory, std::move(upstream),
+                           held->mark.owner(), held->settings.standby);
     co_return co_await held->starter.start_standby(std::move(work), limit);
 }
 
@@ -380,6 +352,139 @@ void local_server::start_by_restart() {
 task<void> local_server::learn_versions() {
     const auto held = state_;
     co_await held->starter.learn_versions();
+}
+
+task<void> server_starter::learn_versions() {
+    const auto known =
+        co_await server_programs_version(server_.settings.bin_directory, version_limit);
+    if (known) programs_ = *known;
+    co_await fit_programs(version_limit);
+}
+
+task<void> server_starter::fit_programs(duration limit) {
+    const auto version = co_await server_.looking.run(
+        async::job(data_directory_version, server_.settings.data_directory), limit);
+    if (!version || *version == programs_ || programs_ == 0 || !server_.settings.other_programs)
+        co_return;
+    auto places = server_.settings.other_programs(*version);
+    const auto found = co_await find_programs(std::move(places), *version, limit);
+    if (!found) co_return;
+    server_.note(note_level::info,
+                 fmt::format(R"(the data are of PostgreSQL {}: uses the programs in "{}")",
+                             *version, found->string()));
+    server_.settings.bin_directory = *found;
+    programs_ = *version;
+    link_.forget_version();
+}
+
+task<result<void>> server_starter::check_fits(duration limit) {
+    if (programs_ == 0) {
+        const auto known =
+            co_await server_programs_version(server_.settings.bin_directory, version_limit);
+        if (known) programs_ = *known;
+    }
+    co_await fit_programs(version_limit);
+    co_return co_await server_.looking.run(
+        async::job(fits, server_.settings.data_directory, programs_, mark_.owner()), limit);
+}
+
+// A failure is no reason not to start: the override stays until the next attempt.
+task<void> server_starter::drop_limit_overrides(bool standby, duration limit) {
+    const auto changes = co_await overrides_to_drop(server_, standby, limit);
+    if (!changes || changes->empty()) co_return;
+    const auto written = co_await server_.disk.run(
+        async::job(write_auto_settings, server_.settings.data_directory, *changes), limit);
+    if (written) log_dropped(server_, *changes);
+}
+
+task<result<void>> local_server::drop_limit_overrides(bool standby, duration limit) {
+    const auto held = state_;
+    const auto changes = co_await overrides_to_drop(*held, standby, limit);
+    if (!changes) co_return changes.error();
+    if (changes->empty()) co_return result<void>{};
+    const boot_time deadline = platform::boot_now() + limit;
+    auto stored = co_await held->running.change(*changes, deadline);
+    if (stored) log_dropped(*held, *changes);
+    co_return stored;
+}
+
+// PostgreSQL does not start, or ends while it replays, if a limit is lower than the primary's.
+task<result<bool>> server_starter::raise_limits_after_failure(duration limit) {
+    const auto control = co_await read_control_data(server_.settings.bin_directory,
+                                                    server_.settings.data_directory, limit);
+    if (!control) co_return control.error();
+    const auto changed = co_await server_.disk.run(
+        async::job(raise_limits, server_.settings.data_directory, control->primary_limits), limit);
+    if (!changed) co_return changed.error();
+    if (changed->empty()) co_return false;
+    server_.note(note_level::warning,
+                 "raised what a standby may not have less of than its primary, in "
+                 "postgresql.auto.conf: " +
+                     *changed);
+    co_return true;
+}
+
+task<result<void>> server_starter::end_failed_start() {
+    co_return co_await kill_all(server_.looking, server_.settings.data_directory,
+                                server_.known_processes(),
+                                platform::boot_now() + failed_start_limit);
+}
+
+task<result<void>> server_starter::start_without_archive(
+    std::function<result<void>()> prepare_files, duration limit, std::string why) {
+    server_.note(note_level::warning, why + ": starts PostgreSQL without restore_command");
+    const fs::path directory = server_.settings.data_directory;
+    std::function<result<void>()> work = [directory,
+                                          prepare = std::move(prepare_files)]() -> result<void> {
+        if (auto prepared = prepare(); !prepared) return prepared;
+        return bypass_archive(directory);
+    };
+    auto started = co_await start(std::move(work), limit);
+    archive_.begin();
+    if (started) co_return started;
+    // The server may need WAL that only the archive has before it accepts connections.
+    if (const auto given =
+            co_await server_.disk.run(async::job(give_archive_back, directory), give_back_limit);
+        !given)
+        co_return given.error();
+    const auto told = co_await server_.signal(SIGHUP, give_back_limit);
+    static_cast<void>(told.has_value());  // the error of the start says more
+    co_return started;
+}
+
+task<std::optional<server_starter::bypass_reason>> server_starter::why_without_archive(
+    duration limit) {
+    const bool ended = std::exchange(promotion_ended_, false);
+    auto command = co_await server_.looking.run(
+        async::job(restore_command_at_start, server_.settings.data_directory), limit);
+    if (!command || command->empty()) co_return std::nullopt;
+    const auto own = co_await server_.looking.run(
+        async::job(newest_with_wal, server_.settings.data_directory), limit);
+    bypass_reason found;
+    if (own && server_.settings.dead_end)
+        found.timeline = co_await server_.settings.dead_end(std::move(*command), *own);
+    if (found.timeline != 0)
+        found.why =
+            fmt::format("the archive ends with timeline {}, which the cluster does not go on with",
+                        found.timeline);
+    else if (ended)
+        found.why = "its promotion ended PostgreSQL, as half a file in the archive does";
+    else
+        co_return std::nullopt;
+    co_return found;
+}
+
+// Recovery keeps the history file of its target timeline (readTimeLineHistory in timeline.c). It
+// fails if the server has left that timeline's history.
+task<bool> server_starter::targets_wrong_timeline(control_data control, duration limit) {
+    std::function<result<bool>()> look = [data = server_.settings.data_directory,
+                                          control]() -> result<bool> {
+        if (newest_history(data) <= control.timeline) return false;
+        if (has_archive(data).value_or(false)) return true;
+        return has_left_newest_timeline(data, control);
+    };
+    const auto seen = co_await server_.looking.run(std::move(look), limit);
+    co_return seen&&* seen;
 }
 
 }  // namespace repld::postgres

@@ -7,9 +7,9 @@
 
 #include "postgres/format/controldata.hpp"
 #include "postgres/server/server_archive.hpp"
-#include "postgres/server/server_handover.hpp"
 #include "postgres/server/server_link.hpp"
 #include "postgres/server/server_mark.hpp"
+#include "postgres/server/server_shutdown.hpp"
 #include "postgres/server/start_gate.hpp"
 
 namespace repld::postgres {
@@ -17,7 +17,7 @@ namespace repld::postgres {
 class server_starter {
 public:
     server_starter(server_base& server, kept_link& link, mark_keeper& mark,
-                   const watched_stop& stopping, archive_rest& archive)
+                   const watched_stop& stopping, archive_bypass& archive)
         : server_(server), link_(link), mark_(mark), stopping_(stopping), archive_(archive) {}
 
     // `prepare_files` makes the files say which role the server gets. Errors: those of
@@ -32,43 +32,42 @@ public:
     void promotion_ended() { promotion_ended_ = true; }
     task<void> learn_versions();
     [[nodiscard]] start_gate& gate() { return gate_; }
-    // Before a start (server_limits.cpp): see local_server::drop_limit_overrides().
+    // Before a start : see local_server::drop_limit_overrides().
     task<void> drop_limit_overrides(bool standby, duration limit);
 
 private:
     // The reason for a start without the archive.
-    struct shunning {
+    struct bypass_reason {
         std::string why{};
         timeline_id timeline = 0;  // recovery would take it for the newest, and wait for it
     };
 
     task<result<void>> wait_until_up(progress_deadline& deadline);
-    // server_fits.cpp. Errors: configuration (another major version), refused (another cluster's
+    // Errors: configuration (another major version), refused (another cluster's
     // data).
     task<result<void>> check_fits(duration limit);
     // Switches to the programs of the data's version, if this host has them.
     task<void> fit_programs(duration limit);
     // One start; two if restore_command hangs.
     task<result<void>> try_standby(std::function<result<void>()> prepare_files,
-                                   std::optional<shunning> shun, duration limit);
-    // server_limits.cpp. True: some were raised.
+                                   std::optional<bypass_reason> bypass, duration limit);
+    // True: some were raised.
     task<result<bool>> raise_limits_after_failure(duration limit);
-    // server_archive.cpp. Precondition of the second: nothing of the server runs.
+    // Precondition of the second: nothing of the server runs.
     task<result<void>> end_failed_start();
     task<result<void>> start_without_archive(std::function<result<void>()> prepare_files,
                                              duration limit, std::string why);
-    // The restore_command that the next start has; empty: none.
-    task<std::string> command_of_start(duration limit);
-    task<std::optional<shunning>> why_without_archive(duration limit);
+
+    task<std::optional<bypass_reason>> why_without_archive(duration limit);
     // The archive has led the server to a timeline of another history, which keeps it from
     // starting.
-    task<bool> led_astray(control_data control, duration limit);
+    task<bool> targets_wrong_timeline(control_data control, duration limit);
 
     server_base& server_;
     kept_link& link_;
     mark_keeper& mark_;
     const watched_stop& stopping_;
-    archive_rest& archive_;
+    archive_bypass& archive_;
     start_gate gate_{server_};
     int programs_ = 0;            // their major version; 0: not known yet
     bool archive_hangs_ = false;  // at the last start

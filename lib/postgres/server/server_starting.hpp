@@ -11,10 +11,9 @@ class halted_recovery {
 public:
     halted_recovery(server_base& server, kept_link& link) : server_(server), link_(link) {}
 
-    // True if recovery has waited for a while on a server that accepts no connections
-    // (server_starting.cpp).
+    // True if recovery has waited for a while on a server that accepts no connections.
     task<bool> waits_for_upstream(process_life postmaster, duration limit);
-    // Fills core.start_again if replay is paused because a setting is too low (server_limits.cpp).
+    // Fills core.start_again if replay is paused because a setting is too low.
     task<void> explain_pause(observation& seen, pid_t startup, boot_time deadline);
 
 private:

@@ -14,7 +14,6 @@
 #include "postgres/server/server_archive.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_commit_rule.hpp"
-#include "postgres/server/server_handover.hpp"
 #include "postgres/server/server_inside.hpp"
 #include "postgres/server/server_link.hpp"
 #include "postgres/server/server_mark.hpp"
@@ -63,7 +62,7 @@ struct local_server::state : server_base {
     halted_recovery halts{*this, link};
     rule_keeper rule{*this, link, running};
     watched_stop stopping{*this, death};
-    archive_rest archive_away{*this, inside, running};
+    archive_bypass archive_away{*this, inside, running};
     server_starter starter{*this, link, mark, stopping, archive_away};
 
     bool orphans_exit = false;  // the last fence has not waited until they were gone
@@ -104,10 +103,6 @@ struct local_server::state : server_base {
     bool classify_connect_error(const error& failure, const postmaster_process& alive,
                                 observation& seen);
 
-    // Signal files (server_files.hpp), off the event loop.
-    task<result<void>> raise_standby_signal(duration limit);
-    task<result<void>> keep_spare_signal(duration limit);
-
     // The upstream that the server uses, which may differ from its file (server_upstream.cpp).
     // Errors: refused (no standby), those of a statement.
     task<result<upstream_target>> upstream_now(boot_time deadline);
@@ -136,9 +131,8 @@ struct local_server::state : server_base {
     // `look`: called whenever the server is not writable yet. Its error ends the wait.
     task<result<void>> wait_until_writable(progress_deadline& deadline,
                                            std::function<task<result<void>>()> look);
-    // server_service.cpp
     task<result<void>> promote_by_service(progress_deadline& deadline);
-    // server_shutdown.cpp
+    // server_stop.cpp
     [[nodiscard]] known_senders describe_senders() const;
     // Ends one of the sessions that hold up replay. False: there is none.
     task<bool> end_conflict(boot_time deadline);

@@ -32,23 +32,17 @@ constexpr const char* files_are_sound =
     "EXISTS (SELECT FROM pg_catalog.pg_settings s WHERE s.name = f.name AND s.pending_restart)) AS "
     "sound";
 
-struct living_process {
-    pid_t pid = 0;
-    std::uint64_t start_ticks = 0;
-};
-
 // From /proc: the view hides a walreceiver that is starting or ending. One that the kernel is
 // taking apart has flushed its WAL, and confirms nothing any more.
-result<std::optional<living_process>> find_walreceiver(pid_t postmaster) {
-    auto children = process::children_of(postmaster);
+result<std::optional<process_life>> find_walreceiver(pid_t postmaster) {
+    auto children = server_children(postmaster);
     if (!children) return std::move(children).error();
     for (const auto& child : *children) {
         if (child.state != process::process_state::alive || child.exits) continue;
-        const auto words = process::command_line(child.pid);
-        if (!words.empty() && is_walreceiver_title(words.front()))
-            return std::optional(living_process{child.pid, child.start_ticks});
+        if (is_walreceiver_title(child.title))
+            return std::optional(process_life{child.pid, child.start_ticks});
     }
-    return std::optional<living_process>();
+    return std::optional<process_life>();
 }
 
 // True: it runs no code any more.
@@ -62,7 +56,7 @@ task<bool> wait_for_exit(const process::process_watch& watch, pid_t pid, boot_ti
 }
 
 // Only for the one that streams now: after its end the startup process tries another.
-task<void> let_drain(asio::any_io_executor executor, living_process walreceiver, boot_time limit) {
+task<void> let_drain(asio::any_io_executor executor, process_life walreceiver, boot_time limit) {
     const auto watch =
         process::process_watch::open(executor, walreceiver.pid, walreceiver.start_ticks);
     if (watch) co_await wait_for_exit(*watch, walreceiver.pid, limit);
@@ -86,7 +80,7 @@ task<result<void>> wait_until_gone(asio::any_io_executor executor, pid_t postmas
         absent = 0;
         // The pid comes from the list of the postmaster's children. The handle and the start time
         // ensure that the signal reaches that very process.
-        const living_process& found = **walreceiver;
+        const process_life& found = **walreceiver;
         const auto watch = process::process_watch::open(executor, found.pid, found.start_ticks);
         bool ended = true;
         if (watch) ended = co_await wait_for_exit(*watch, found.pid, begun + patience);
@@ -99,12 +93,6 @@ task<result<void>> wait_until_gone(asio::any_io_executor executor, pid_t postmas
                 "freeze the standby",
                 fmt::format("The walreceiver (process {}) does not end.", found.pid));
     }
-}
-
-error not_a_standby(const observation& seen) {
-    error e{errc::refused, "cannot freeze PostgreSQL, which is no standby"};
-    if (!seen.core.reason.empty()) e.detail = fmt::format("State: {}.", seen.core.reason);
-    return e;
 }
 
 constexpr duration follow_limit = 10s;
@@ -153,7 +141,7 @@ task<result<wal_position>> local_server::state::frozen_position(boot_time deadli
         if (seen.core.state != server_state::standby) {
             // The last look had no time left, so the result of the one before counts.
             if (passed(deadline) && !unknown.empty()) break;
-            co_return not_a_standby(seen);
+            co_return not_a_standby("stop replication", seen);
         }
         if (seen.walreceiver != 0) {
             const auto gone = co_await wait_until_gone(executor, seen.postmaster, deadline);
@@ -197,13 +185,13 @@ task<result<wal_position>> local_server::freeze(duration limit, duration drain) 
         seen = co_await held->look(limit);
         if (seen.core.state != server_state::standby) {
             if (passed(deadline)) co_return time_is_up("freeze the standby", seen.core.reason);
-            co_return not_a_standby(seen);
+            co_return not_a_standby("stop replication", seen);
         }
     }
     const pid_t postmaster = follows ? looked_at.pid : seen.postmaster;
     const bool has_upstream = follows || !seen.primary_conninfo.empty() || seen.walreceiver != 0;
 
-    std::optional<living_process> drains;
+    std::optional<process_life> drains;
     if (drain > duration::zero())
         if (const auto found = find_walreceiver(postmaster)) drains = *found;
 
@@ -308,9 +296,7 @@ task<result<wal_position>> local_server::catch_up(std::string source_conninfo, w
 
     observation seen = co_await held->look(until(deadline));
     if (seen.core.state != server_state::standby) {
-        error e{errc::refused, "cannot fetch WAL for PostgreSQL, which is no standby"};
-        if (!seen.core.reason.empty()) e.detail = fmt::format("State: {}.", seen.core.reason);
-        co_return e;
+        co_return not_a_standby("fetch WAL", seen);
     }
     held->frozen = {};
     auto ended = co_await held->link.end_abandoned("primary_conninfo", deadline);
@@ -424,10 +410,8 @@ task<result<salvage_report>> local_server::salvage(wal_position target, wal_give
     if (at == *frozen) co_return report;
 
     // Counts the WAL that is found here, not the bytes that were sent.
-    std::function<result<wal_position>()> find = [directory = held->settings.data_directory,
-                                                  from = *frozen, size = held->segment_size] {
-        return find_end_of_wal(directory, from, size);
-    };
+    auto find =
+        async::job(find_end_of_wal, held->settings.data_directory, *frozen, held->segment_size);
     const boot_time last = std::max(deadline, platform::boot_now() + take_up_time);
     const auto end = co_await held->disk.run(std::move(find), until(last));
     if (!end || !(*end > *frozen)) {

@@ -3,7 +3,7 @@
 #include <sstream>
 
 #include "postgres/format/controldata.hpp"
-#include "postgres/server/server_state.hpp"
+#include "postgres/server/server_base.hpp"
 #include "process/proc_table.hpp"
 
 namespace repld::postgres {
@@ -86,10 +86,8 @@ std::string start_gate::obstacle() const {
 // Nothing follows that record, and every start changes the state in the control file first.
 task<std::optional<wal_position>> start_gate::shutdown_position() {
     if (obstacle().empty()) co_return std::nullopt;
-    std::function<result<stored_control>()> read = [data = server_.settings.data_directory] {
-        return stored_control_of(data);
-    };
-    const auto control = co_await server_.looking.run(std::move(read), package_check_limit);
+    const auto control = co_await server_.looking.run(
+        async::job(stored_control_of, server_.settings.data_directory), package_check_limit);
     if (!control || control->state != cluster_state_on_disk::shut_down) co_return std::nullopt;
     co_return wal_position{control->timeline, control->checkpoint};
 }
@@ -109,10 +107,6 @@ task<result<void>> start_gate::pass() {
                      "starting PostgreSQL although the upgrade of its package was interrupted; "
                      "complete the upgrade (Debian: \"dpkg --configure -a\")");
     co_return result<void>();
-}
-
-start_gate& local_server::gate() {
-    return state_->starter.gate();
 }
 
 }  // namespace repld::postgres

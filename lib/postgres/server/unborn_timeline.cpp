@@ -115,8 +115,7 @@ result<void> drop_unborn_timelines(const fs::path& data_directory) {
          newest = newest_history(data_directory)) {
         if (auto gone = drop_first_segment(data_directory, newest); !gone) return gone;
         const fs::path path = wal / history_name(newest);
-        if (::unlink(path.c_str()) != 0)
-            return platform::os_error("could not remove file \"" + path.string() + "\"", errno);
+        if (::unlink(path.c_str()) != 0) return platform::path_error("remove file", path, errno);
         removed = true;
     }
     return removed ? platform::sync_directory(wal) : result<void>{};

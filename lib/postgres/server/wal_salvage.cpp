@@ -31,15 +31,13 @@ result<void> make_segment(const fs::path& path, std::uint64_t size) {
     const fs::path fresh = path.parent_path() / fresh_name;
     const platform::unique_fd fd(::open(
         fresh.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, S_IRUSR | S_IWUSR));
-    if (!fd.valid())
-        return platform::os_error("could not create file \"" + fresh.string() + "\"", errno);
+    if (!fd.valid()) return platform::path_error("create file", fresh, errno);
     static_cast<void>(::fchmod(fd.get(), file_mode_in(fresh.parent_path())));
     if (const int failed = ::posix_fallocate(fd.get(), 0, static_cast<off_t>(size)); failed != 0)
-        return platform::os_error("could not extend file \"" + fresh.string() + "\"", failed);
-    if (::fsync(fd.get()) != 0)
-        return platform::os_error("could not fsync file \"" + fresh.string() + "\"", errno);
+        return platform::path_error("extend file", fresh, failed);
+    if (::fsync(fd.get()) != 0) return platform::path_error("fsync file", fresh, errno);
     if (::rename(fresh.c_str(), path.c_str()) != 0)
-        return platform::os_error("could not rename file \"" + fresh.string() + "\"", errno);
+        return platform::path_error("rename file", fresh, errno);
     return platform::sync_directory(path.parent_path());
 }
 
@@ -202,8 +200,7 @@ result<std::string> read_wal(const fs::path& data_directory, const wal_position&
     const platform::unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     if (!fd.valid() && errno == ENOENT)
         return error{errc::refused, "WAL segment \"" + path.string() + "\" is gone"};
-    if (!fd.valid())
-        return platform::os_error("could not open file \"" + path.string() + "\"", errno);
+    if (!fd.valid()) return platform::path_error("open file", path, errno);
     const std::uint64_t offset = from.end.value % segment_size;
     const std::uint64_t wanted =
         end <= from.end
@@ -211,7 +208,7 @@ result<std::string> read_wal(const fs::path& data_directory, const wal_position&
             : std::min({end.value - from.end.value, segment_size - offset, wal_chunk_max});
     std::string bytes(static_cast<std::size_t>(wanted), '\0');
     const ssize_t read = read_at(fd.get(), bytes.data(), bytes.size(), offset);
-    if (read < 0) return platform::os_error("could not read file \"" + path.string() + "\"", errno);
+    if (read < 0) return platform::path_error("read file", path, errno);
     bytes.resize(static_cast<std::size_t>(read));
     return bytes;
 }
@@ -224,19 +221,16 @@ result<void> write_wal(const fs::path& data_directory, const wal_position& at,
     if (!fs::exists(path, failed) && !failed)
         if (auto made = make_segment(path, segment_size); !made) return made;
     const platform::unique_fd fd(::open(path.c_str(), O_WRONLY | O_CLOEXEC));
-    if (!fd.valid())
-        return platform::os_error("could not open file \"" + path.string() + "\"", errno);
+    if (!fd.valid()) return platform::path_error("open file", path, errno);
     std::size_t done = 0;
     while (done < bytes.size()) {
         const ssize_t n = ::pwrite(fd.get(), bytes.data() + done, bytes.size() - done,
                                    static_cast<off_t>(at.end.value % segment_size + done));
         if (n < 0 && errno == EINTR) continue;
-        if (n < 0)
-            return platform::os_error("could not write file \"" + path.string() + "\"", errno);
+        if (n < 0) return platform::path_error("write file", path, errno);
         done += static_cast<std::size_t>(n);
     }
-    if (::fdatasync(fd.get()) != 0)
-        return platform::os_error("could not fsync file \"" + path.string() + "\"", errno);
+    if (::fdatasync(fd.get()) != 0) return platform::path_error("fsync file", path, errno);
     return {};
 }
 

@@ -3,7 +3,6 @@
 
 #include "postgres/server/server_reload.hpp"
 #include "postgres/server/server_rule.hpp"
-#include "postgres/server/server_rule_view.hpp"
 #include "postgres/server/server_slots.hpp"
 #include "postgres/server/server_title.hpp"
 

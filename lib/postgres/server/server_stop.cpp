@@ -1,5 +1,5 @@
-// fence().
-#include "postgres/server/server_fence.hpp"
+// The ways to stop the server: a fence, a planned stop, and the stop of a switchover.
+#include "postgres/server/server_stop.hpp"
 
 #include <algorithm>
 #include <csignal>
@@ -8,6 +8,7 @@
 #include "async/disk_worker.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_kill.hpp"
+#include "postgres/server/server_rule.hpp"
 #include "postgres/server/server_state.hpp"
 #include "process/proc_table.hpp"
 
@@ -88,6 +89,10 @@ task<result<void>> end_late_start(async::disk_worker& looking, std::filesystem::
     co_return co_await kill_all(looking, directory, {}, deadline);
 }
 
+constexpr std::uint64_t sender_backlog_bytes = std::uint64_t{1024} * 1024;
+
+constexpr duration find_limit = 500ms;
+
 }  // namespace
 
 task<result<void>> leave_fenced(async::disk_worker& disk, async::disk_worker& looking,
@@ -113,7 +118,7 @@ task<result<void>> local_server::fence(boot_time deadline, std::string why, ende
     if (noted.empty() || postmaster_among(noted).pid != 0)
         noted = co_await note_processes(held->looking, directory, std::move(noted), share);
     // A disk that hangs must not delay the killing. The file is written again afterwards.
-    auto put_signal = held->raise_standby_signal(share);
+    auto put_signal = held->disk.run(async::job(put_standby_signal, directory), share);
     result<void> first;
     result<void> killed;
     if (postmaster_among(noted).pid == 0) {
@@ -165,6 +170,67 @@ task<void> local_server::await_exits(duration limit) {
         co_await pause_for(exits_look_again);
     }
     held->orphans_exit = false;
+}
+
+known_senders local_server::state::describe_senders() const {
+    known_senders found;
+    for (const sender_facts& sender : last_senders) {
+        const auto served = members_seen({sender}, members);
+        found[sender.pid] = {served.empty() ? 0 : served.front().id,
+                             sender.sent.value + sender_backlog_bytes < last_wal_end.value};
+    }
+    return found;
+}
+
+task<result<void>> local_server::stop(stop_mode mode, duration limit) {
+    const auto held = state_;
+    shutdown_deadline deadline(*held, limit, held->describe_senders());
+    const std::string& service = held->settings.service.stop;
+    start_gate& gate = held->starter.gate();
+    // Its unit is known only while it runs, and the next start has to wait for that unit.
+    if (const auto running = co_await held->find(find_limit); running && *running)
+        co_await gate.update((*running)->file.pid);
+    if (mode == stop_mode::fast && !service.empty() && !gate.in_unit_stop()) {
+        const auto own_stop = gate.begin_own_stop();
+        service_command what{"stop", service, "stop PostgreSQL"};
+        auto done = co_await deadline.run(std::move(what));
+        if (!done) {
+            // Such commands also fail for a server that is already stopped, and pg_ctl gives up
+            // after a minute while the shutdown continues.
+            const auto alive = co_await held->find(find_limit);
+            if (!alive ||
+                (alive->has_value() && (*alive)->file.status != postmaster_status::stopping))
+                co_return done;
+        }
+    } else {
+        const int number = mode == stop_mode::fast ? SIGINT : SIGQUIT;
+        auto sent = co_await held->signal(number, limit);
+        if (!sent) co_return sent;
+    }
+    do {
+        const boot_time next = std::min(deadline.at(), platform::boot_now() + progress_interval);
+        if (co_await wait_for_end(held->looking, held->settings.data_directory, next))
+            co_return result<void>{};
+        co_await deadline.poll();
+    } while (!passed(deadline.at()));
+    const std::string blockers = co_await deadline.blockers();
+    co_return time_is_up("stop PostgreSQL", "The shutdown makes no progress: " + blockers + ".");
+}
+
+task<result<stop_report>> local_server::stop_watched(stop_server order) {
+    const auto held = state_;
+    shutdown_deadline deadline(*held, until(order.deadline), held->describe_senders(),
+                               order.successor);
+    if (!order.follows_progress) deadline.fix();
+    auto report = co_await held->stopping.run(deadline);
+    if (report && report->stopped)
+        held->note(note_level::debug, "the shutdown checkpoint is written");
+    co_return report;
+}
+
+task<result<void>> local_server::seal(duration limit) {
+    const auto held = state_;
+    co_return co_await held->stopping.seal(platform::boot_now() + limit);
 }
 
 }  // namespace repld::postgres
