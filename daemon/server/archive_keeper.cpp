@@ -39,8 +39,9 @@ SELECT json_build_object('mode', current_setting('archive_mode'),
 FROM pg_catalog.pg_stat_archiver)";
 
 std::string other_copy_text(const std::string& name) {
-    return fmt::format("the archive refuses \"{}\" and takes others: it has a file of that name",
-                       name);
+    return fmt::format(
+        "the archive rejects \"{}\" but accepts other files, so it already has a file of that name",
+        name);
 }
 
 // A server that was promoted by hand has archived a number that the register left out. A restore
@@ -275,8 +276,8 @@ task<void> archive_keeper::carry_out(archive_step step, timeline_id living) {
     const bool own = step.name == postgres::history_name(living);
     say(own ? severity::error : severity::notice, "archive_refused",
         other_copy_text(step.name) +
-            (own ? fmt::format(", by another server. A restore may not find this timeline: make a "
-                               "base backup, and restore with recovery_target_timeline = {}",
+            (own ? fmt::format(" from another server. A restore might not find this timeline: take "
+                               "a new base backup, and restore with recovery_target_timeline = {}",
                                living)
                  : ""));
 }
@@ -365,23 +366,22 @@ task<result<bool>> archive_keeper::keep_if_half(std::string name, archived_copy 
     const auto kept = co_await server_.read_disk(std::move(keep), look_limit);
     if (!kept && there == archived_copy::same) co_return kept.error();
     if (kept && kept->empty()) co_return there == archived_copy::same;
-    const std::string begin = there == archived_copy::half
-                                  ? fmt::format(R"(the archive has only half of "{}")", name)
-                              : there == archived_copy::other
-                                  ? fmt::format(R"(the archive has another file called "{}")", name)
-                                  : fmt::format(R"(the archive may hold half of "{}")", name);
-    const std::string why =
-        there == archived_copy::other ? ". " : ": an archive_command was cut off at this file. ";
+    const char* const problem = there == archived_copy::half
+                                    ? "is truncated because archive_command was interrupted"
+                                : there == archived_copy::other
+                                    ? "differs from this server's"
+                                    : "may be truncated because archive_command was interrupted";
     if (!kept) {
         say(severity::error, "archive_refused",
-            fmt::format(R"({}{}Compare the archive's with "{}", which could not be kept: {})",
-                        begin, why, file.string(), to_string(kept.error())));
+            fmt::format("the archived copy of \"{}\" {}. Compare it with \"{}\", which could not "
+                        "be saved: {}",
+                        name, problem, file.string(), to_string(kept.error())));
         co_return kept.error();
     }
     say(severity::error, "archive_refused",
         fmt::format(
-            "{}{}Compare the archive's with \"{}\", and put that in its place if they differ",
-            begin, why, kept->string()));
+            "the archived copy of \"{}\" {}. Compare it with \"{}\" and replace it if they differ",
+            name, problem, kept->string()));
     co_return true;
 }
 
@@ -400,8 +400,8 @@ task<void> archive_keeper::finish(duration limit) {
         async::job(postgres::waiting_for_archiver, server_.settings().data_directory), look_limit);
     if (left && !left->empty() && !facts_.mode.empty() && facts_.mode != "off")
         say(severity::warning, "not_archived",
-            fmt::format("could not archive {} before the data directory is changed; tried again "
-                        "after a rewind",
+            fmt::format("could not archive {} before changing the data directory; archiving will "
+                        "be retried after a rewind",
                         in_list(*left)));
 }
 
@@ -439,7 +439,8 @@ task<duration> archive_keeper::archive_leftovers(boot_time deadline) {
     }
     trials_ = {};
     say(severity::notice, "archived",
-        fmt::format("archived {}, left from the time as primary", in_list(round.taken())));
+        fmt::format("archived {} left over from this node's time as primary",
+                    in_list(round.taken())));
     co_await settle_refused(round.passed_over(), deadline);
     co_return soon;
 }
@@ -469,9 +470,8 @@ task<void> archive_keeper::leave_out_foreign(std::vector<std::string>& waiting) 
     }
     if (!left_out.empty())
         say(severity::warning, "not_archived",
-            fmt::format(
-                "does not archive {}: this server was promoted to that timeline without repld",
-                in_list(left_out)));
+            fmt::format("not archiving {}: this server was promoted to that timeline outside repld",
+                        in_list(left_out)));
 }
 
 task<archive_answer> archive_keeper::archive_one(std::string name) {
@@ -509,7 +509,7 @@ task<archive_answer> archive_keeper::archive_one(std::string name) {
     const auto copy = co_await compare(name);
     if (const auto told = co_await keep_if_half(name, copy); !told || !*told)
         say(severity::warning, "not_archived",
-            fmt::format(R"(could not archive "{}", which is not in pg_wal any more)", name));
+            fmt::format(R"(could not archive "{}", which is no longer in pg_wal)", name));
     co_await mark(std::move(name), archive_state::done);
     co_return archive_answer::gone;
 }
@@ -531,9 +531,9 @@ task<void> archive_keeper::settle_last(std::vector<std::string> refused, bool un
         if (can_settle && verdict.certain) co_await settle(name, there);
         if (!can_settle && verdict.news)
             say(severity::warning, "not_archived",
-                fmt::format("could not archive \"{}\", left from the time as primary. If the "
-                            "archive has a file of that name, compare it with the one in pg_wal, "
-                            "and put that in its place if they differ",
+                fmt::format("could not archive \"{}\", left over from this node's time as primary. "
+                            "If the archive has a file of that name, compare it with the one in "
+                            "pg_wal and replace it if they differ",
                             name));
     }
 }

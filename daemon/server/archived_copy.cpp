@@ -45,7 +45,8 @@ result<void> make_room(std::uintmax_t size, const fs::path& copy) {
     const fs::space_info room = fs::space(copy.parent_path(), failed);
     if (failed) return platform::path_error("read directory", copy.parent_path(), failed);
     if (room.available < size + room_left)
-        return platform::os_error(fmt::format(R"(no room for "{}")", copy.string()), ENOSPC);
+        return platform::os_error(fmt::format(R"(could not create file "{}")", copy.string()),
+                                  ENOSPC);
     return {};
 }
 
@@ -171,35 +172,32 @@ copy_inquiry::verdict copy_inquiry::found(const std::string& name, archived_copy
 }
 
 std::string refusal_text(const std::string& name, archived_copy there, bool has_restore_command) {
-    const std::string file = fmt::format(R"("{}")", name);
-    if (there == archived_copy::half || there == archived_copy::other) {
-        const std::string what =
-            there == archived_copy::half ? "only half of " : "another file called ";
+    if (there == archived_copy::half || there == archived_copy::other)
         return fmt::format(
-            "the archive has {}{} and refuses this server's. Remove it from the archive: nothing "
-            "is archived before that",
-            what, file);
-    }
+            "the archived copy of \"{}\" {}, and the archive rejects this server's copy. Remove it "
+            "from the archive; archiving is blocked until then",
+            name, there == archived_copy::half ? "is truncated" : "differs from this server's");
     if (there == archived_copy::same)
         return fmt::format(
-            "archive_command fails on {}, and the archive has the same file. Nothing else is "
-            "archived before it succeeds. If it stores files in several places, one of them may be "
-            "down. If it still fails when all of them work, remove {} from the archive, and then "
-            "each later file that it refuses: this server archives them again",
-            file, file);
-    const std::string why = has_restore_command ? "restore_command does not bring the archive's"
-                                                : "restore_command is not set";
+            "archive_command fails on \"{0}\" although the archive has an identical file; "
+            "archiving is blocked until it succeeds. If the command writes to several "
+            "destinations, one of them may be down. If all of them work, remove \"{0}\" from the "
+            "archive, and then each later file that is rejected; this server will archive them "
+            "again",
+            name);
+    const std::string why =
+        has_restore_command ? "restore_command could not fetch it" : "restore_command is not set";
     return fmt::format(
-        "archive_command fails on {}, and nothing is archived before it succeeds. Whether the "
-        "archive has a file of that name is not known: {}. If it has one, remove that from the "
-        "archive. This server archives its own again",
-        file, why);
+        "archive_command fails on \"{}\"; archiving is blocked until it succeeds. Could not check "
+        "whether the archive has a file of that name: {}. If it has one, remove it; this server "
+        "will archive its own copy again",
+        name, why);
 }
 
 std::string same_copy_text(const std::string& name) {
     return fmt::format(
-        "the archive refuses \"{}\" and has the same file already: it counts as archived. If "
-        "archive_command stores files in several places, look whether each has it",
+        "the archive rejects \"{}\" but already has an identical file, so it is marked as "
+        "archived. If archive_command writes to several destinations, check that each one has it",
         name);
 }
 

@@ -27,14 +27,15 @@ task<std::optional<wal_position>> left_wal::find() {
         co_return *end;
     }
     if (end.error().code != errc::refused)
-        log_.warning("could not tell where the WAL ends: " + end.error().message);
+        log_.warning(fmt::format("could not determine the end of WAL: {}", end.error().message));
     co_return std::nullopt;
 }
 
 task<result<std::string>> left_wal::read(wal_position from) const {
     if (!end_ || from.timeline != end_->timeline || !(from < *end_))
-        co_return error{errc::refused,
-                        fmt::format("it has no WAL of a dead primary from {} on", to_string(from))};
+        co_return error{
+            errc::refused,
+            fmt::format("this node has no unsent WAL of a failed primary at {}", to_string(from))};
     co_return co_await server_.written_wal(from, end_->end, wal_read_limit);
 }
 

@@ -14,16 +14,18 @@ constexpr std::string_view too_many_connections = "53300";
 std::string login_remedy(const error& e) {
     const auto state = postgres::sqlstate_of(e);
     if (state.starts_with(authentication))
-        return "pg_hba.conf needs a line that lets the local superuser in, before all others that "
-               "match: \"local all postgres peer\"; then reload PostgreSQL. Or see "
-               "postgres.local_conninfo in repld.yaml.";
+        return "Add \"local all postgres peer\" to pg_hba.conf, above any other matching line, and "
+               "reload PostgreSQL; or correct postgres.local_conninfo in repld.yaml.";
     if (state == too_many_connections)
-        return "Every connection is taken, also those of superuser_reserved_connections: some "
-               "application connects as a superuser.";
+        return "All connection slots are in use, including superuser_reserved_connections. Look "
+               "for an application that connects as a superuser.";
+    if (e.code == errc::unreachable)
+        return "Nothing is listening at that address. Check the host and port in "
+               "postgres.local_conninfo, and that PostgreSQL's socket file exists.";
     if (e.code == errc::timed_out)
-        return "Somebody may have a lock on pg_authid or pg_database, or wait for one. A session "
-               "that is open finds it in pg_locks.";
-    return "See postgres.local_conninfo in repld.yaml, and the log of PostgreSQL.";
+        return "A session may hold or wait for a lock on pg_authid or pg_database. Query pg_locks "
+               "from a session that is already open.";
+    return "Check postgres.local_conninfo in repld.yaml and the PostgreSQL log.";
 }
 
 constexpr duration login_interval = std::chrono::seconds(30);
@@ -75,11 +77,12 @@ void login_probe::report(login_trouble found) {
     note n;
     n.level = trouble_.text.empty() ? severity::notice : severity::error;
     n.name = trouble_.text.empty() ? "login_works" : "login_refused";
-    n.text = trouble_.text.empty() ? "can log in to its PostgreSQL again"
-                                   : fmt::format(
-                                         "cannot log in to its PostgreSQL, which works; watches it "
-                                         "through files and processes instead. {} {}",
-                                         trouble_.text, trouble_.hint);
+    n.text = trouble_.text.empty()
+                 ? "repld can log in to the local PostgreSQL server again"
+                 : fmt::format(
+                       "repld cannot log in to the local PostgreSQL server, which is still "
+                       "running; monitoring it through its files and processes instead. {} {}",
+                       trouble_.text, trouble_.hint);
     events_.record(n);
 }
 

@@ -1,5 +1,7 @@
 #include "server/polling.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -39,7 +41,8 @@ std::optional<note> unknown_notice::look(const server_observation& seen, boot_ti
     note n;
     n.level = severity::warning;
     n.name = "server_unknown";
-    n.text = "does not know whether its PostgreSQL is writable: " + seen.reason;
+    n.text = fmt::format("cannot determine whether the local PostgreSQL server is writable: {}",
+                         seen.reason);
     return n;
 }
 

@@ -20,7 +20,7 @@ constexpr duration interrupt_again = std::chrono::milliseconds(100);
 constexpr int sweeps_max = 30;
 
 error was_given_up() {
-    return {errc::refused, "the copy was given up for another one"};
+    return {errc::refused, "the clone was superseded by another one"};
 }
 
 task<result<std::string>> no_more_seed() {
@@ -61,7 +61,8 @@ postgres::clone_options server_copies::options_for(const clone_wish& wish) {
         const cluster_state* const state = cluster.state();
         if (state == nullptr || locate(*state, last).is == lineage::relation::on_branch)
             return std::string();
-        return fmt::format("It ends at {}, which the cluster's history has left.", to_string(last));
+        return fmt::format("It ends at {}, which is not part of the cluster's timeline history.",
+                           to_string(last));
     };
     if (wish.by_links)
         options.seed = [this](std::uint64_t from) {
@@ -81,9 +82,8 @@ postgres::clone_options server_copies::options_for(const clone_wish& wish) {
 }
 
 result<void> server_copies::check_staging_free() const {
-    if (under_way_) return error{errc::refused, "this node is being copied already", copied_->text};
-    if (placing_)
-        return error{errc::refused, "a copy is being put in the place of this node's data"};
+    if (under_way_) return error{errc::refused, "this node is already being cloned", copied_->text};
+    if (placing_) return error{errc::refused, "a clone is replacing this node's data directory"};
     return {};
 }
 
@@ -161,8 +161,8 @@ task<result<void>> server_copies::check_replayed(lsn end) {
         fmt::format("SELECT (pg_catalog.pg_last_wal_replay_lsn() < '{}')::text", to_string(end)),
         check_replayed_limit);
     if (!behind || *behind != "true") co_return result<void>{};
-    error why{errc::refused, "it has not replayed all WAL of the old primary"};
-    why.detail = fmt::format("That ended at {}.", to_string(end));
+    error why{errc::refused, "the standby has not replayed all WAL of the old primary"};
+    why.detail = fmt::format("The old primary's WAL ends at {}.", to_string(end));
     co_return why;
 }
 
@@ -172,7 +172,7 @@ task<result<void>> server_copies::link_files() {
         co_await postgres::link_old_files(copy_->made.seeded, server_.settings().bin_directory,
                                           server_.settings().data_directory, std::move(disk));
     if (linked) {
-        context_.events.log.info(fmt::format("goes on with its own files: {} are linked",
+        context_.events.log.info(fmt::format("reusing the existing data files: {} files linked",
                                              copy_->made.seeded->links.size()));
         co_return linked;
     }
@@ -185,8 +185,8 @@ task<result<void>> server_copies::link_files() {
 
 void server_copies::log_fallback_to_clone(const error& why) {
     const std::string more = why.detail.empty() ? "" : fmt::format(" ({})", why.detail);
-    context_.events.log.warning(
-        fmt::format("cannot go on with its own files, and is cloned: {}{}", why.message, more));
+    context_.events.log.warning(fmt::format(
+        "cannot reuse the existing data files, cloning instead: {}{}", why.message, more));
 }
 
 task<void> server_copies::sweep() {
@@ -201,7 +201,7 @@ task<void> server_copies::sweep() {
     }
     if (!swept)
         context_.events.log.warning(
-            fmt::format("could not remove what an earlier clone has left: {} {}",
+            fmt::format("could not remove the files of an earlier clone: {} {}",
                         swept.error().message, swept.error().detail));
 }
 
@@ -220,8 +220,8 @@ task<void> server_copies::drop_outdated() {
     if (!copy_ || is_current()) co_return;
     const auto dropped = co_await drop();
     if (!dropped)
-        context_.events.log.warning("could not remove an outdated copy: " +
-                                    dropped.error().message);
+        context_.events.log.warning(
+            fmt::format("could not remove an outdated clone: {}", dropped.error().message));
 }
 
 task<result<void>> server_copies::replace_data(bool stops_server) {
@@ -259,9 +259,9 @@ task<result<void>> server_copies::swap_in() {
     };
     const auto restored = co_await disk_.run(std::move(own_files), copy_stop_limit);
     if (!restored)
-        context_.events.log.warning(
-            "could not restore the configuration that was saved before the interrupted rewind: " +
-            restored.error().message);
+        context_.events.log.warning(fmt::format(
+            "could not restore the configuration that was saved before the interrupted rewind: {}",
+            restored.error().message));
     if (!copy_) co_return was_given_up();
     if (copy_->made.seeded) {
         const auto linked = co_await link_files();

@@ -36,7 +36,7 @@ task<std::optional<std::pair<dev_t, ino_t>>> data_identity(postgres::local_serve
                                           path = server.settings().data_directory / "global"] {
         struct stat folder {};
         if (::stat(path.c_str(), &folder) != 0)
-            return result<void>(error{errc::io, "there is no data directory"});
+            return result<void>(error{errc::io, "the data directory does not exist"});
         *seen = {folder.st_dev, folder.st_ino};
         return result<void>();
     };
@@ -66,7 +66,7 @@ note cancelled(const postgres::sync_wait& wait) {
     n.name = "synchronous_wait_cancelled";
     n.text = fmt::format(
         "a commit of user \"{}\" in database \"{}\" was cancelled while it waited for synchronous "
-        "standbys: its client saw a warning and success, and a failover can lose it",
+        "standbys: the client received success with a warning, but a failover can lose this commit",
         wait.user, wait.database);
     n.evidence = {{"pid", std::to_string(wait.pid)}, {"application", wait.application}};
     return n;
@@ -80,8 +80,8 @@ note was_copied(const postgres::observation& seen) {
     n.level = severity::notice;
     n.name = "standby_follow";
     n.text = fmt::format(
-        "its PostgreSQL called itself \"{}\" with slot \"{}\", as a copy made by hand does; it has "
-        "its own name and slot now",
+        "the standby was streaming as \"{}\" through slot \"{}\", as a manual copy of another node "
+        "does; it now uses its own name and slot",
         name.value_or("walreceiver"), seen.primary_slot_name);
     return n;
 }
@@ -192,7 +192,7 @@ task<postgres::observation> server_host::look() {
     const bool operation_owns_server = context_.operation_owns_server();
     if (seen.core.state == server_state::orphaned && operation_owns_server) {
         seen.core.state = server_state::unknown;
-        seen.core.reason = "it is being stopped or started by a join";
+        seen.core.reason = "PostgreSQL is being stopped or started by a join or an upgrade";
     }
     if (!fresh) co_return seen;
     if (seen.core.wants_upstream) missing_.learn_soon();
@@ -316,10 +316,7 @@ task<server_task_done> server_host::one(freeze_server t) {
             const auto version = directory / "PG_VERSION";
             std::error_code failed;
             const bool there = std::filesystem::exists(version, failed);
-            if (failed)
-                return platform::os_error(
-                    fmt::format(R"(could not look for file "{}")", version.string()),
-                    failed.value());
+            if (failed) return platform::path_error("stat file", version, failed);
             if (!there) return {};
             return postgres::write_auto_settings(directory, {{"primary_conninfo", std::string()}});
         };
@@ -331,7 +328,7 @@ task<server_task_done> server_host::one(freeze_server t) {
             const auto checkpoint = co_await server_.gate().shutdown_position();
             co_return server_task_done{0, true, "", checkpoint};
         }
-        error why{errc::refused, "PostgreSQL was started meanwhile"};
+        error why{errc::refused, "PostgreSQL was started concurrently"};
         co_return failed(why);
     }
     const duration drain = t.drains ? drain_limit : duration::zero();
@@ -353,7 +350,7 @@ task<server_task_done> server_host::one(start_standby t) {
         // Half rewound: never started, only rewound again or cloned.
         if (t.upstream == 0) {
             error why{errc::refused,
-                      "a rewind was interrupted and no leader is known to finish it from"};
+                      "a rewind was interrupted, and there is no primary to complete it from"};
             co_return failed(why);
         }
         tasks_.progress().doing = server_activity::rewinding;
@@ -371,7 +368,7 @@ task<server_task_done> server_host::one(start_standby t) {
     if (marks->rewound) {
         if (t.upstream == 0) {
             error why{errc::refused,
-                      "it was rewound and needs WAL of the leader, and no leader is known"};
+                      "the rewound server needs WAL from the primary, and there is no primary"};
             co_return failed(why);
         }
         co_return outcome(co_await start_from(t.upstream));
@@ -383,7 +380,7 @@ task<server_task_done> server_host::one(start_standby t) {
 
 task<server_task_done> server_host::one(restart_server t) {
     tasks_.progress().doing = server_activity::restarting;
-    const auto dead = co_await server_.fence(platform::boot_now(), "the postmaster died");
+    const auto dead = co_await server_.fence(platform::boot_now(), "the postmaster exited");
     if (!dead) co_return failed(dead.error());
     const auto started = co_await server_.start_as_primary(t.deadline - platform::boot_now());
     if (started) co_await look();
@@ -410,13 +407,13 @@ task<void> server_host::after_promotion() {
         const auto reset =
             co_await server_.query_value("ALTER SYSTEM RESET primary_slot_name", forget_slot_limit);
         if (!reset)
-            context_.events.log.warning("primary_slot_name is left on a primary: " +
-                                        reset.error().message);
+            context_.events.log.warning(fmt::format(
+                "could not reset primary_slot_name on the primary: {}", reset.error().message));
     }
     const auto done = co_await checkpoint_.write();
     if (!done)
-        context_.events.log.warning("could not write a checkpoint after the promotion: " +
-                                    done.error().message);
+        context_.events.log.warning(fmt::format(
+            "could not write a checkpoint after the promotion: {}", done.error().message));
 }
 
 task<server_task_done> server_host::one(follow_upstream t) {
@@ -533,7 +530,7 @@ task<server_task_done> server_host::one(stop_server t) {
     if (!report) co_return failed(report.error());
     if (!report->stopped) {
         const char* cause =
-            t.follows_progress ? "the shutdown does not finish: " : "--timeout has expired: ";
+            t.follows_progress ? "the shutdown is not finishing: " : "--timeout has expired: ";
         error why{errc::timed_out, cause + report->kept_by};
         co_return failed(why);
     }

@@ -19,11 +19,11 @@ constexpr duration archive_before_clone = std::chrono::seconds(20);
 
 // The reason why only a clone helps.
 std::string why_clone(const server_observation& seen) {
-    if (seen.lacks) return "it was rewound and lacks WAL that the cluster went on without";
+    if (seen.lacks) return "it was rewound and needs WAL that no other node has";
     if (seen.wal_gone) return "the primary no longer has the WAL that it needs";
     if (seen.strayed != 0)
-        return "it wrote on a timeline of another node, which pg_rewind cannot see";
-    return "the primary was restored to a time before its WAL ends";
+        return "it accepted writes on another node's timeline, which pg_rewind cannot detect";
+    return "the primary was restored to a point before the end of this node's WAL";
 }
 
 }  // namespace
@@ -43,9 +43,10 @@ task<result<std::string>> server_rejoin::clone_again(std::string source, std::st
     progress_.doing = server_activity::cloning;
     // A server that was to be copied while it runs does not stand aside for hours.
     if (t.afresh && last_.postmaster != 0 && !copies_.is_current())
-        co_return error{errc::refused, "the copy of this node is outdated",
-                        "Another node was promoted since, or nobody took the copy for minutes.",
-                        "Clone it again."};
+        co_return error{errc::refused, "the clone of this node is outdated",
+                        "Another node has been promoted since it was taken, or it was left unused "
+                        "for several minutes.",
+                        R"(Run "replctl standby clone" again.)"};
     if (!copies_.is_current()) {
         // Nothing may be confirmed any more by data that are to be thrown away (R25); reads go on
         // where that can be made sure.
@@ -65,14 +66,14 @@ task<result<std::string>> server_rejoin::clone_again(std::string source, std::st
         auto made = co_await copies_.make(wish);
         if (!made && !wish.command.empty() && !copies_.was_aborted()) {
             context_.events.log.warning(
-                fmt::format("copies from the primary, since the clone command failed: {} {}",
+                fmt::format("the clone command failed, cloning from the primary instead: {} {}",
                             made.error().message, made.error().detail));
             wish.command.clear();
             made = co_await copies_.make(wish);
         }
         if (!made) co_return made.error();
     }
-    const std::string from = copies_.wish()->command.empty() ? "" : " by the clone command";
+    const std::string from = copies_.wish()->command.empty() ? "" : " with the clone command";
     std::string lost;
     if (t.fork.valid() && t.own.end > t.fork) {
         std::filesystem::path aside = context_.host.config.paths.state / "divergent";
@@ -85,8 +86,8 @@ task<result<std::string>> server_rejoin::clone_again(std::string source, std::st
     if (!used) co_return used.error();
     if (auto gone = co_await marks_.forget(); !gone) co_return gone.error();
     if (copies_.linked())
-        co_return std::string("goes on with its own files, after the upgrade of PostgreSQL");
-    co_return fmt::format("was cloned again{} ({}){}", from, why, lost);
+        co_return std::string("reused its data files after the PostgreSQL upgrade");
+    co_return fmt::format("was re-cloned{} ({}){}", from, why, lost);
 }
 
 // The task is passed by value: this coroutine may outlive the one that holds it.
@@ -96,13 +97,13 @@ task<result<std::string>> server_rejoin::run(rejoin_server t) {
         co_return error{errc::refused, fmt::format("node {} is not a member", t.upstream)};
     co_await context_.archive_the_rest(t.afresh || t.clone_only ? archive_before_clone
                                                                 : archive_before_rewind);
-    if (t.afresh) co_return co_await clone_again(source, "a person asked for it", t);
+    if (t.afresh) co_return co_await clone_again(source, "requested by an operator", t);
     const bool rewindable = postgres::settings_allow_rewind(last_);
-    error why{errc::refused,
-              "pg_rewind needs wal_log_hints = on or data checksums, and this server has neither",
-              "",
-              "Set \"rejoin\" to clone, or clone this node again, and switch wal_log_hints on for "
-              "the next time."};
+    error why{
+        errc::refused,
+        "pg_rewind needs wal_log_hints = on or data checksums, and this server has neither", "",
+        "Re-clone this node with \"replctl standby clone\", or allow that with \"replctl cluster "
+        "settings rejoin clone\". Set wal_log_hints = on to allow rewinds in future."};
     if (t.clone_only) why = {errc::refused, why_clone(last_.core)};
     bool may_clone = t.allowed == rejoin_policy::clone;
     if (rewindable && !t.clone_only) {
@@ -130,7 +131,7 @@ task<result<std::string>> server_rejoin::run(rejoin_server t) {
             if (auto gone = co_await marks_.note_rewound(false); !gone) co_return gone.error();
     }
     if (!may_clone) co_return why;
-    context_.events.log.warning("cannot rewind, clones instead: " + why.message);
+    context_.events.log.warning(fmt::format("cannot rewind, re-cloning instead: {}", why.message));
     co_return co_await clone_again(source, why.message, t);
 }
 

@@ -22,7 +22,8 @@ constexpr duration duplicates_report_interval = std::chrono::minutes(10);
 task<bool> server_sessions::try_to_end(duration limit) {
     const auto ended = co_await server_.end_earlier_sessions(limit);
     if (ended && *ended > 0)
-        events_.log.info(fmt::format("ended {} sessions of an earlier daemon", *ended));
+        events_.log.info(
+            fmt::format("terminated {} sessions left by a previous repld process", *ended));
     if (ended) co_return true;
     const bool lets_in_later =
         ended.error().code == errc::postgres && !postgres::is_not_up(ended.error());
@@ -33,7 +34,7 @@ task<void> server_sessions::end_earlier() {
     may_linger_ = !co_await try_to_end(sessions_limit);
     if (may_linger_)
         events_.log.warning(
-            "could not end the sessions of an earlier daemon in time; tries once more");
+            "timed out terminating the sessions of a previous repld process; retrying");
 }
 
 task<void> server_sessions::end_lingering() {
@@ -53,8 +54,8 @@ task<void> server_sessions::terminate_duplicate_walsenders(postgres::observation
         n.level = severity::error;
         n.name = "namesake";
         n.text = fmt::format(
-            "a server at {} streams under the name of node {}, and its copy of a commit would "
-            "count as that node's; ends its connections. Give it another application_name in "
+            "terminating the replication connections of a server at {} that uses the name of node "
+            "{}: its confirmations would count as that node's. Give it another application_name in "
             "primary_conninfo",
             *ended, standby.id);
         events_.record(n);

@@ -88,7 +88,8 @@ void task_lane::run(std::uint64_t id, const server_task& what) {
                 // A task that was replaced or ended with the daemon owes nothing; any
                 // other must have an outcome, or the core would wait for it for ever.
                 if (failure && unfinished && !replaced && !stopped_)
-                    feed_(server_task_done{id, false, "an internal error ended it", std::nullopt});
+                    feed_(server_task_done{id, false, "the task failed with an internal error",
+                                           std::nullopt});
             }));
 }
 
@@ -109,7 +110,7 @@ task<void> task_lane::carry_out(std::uint64_t id, server_task what,
         // Its own limit may have ended it while the disk works on.
         if (!done.ok) left_on_disk_ = true;
     } else {
-        done.text = "the disk has not finished the work of an ended task";
+        done.text = "disk I/O of a cancelled task has not completed";
     }
     ++changes_;
     own->done = true;

@@ -59,8 +59,8 @@ public:
     template <class T>
     [[nodiscard]] task<result<T>> run(std::function<result<T>()> work, duration limit) {
         if (pending_->load() >= pending_max) {
-            co_return error{errc::timed_out, "could not reach the disk",
-                            "Earlier work on it has not come back."};
+            co_return error{errc::timed_out, "the disk is not responding",
+                            "Earlier disk operations have not completed."};
         }
         const auto executor = co_await asio::this_coro::executor;
         const auto shared = std::make_shared<exchange<T>>();
@@ -83,7 +83,7 @@ public:
         post(std::move(queued));
         co_await answered->async_wait(as_result);
         if (auto answer = shared->take()) co_return std::move(*answer);
-        co_return error{errc::timed_out, "could not finish work on the disk in time"};
+        co_return error{errc::timed_out, "disk operation timed out"};
     }
 
 private:

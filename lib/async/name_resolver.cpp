@@ -1,6 +1,7 @@
 #include "async/name_resolver.hpp"
 
 #include <netdb.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
@@ -103,7 +104,7 @@ result<std::shared_ptr<name_resolver::lookup>> name_resolver::start_lookup(
         return e.second.running && !e.second.running->finished();
     });
     repld::error refused{.code = errc::unreachable,
-                         .message = "could not look up host name \"" + host + "\""};
+                         .message = fmt::format(R"(could not resolve host name "{}")", host)};
     if (static_cast<std::size_t>(running) >= lookups_max) {
         refused.detail = "Too many lookups are waiting for the name server.";
         return refused;
@@ -148,7 +149,7 @@ task<result<tcp_endpoints>> name_resolver::resolve(std::shared_ptr<name_resolver
     auto work = self->stopped_ ? result<std::shared_ptr<lookup>>(
                                      repld::error{.code = errc::unreachable, .message = "stopped"})
                                : self->start_lookup(host);
-    std::string failure = work ? "The name server did not answer in time." : work.error().detail;
+    std::string failure = work ? "The name server did not respond in time." : work.error().detail;
     if (work) {
         const auto patience = self->entries_[host].last_good.empty()
                                   ? limit
@@ -170,7 +171,7 @@ task<result<tcp_endpoints>> name_resolver::resolve(std::shared_ptr<name_resolver
         co_return with_port(known->second.last_good, port);
     }
     co_return repld::error{.code = errc::unreachable,
-                           .message = "could not look up host name \"" + host + "\"",
+                           .message = fmt::format(R"(could not resolve host name "{}")", host),
                            .detail = std::move(failure)};
 }
 

@@ -1,6 +1,7 @@
 #include "platform/files.hpp"
 
 #include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -69,7 +70,8 @@ result<void> place_file(const fs::path& path, std::string_view content, mode_t m
     if (::rename(fresh.c_str(), path.c_str()) != 0) {
         const int number = errno;
         ::unlink(fresh.c_str());
-        return os_error("could not rename file " + quoted(fresh) + " to " + quoted(path), number);
+        return os_error(fmt::format("could not rename file {} to {}", quoted(fresh), quoted(path)),
+                        number);
     }
     return {};
 }
@@ -89,7 +91,7 @@ result<std::string> read_file(const fs::path& path, std::size_t size_max) {
     const unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     if (!fd.valid()) {
         const errc code = errno == ENOENT ? errc::refused : errc::io;
-        return os_error("could not open file " + quoted(path), errno, code);
+        return os_error(fmt::format("could not open file {}", quoted(path)), errno, code);
     }
     std::string content;
     std::array<char, 16384> chunk{};
@@ -102,8 +104,8 @@ result<std::string> read_file(const fs::path& path, std::size_t size_max) {
         if (n == 0) return content;
         content.append(chunk.data(), static_cast<std::size_t>(n));
         if (content.size() > size_max) {
-            return error{errc::corrupt, "file " + quoted(path) + " is too large",
-                         "It has more than " + std::to_string(size_max) + " bytes."};
+            return error{errc::corrupt, fmt::format("file {} is too large", quoted(path)),
+                         fmt::format("Its size exceeds {} bytes.", size_max)};
         }
     }
 }

@@ -1,5 +1,6 @@
 #include "platform/host.hpp"
 
+#include <spdlog/fmt/fmt.h>
 #include <sys/random.h>
 #include <sys/utsname.h>
 
@@ -34,7 +35,7 @@ result<std::string> machine_id(const std::filesystem::path& root) {
         if (id.size() == 32 && std::all_of(id.begin(), id.end(), is_lower_hex)) return id;
     }
     utsname name{};
-    if (::uname(&name) != 0) return os_error("could not read the name of this host", errno);
+    if (::uname(&name) != 0) return os_error("could not get the host name", errno);
     return "host:" + std::string(name.nodename);
 }
 
@@ -44,7 +45,7 @@ result<std::string> boot_id() {
     std::string id = trimmed(std::move(*text));
     const auto in_uuid = [](char c) { return is_lower_hex(c) || c == '-'; };
     if (id.size() != 36 || !std::all_of(id.begin(), id.end(), in_uuid)) {
-        return error{errc::corrupt, "boot id of the kernel is not understood: \"" + id + "\""};
+        return error{errc::corrupt, fmt::format(R"(invalid kernel boot ID "{}")", id)};
     }
     return id;
 }

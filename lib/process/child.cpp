@@ -4,6 +4,7 @@
 #include <signal.h>
 #include <spawn.h>
 
+#include <spdlog/fmt/fmt.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -95,7 +96,7 @@ std::vector<char*> pointers(std::vector<std::string>& texts) {
 result<platform::unique_fd> above_standard(platform::unique_fd fd) {
     if (fd.get() > 2) return fd;
     platform::unique_fd higher(::fcntl(fd.get(), F_DUPFD_CLOEXEC, 3));
-    if (!higher.valid()) return platform::os_error("could not copy a descriptor", errno);
+    if (!higher.valid()) return platform::os_error("could not duplicate a file descriptor", errno);
     return higher;
 }
 
@@ -113,7 +114,7 @@ std::vector<std::string> environment_with(const std::map<std::string, std::strin
 }
 
 result<child> child::spawn(const parts& what) {
-    if (what.argv.empty()) return error{errc::internal, "cannot run a command without a name"};
+    if (what.argv.empty()) return error{errc::internal, "cannot run an empty command"};
     reap_abandoned();
 
     std::array<int, 2> ends{};
@@ -142,13 +143,13 @@ result<child> child::spawn(const parts& what) {
                                 argv.data(), envp.data());
     }
     if (failed != 0)
-        return platform::os_error("could not run \"" + arguments.front() + "\"", failed);
+        return platform::os_error(fmt::format(R"(could not run "{}")", arguments.front()), failed);
 
     child started(pid, std::move(*reading), platform::unique_fd());
     // The child is ours and not reaped, so its number cannot have been used again.
     started.pidfd_ = platform::unique_fd(open_pidfd(pid));
     if (!started.pidfd_.valid()) {
-        return platform::os_error("could not watch \"" + arguments.front() + "\"", errno);
+        return platform::os_error(fmt::format(R"(could not watch "{}")", arguments.front()), errno);
     }
     return started;
 }

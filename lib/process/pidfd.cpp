@@ -1,5 +1,7 @@
 #include "process/pidfd.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <cerrno>
 #include <string>
 
@@ -12,19 +14,18 @@ namespace repld::process {
 namespace {
 
 error gone(pid_t pid) {
-    return error{errc::unreachable, "process " + std::to_string(pid) + " does not exist any more"};
+    return error{errc::unreachable, fmt::format("process {} no longer exists", pid)};
 }
 
 }  // namespace
 
 result<process_watch> process_watch::open(asio::any_io_executor executor, pid_t pid,
                                           std::optional<std::uint64_t> start_ticks) {
-    if (pid <= 0) return error{errc::internal, "cannot watch process " + std::to_string(pid)};
+    if (pid <= 0) return error{errc::internal, fmt::format("cannot watch process {}", pid)};
     platform::unique_fd fd(open_pidfd(pid));
     if (!fd.valid()) {
         if (errno == ESRCH) return gone(pid);
-        return platform::os_error("could not open a handle of process " + std::to_string(pid),
-                                  errno);
+        return platform::os_error(fmt::format("could not open a pidfd for process {}", pid), errno);
     }
     // Looked up after pidfd_open: if the number has passed to another process in between, the start
     // time differs or the process is dead.
@@ -32,14 +33,15 @@ result<process_watch> process_watch::open(asio::any_io_executor executor, pid_t 
     if (!info || info->state != process_state::alive || has_ended(fd.get())) return gone(pid);
     if (start_ticks && info->start_ticks != *start_ticks) {
         auto e = gone(pid);
-        e.detail = "The number belongs to another process (\"" + info->comm + "\") now.";
+        e.detail =
+            fmt::format(R"(Its process ID now belongs to another program ("{}").)", info->comm);
         return e;
     }
     asio::posix::stream_descriptor descriptor(executor);
     boost::system::error_code failed;
     descriptor.assign(fd.get(), failed);
     if (failed) {
-        return platform::os_error("could not watch process " + std::to_string(pid), failed.value());
+        return platform::os_error(fmt::format("could not watch process {}", pid), failed.value());
     }
     static_cast<void>(fd.release());
     return process_watch(std::move(descriptor), pid);
@@ -55,8 +57,8 @@ task<result<void>> process_watch::wait_dead() {
         auto [failed] =
             co_await descriptor_.async_wait(asio::posix::stream_descriptor::wait_read, as_result);
         if (failed && !dead())
-            co_return error{errc::internal, "wait for the end of process " + std::to_string(pid_) +
-                                                " was given up: " + failed.message()};
+            co_return error{errc::internal, fmt::format("wait for process {} was cancelled: {}",
+                                                        pid_, failed.message())};
     } while (!dead());
     co_return result<void>{};
 }
@@ -64,9 +66,8 @@ task<result<void>> process_watch::wait_dead() {
 result<void> process_watch::send(int signal) const {
     if (signal_pidfd(descriptor_.native_handle(), signal) == 0) return {};
     if (errno == ESRCH) return gone(pid_);
-    return platform::os_error(
-        "could not send signal " + std::to_string(signal) + " to process " + std::to_string(pid_),
-        errno);
+    return platform::os_error(fmt::format("could not send signal {} to process {}", signal, pid_),
+                              errno);
 }
 
 }  // namespace repld::process

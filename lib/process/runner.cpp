@@ -1,6 +1,7 @@
 #include "process/runner.hpp"
 
 #include <signal.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -261,8 +262,8 @@ task<result<command_outcome>> run_command(command what, duration limit) {
         auto [failed] = co_await state->exit().async_wait(descriptor::wait_read, as_result);
         if (failed && !state->gave_up()) {
             // Cancelled from outside. There may be no further co_await; the guard kills the group.
-            co_return error{errc::internal, "run of \"" + what.argv.front() +
-                                                "\" was given up: " + failed.message()};
+            co_return error{errc::internal, fmt::format(R"(command "{}" was cancelled: {})",
+                                                        what.argv.front(), failed.message())};
         }
     }
     co_return state->finish();
@@ -274,13 +275,11 @@ command shell_command(std::string line) {
 
 std::string describe(const command_outcome& outcome) {
     if (outcome.stalled_for > duration::zero())
-        return "made no progress for " +
-               std::to_string(
-                   std::chrono::ceil<std::chrono::seconds>(outcome.stalled_for).count()) +
-               " s";
-    if (outcome.timed_out) return "did not end in time";
-    if (outcome.signal != 0) return "was killed by signal " + std::to_string(outcome.signal);
-    return "exited with status " + std::to_string(outcome.exit_code);
+        return fmt::format("made no progress for {} s",
+                           std::chrono::ceil<std::chrono::seconds>(outcome.stalled_for).count());
+    if (outcome.timed_out) return "timed out";
+    if (outcome.signal != 0) return fmt::format("was killed by signal {}", outcome.signal);
+    return fmt::format("exited with status {}", outcome.exit_code);
 }
 
 result<command_outcome> require_success(result<command_outcome> outcome, std::string_view purpose,
@@ -295,9 +294,9 @@ result<command_outcome> require_success(result<command_outcome> outcome, std::st
     error e;
     e.code = outcome->timed_out ? errc::timed_out : code;
     e.message = "could not " + std::string(purpose);
-    e.detail = "The command " + describe(*outcome) + ".";
+    e.detail = fmt::format("The command {}.", describe(*outcome));
     if (const auto text = last_lines(outcome->output); !text.empty())
-        e.detail += " It said: " + text;
+        e.detail += fmt::format(" Its output was: {}", text);
     return e;
 }
 

@@ -1,6 +1,7 @@
 #include "process/spawner.hpp"
 
 #include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
@@ -61,8 +62,8 @@ private:
 };
 
 result<void> start_thread(const std::shared_ptr<hand_over>& shared, child::parts what) {
-    const error refused{errc::io, "could not run \"" + what.argv.front() + "\"",
-                        "Too many programs are being started."};
+    const error refused{errc::io, fmt::format(R"(could not run "{}")", what.argv.front()),
+                        "Too many commands are being started."};
     if (threads().fetch_add(1) >= threads_max) {
         threads().fetch_sub(1);
         return refused;
@@ -94,17 +95,17 @@ struct abandon_at_exit {
 task<result<child>> spawn_off_loop(child::parts what,
                                    std::chrono::steady_clock::time_point deadline) {
     const std::string program = what.argv.empty() ? std::string() : what.argv.front();
-    if (program.empty()) co_return error{errc::internal, "cannot run a command without a name"};
+    if (program.empty()) co_return error{errc::internal, "cannot run an empty command"};
     const auto executor = co_await asio::this_coro::executor;
     platform::unique_fd event(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
     platform::unique_fd watched(event.valid() ? ::fcntl(event.get(), F_DUPFD_CLOEXEC, 0) : -1);
-    if (!watched.valid()) co_return platform::os_error("could not create an event", errno);
+    if (!watched.valid()) co_return platform::os_error("could not create an eventfd", errno);
 
     // Shared with the timer's handler, which may come late.
     const auto descriptor = std::make_shared<asio::posix::stream_descriptor>(executor);
     boost::system::error_code failed;
     descriptor->assign(watched.get(), failed);
-    if (failed) co_return platform::os_error("could not watch an event", failed.value());
+    if (failed) co_return platform::os_error("could not watch an eventfd", failed.value());
     static_cast<void>(watched.release());
 
     const auto shared = std::make_shared<hand_over>(std::move(event));
@@ -121,10 +122,10 @@ task<result<child>> spawn_off_loop(child::parts what,
     auto answer = shared->take();
     if (answer) co_return std::move(*answer);
     if (std::chrono::steady_clock::now() < deadline) {
-        co_return error{errc::internal, "start of \"" + program + "\" was given up"};
+        co_return error{errc::internal, fmt::format(R"(start of "{}" was cancelled)", program)};
     }
-    co_return error{errc::timed_out, "could not run \"" + program + "\" in time",
-                    "The program could not be loaded; its disk may hang."};
+    co_return error{errc::timed_out, fmt::format(R"(could not run "{}" in time)", program),
+                    "The program could not be loaded; its file system may not be responding."};
 }
 
 }  // namespace repld::process

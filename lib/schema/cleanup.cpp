@@ -48,7 +48,7 @@ task<result<cleanup_report>> clean_up(std::string conninfo, cleanup_wish wish, d
     const auto schema = co_await look_at_schema(*on, budget);
     if (!schema) co_return schema.error();
     if (!schema->exists || schema->version == 0)
-        co_return error{errc::refused, "the metadata schema \"repld\" is not there"};
+        co_return error{errc::refused, R"(metadata schema "repld" does not exist)"};
     const auto begun = co_await begin(*on, budget);
     if (!begun) co_return begun.error();
     cleanup_report report;

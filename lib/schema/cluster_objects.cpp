@@ -1,5 +1,7 @@
 #include "schema/cluster_objects.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <utility>
 
 #include "postgres/client/connection.hpp"
@@ -45,9 +47,11 @@ task<result<void>> look_at_server(postgres::connection& on, time_budget budget) 
                         "Only a primary can become the first node of a cluster."};
     }
     if (!found->flag(0, "rolsuper")) {
-        co_return error{errc::refused, "role \"" + found->text(0, "rolname") + "\" is no superuser",
-                        "The objects of the cluster are made through a local superuser.",
-                        "Check local_conninfo in repld.yaml."};
+        co_return error{
+            errc::refused,
+            fmt::format(R"(role "{}" is not a superuser)", found->text(0, "rolname")),
+            "repld creates its role, database and schema through a local superuser connection.",
+            "Check postgres.local_conninfo in repld.yaml."};
     }
     co_return result<void>{};
 }
@@ -105,8 +109,8 @@ task<result<void>> plan_database(postgres::connection& on, const cluster_objects
         // Up to version 14 everybody may put objects there.
         to.add(place::metadata_database, "REVOKE CREATE ON SCHEMA public FROM PUBLIC");
     } else if (!found->flag(0, "datallowconn")) {
-        co_return error{errc::refused,
-                        "database \"" + wanted.database + "\" does not accept connections"};
+        co_return error{errc::refused, fmt::format(R"(database "{}" does not accept connections)",
+                                                   wanted.database)};
     }
     co_return result<void>{};
 }
@@ -137,9 +141,11 @@ task<result<void>> plan_inside(postgres::connection* on, const cluster_objects& 
         to.plan.schema_exists = state->exists;
         const auto known = static_cast<int>(all_migrations().size());
         if (state->version > known) {
-            co_return error{errc::refused, "schema \"repld\" has version " +
-                                               std::to_string(state->version) +
-                                               ", which is newer than this program"};
+            co_return error{
+                errc::refused,
+                fmt::format(
+                    "schema \"repld\" has version {}, which is newer than this repld supports",
+                    state->version)};
         }
         to.schema_is_current = state->version == known;
     }
@@ -179,7 +185,7 @@ task<result<void>> run_one(postgres::connection& on, const statement& one, time_
     const auto done = co_await on.query_simple(one.sql, budget.left());
     if (!done) {
         error e = done.error();
-        e.message = "could not run \"" + one.shown + "\": " + e.message;
+        e.message = fmt::format(R"(could not run "{}": {})", one.shown, e.message);
         co_return e;
     }
     if (secret) co_return co_await open_log(on, budget);

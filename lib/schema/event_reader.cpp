@@ -24,8 +24,8 @@ WHERE ($1::bigint IS NULL OR e.node_id = $1::bigint)
 )sql";
 
 error no_schema(const error& reason) {
-    return error{errc::refused, "the metadata schema \"repld\" is not there", reason.message,
-                 "The leader's daemon makes it; connect to the metadata database of the cluster."};
+    return error{errc::refused, R"(metadata schema "repld" does not exist)", reason.message,
+                 "repld creates it on the primary. Connect to the cluster's metadata database."};
 }
 
 event_row to_row(const postgres::row_set& set, std::size_t row) {

@@ -1,5 +1,6 @@
 #include "schema/metadata_writer.hpp"
 
+#include <spdlog/fmt/fmt.h>
 #include <sys/random.h>
 
 #include <algorithm>
@@ -130,7 +131,7 @@ struct metadata_writer::state {
 namespace {
 
 error call_under_way() {
-    return error{errc::internal, "a write of the metadata schema is under way already"};
+    return error{errc::internal, "a write to the metadata schema is already in progress"};
 }
 
 }  // namespace
@@ -164,9 +165,9 @@ task<result<void>> metadata_writer::state::is_meant(postgres::connection& server
     if (!answer) co_return answer.error();
     if (answer->text(0, "id") == std::to_string(options.system_identifier))
         co_return result<void>{};
-    co_return error{errc::refused, "another server answers where this node's is expected",
-                    "Its system identifier is " + answer->text(0, "id") + ", not " +
-                        std::to_string(options.system_identifier) + ".",
+    co_return error{errc::refused, "the local connection leads to a different PostgreSQL server",
+                    fmt::format("Its system identifier is {}, not {}.", answer->text(0, "id"),
+                                options.system_identifier),
                     "Correct postgres.local_conninfo."};
 }
 

@@ -1,5 +1,7 @@
 #include "schema/migrations.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <optional>
 #include <utility>
 
@@ -150,8 +152,8 @@ task<result<void>> apply(postgres::connection& on, const migration_steps& steps,
         const auto done = co_await on.query_simple(steps[n], budget.left());
         if (!done) {
             error e = done.error();
-            e.message = "could not bring schema \"repld\" to version " + std::to_string(n + 1) +
-                        ": " + e.message;
+            e.message = fmt::format(R"(could not migrate schema "repld" to version {}: {})", n + 1,
+                                    e.message);
             co_return e;
         }
     }
@@ -164,9 +166,9 @@ task<result<void>> apply(postgres::connection& on, const migration_steps& steps,
 error newer_schema(int version, std::size_t known) {
     return error{
         errc::refused,
-        "schema \"repld\" has version " + std::to_string(version) +
-            ", which is newer than this program",
-        "This program knows versions up to " + std::to_string(known) + "; nothing was written.",
+        fmt::format("schema \"repld\" has version {}, which is newer than this repld supports",
+                    version),
+        fmt::format("The newest supported version is {}. Nothing was written.", known),
         "Upgrade repld on this host to the version of the other hosts."};
 }
 
@@ -193,12 +195,12 @@ task<result<schema_state>> look_at_schema(postgres::connection& on, time_budget 
     }
     if (!found->flag(0, "found")) co_return schema_state{};
     if (!found->flag(0, "trusted")) {
-        co_return error{errc::refused,
-                        "schema \"repld\" belongs to role \"" + found->text(0, "owner") +
-                            "\", which is no superuser",
-                        "Its owner could make repld run statements with a superuser's rights.",
-                        "Run ALTER SCHEMA repld OWNER TO a superuser after a look into it, or "
-                        "drop it."};
+        co_return error{
+            errc::refused,
+            fmt::format("schema \"repld\" is owned by role \"{}\", which is not a superuser",
+                        found->text(0, "owner")),
+            "Its owner could make repld run statements with superuser privileges.",
+            "Inspect the schema and run ALTER SCHEMA repld OWNER TO a superuser, or drop it."};
     }
     schema_state state{.exists = true, .version = 0};
     if (!found->flag(0, "versioned")) co_return state;
@@ -207,9 +209,9 @@ task<result<schema_state>> look_at_schema(postgres::connection& on, time_budget 
     if (!version) co_return version.error();
     const auto number = version->number(0, "version");
     if (!number || *number < 1) {
-        co_return error{errc::refused, "table repld.version does not say which version it is",
-                        "It holds " + std::to_string(version->size()) + " rows.",
-                        "Drop schema repld; repld makes it again, without the old events."};
+        co_return error{errc::refused, "table repld.version does not contain a valid version",
+                        fmt::format("It has {} rows.", version->size()),
+                        "Drop schema repld; repld will recreate it without the old events."};
     }
     state.version = static_cast<int>(*number);
     co_return state;

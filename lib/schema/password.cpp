@@ -1,6 +1,7 @@
 #include "schema/password.hpp"
 
 #include <libpq-fe.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/random.h>
 
 #include <array>
@@ -31,21 +32,23 @@ result<std::string> random_password() {
     for (int round = 0; round < 64 && password.size() < length; ++round) {
         const auto got = ::getrandom(bytes.data(), bytes.size(), 0);
         if (got < 0 && errno == EINTR) continue;
-        if (got < 0) return error{errc::io, "could not get random bytes for a password"};
+        if (got < 0) return error{errc::io, "could not generate random bytes for a password"};
         for (std::size_t i = 0; i < static_cast<std::size_t>(got) && password.size() < length;
              ++i) {
             if (bytes[i] < bound) password += alphabet[bytes[i] % alphabet.size()];
         }
     }
     if (password.size() < length) {
-        return error{errc::io, "could not get random bytes for a password"};
+        return error{errc::io, "could not generate random bytes for a password"};
     }
     return password;
 }
 
 result<std::string> scram_verifier(const std::string& role, const std::string& password) {
     if (password.empty() || password.find('\0') != std::string::npos) {
-        return error{errc::usage, "password of role \"" + role + "\" is empty or has a zero byte"};
+        return error{
+            errc::usage,
+            fmt::format(R"(password for role "{}" is empty or contains a zero byte)", role)};
     }
     // libpq wants a connection object for its error messages only, as long as the algorithm is
     // named. An option that does not exist makes one without any attempt to connect.

@@ -1,5 +1,7 @@
 #include "storage/async_store.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <atomic>
 #include <condition_variable>
 #include <exception>
@@ -98,7 +100,8 @@ struct async_store::shared {
                 tight = store.on_reserve() || !store.keep_reserve().has_value();
             return saved;
         } catch (const std::exception& e) {
-            return refusal(errc::internal, std::string("could not save the register: ") + e.what());
+            return refusal(errc::internal,
+                           fmt::format("could not save the cluster state: {}", e.what()));
         }
     }
 
@@ -132,7 +135,8 @@ result<std::unique_ptr<async_store>> async_store::start(
         made->worker = std::thread([made] { made->run(); });
     } catch (const std::system_error& e) {
         return refusal(
-            errc::io, "could not start the thread of the register store: " + std::string(e.what()));
+            errc::io,
+            fmt::format("could not start the thread that saves the cluster state: {}", e.what()));
     }
     return std::unique_ptr<async_store>(new async_store(std::move(made)));
 }
@@ -147,13 +151,13 @@ void async_store::save(std::uint64_t sequence, std::string payload, completion d
     std::vector<request> one;
     one.push_back({sequence, std::move(done)});
     if (s.stopping) {
-        s.answer(std::move(one), refusal(errc::refused, "the register store is stopping"));
+        s.answer(std::move(one),
+                 refusal(errc::refused, "cannot save the cluster state during shutdown"));
     } else if (s.newest && sequence <= *s.newest) {
         s.answer(std::move(one),
-                 refusal(errc::internal, "a register state was saved out of order"));
+                 refusal(errc::internal, "the cluster state was saved out of order"));
     } else if (s.waiting.requests.size() + s.in_progress >= waiting_max) {
-        s.answer(std::move(one),
-                 refusal(errc::io, "the disk of the state directory does not keep up"));
+        s.answer(std::move(one), refusal(errc::io, "writes to the state directory are too slow"));
     } else {
         s.newest = sequence;
         s.waiting.payload = std::move(payload);
@@ -180,7 +184,7 @@ void async_store::stop(duration limit) {
         if (shared_->worker.joinable()) shared_->worker.detach();
     }
     shared_->answer(std::exchange(shared_->waiting, {}).requests,
-                    refusal(errc::refused, "the register store is stopping"));
+                    refusal(errc::refused, "cannot save the cluster state during shutdown"));
     shared_->owing = nullptr;
     lock.unlock();
     if (shared_->worker.joinable()) shared_->worker.join();

@@ -1,6 +1,7 @@
 #include "storage/posix_file.hpp"
 
 #include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -42,9 +43,10 @@ bool descriptor::close() noexcept {
 }
 
 error io_error(const std::string& doing, const std::string& path, int code) {
-    return {errc::io,
-            "could not " + doing + " \"" + path + "\": " + std::generic_category().message(code),
-            "", ""};
+    return {
+        errc::io,
+        fmt::format(R"(could not {} "{}": {})", doing, path, std::generic_category().message(code)),
+        "", ""};
 }
 
 result<void> write_new_file(const descriptor& directory, const char* name, std::string_view content,
@@ -67,9 +69,9 @@ result<std::optional<std::string>> read_file(const descriptor& directory, const 
     if (!file.valid() && errno == ENOENT) return std::optional<std::string>();
     if (!file.valid()) return io_error("open", path, errno);
     struct stat status {};
-    if (::fstat(file.get(), &status) != 0) return io_error("examine", path, errno);
+    if (::fstat(file.get(), &status) != 0) return io_error("stat", path, errno);
     if (!S_ISREG(status.st_mode))
-        return error{errc::io, "\"" + path + "\" is not a regular file", "", ""};
+        return error{errc::io, fmt::format(R"("{}" is not a regular file)", path), "", ""};
     std::string content;
     std::array<char, 16 * 1024> block{};
     while (content.size() <= size_max) {
@@ -79,12 +81,11 @@ result<std::optional<std::string>> read_file(const descriptor& directory, const 
         if (got == 0) return std::optional<std::string>(std::move(content));
         content.append(block.data(), static_cast<std::size_t>(got));
     }
-    return error{errc::io, "\"" + path + "\" is larger than " + std::to_string(size_max) + " bytes",
-                 "", ""};
+    return error{errc::io, fmt::format(R"("{}" is larger than {} bytes)", path, size_max), "", ""};
 }
 
 result<void> sync_directory(const descriptor& directory, const std::string& path) {
-    if (::fsync(directory.get()) != 0) return io_error("sync directory", path, errno);
+    if (::fsync(directory.get()) != 0) return io_error("fsync directory", path, errno);
     return {};
 }
 

@@ -1,6 +1,7 @@
 #include "storage/register_file.hpp"
 
 #include <openssl/evp.h>
+#include <spdlog/fmt/fmt.h>
 
 #include <array>
 #include <charconv>
@@ -17,7 +18,7 @@ namespace {
 constexpr std::string_view magic = "repld-register ";
 
 error corrupt(std::string why) {
-    return {errc::corrupt, "the register file is corrupt", std::move(why), ""};
+    return {errc::corrupt, "the cluster state file is corrupt", std::move(why), ""};
 }
 
 result<std::string> sha256_hex(std::string_view text) {
@@ -42,10 +43,9 @@ std::optional<std::uint64_t> take_number(std::string_view& text) {
 
 result<std::string> encode(std::string_view payload) {
     if (payload.size() > payload_size_max)
-        return error{errc::internal, "the register is too large to be stored",
-                     "It has " + std::to_string(payload.size()) + " bytes; " +
-                         std::to_string(payload_size_max) + " are allowed.",
-                     ""};
+        return error{
+            errc::internal, "the cluster state is too large to be stored",
+            fmt::format("It has {} bytes; the limit is {}.", payload.size(), payload_size_max), ""};
     auto checksum = sha256_hex(payload);
     if (!checksum) return std::move(checksum).error();
     std::string content(magic);
@@ -59,22 +59,22 @@ result<std::string> decode(std::string_view content) {
     if (content.empty()) return corrupt("The file is empty.");
     const auto header_end = content.find('\n');
     if (!content.starts_with(magic)) return corrupt("It does not begin with \"repld-register\".");
-    if (header_end == std::string_view::npos) return corrupt("The file ends within its header.");
+    if (header_end == std::string_view::npos) return corrupt("The header is truncated.");
     auto header = content.substr(magic.size(), header_end - magic.size());
     const auto version = take_number(header);
-    if (!version) return corrupt("The format version in its header is not readable.");
+    if (!version) return corrupt("The header has an invalid format version.");
     if (*version != format_version)
-        return corrupt("Its format version is " + std::to_string(*version) +
-                       "; this program knows " + std::to_string(format_version) + ".");
+        return corrupt(fmt::format("Its format version is {}, but this repld supports {}.",
+                                   *version, format_version));
     const auto length = take_number(header);
-    if (!length) return corrupt("The payload length in its header is not readable.");
+    if (!length) return corrupt("The header has an invalid payload length.");
     const auto payload = content.substr(header_end + 1);
     if (payload.size() != *length)
-        return corrupt("It has " + std::to_string(payload.size()) +
-                       " bytes of payload; its header says " + std::to_string(*length) + ".");
+        return corrupt(fmt::format("It has {} bytes of payload, but the header specifies {}.",
+                                   payload.size(), *length));
     if (payload.size() > payload_size_max)
-        return corrupt("It has " + std::to_string(payload.size()) + " bytes of payload; at most " +
-                       std::to_string(payload_size_max) + " are ever written.");
+        return corrupt(fmt::format("It has {} bytes of payload; the limit is {}.", payload.size(),
+                                   payload_size_max));
     auto expected = encode(payload);
     if (!expected) return std::move(expected).error();
     // Also refuses other spellings of the same header, such as leading zeroes or upper-case digits.

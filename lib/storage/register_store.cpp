@@ -1,6 +1,7 @@
 #include "storage/register_store.hpp"
 
 #include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -30,9 +31,10 @@ constexpr std::string_view marker_text =
     "promised and must not vote until it is re-admitted. Do not remove this file.\n";
 
 error corrupt(const std::string& path, std::string why) {
-    return {errc::corrupt, "the register file \"" + path + "\" cannot be used", std::move(why),
-            "This node does not vote until the cluster has re-admitted it. Do not restore the file "
-            "from a backup: its later promises would be forgotten."};
+    return {errc::corrupt, fmt::format(R"(cluster state file "{}" cannot be used)", path),
+            std::move(why),
+            "This node will not vote until the cluster has re-admitted it. Do not restore the file "
+            "from a backup: the node could then vote twice in one election."};
 }
 
 // A crash can undo the creation of a directory until its parent is synced.
@@ -53,20 +55,20 @@ result<void> make_directory(const fs::path& path) {
 
 // A daemon that was started as root once leaves such a directory.
 error of_another_user(const std::string& path, uid_t owner) {
-    return {errc::refused, "state directory \"" + path + "\" belongs to another user",
-            "It belongs to user id " + std::to_string(owner) + "; repld runs as " +
-                std::to_string(::geteuid()) + ".",
-            "Run repld as the owner, or give it everything in there: chown -R."};
+    return {errc::refused, fmt::format(R"(state directory "{}" is owned by another user)", path),
+            fmt::format("Its owner is user ID {}, but repld is running as user ID {}.", owner,
+                        ::geteuid()),
+            "Run repld as the owner, or change the ownership of the directory with \"chown -R\"."};
 }
 
 // Another user with write access here could make this node forget a promise.
 result<void> check_owner(const descriptor& directory, const std::string& path) {
     struct stat status {};
-    if (::fstat(directory.get(), &status) != 0) return io_error("examine", path, errno);
+    if (::fstat(directory.get(), &status) != 0) return io_error("stat", path, errno);
     if (status.st_uid != ::geteuid()) return of_another_user(path, status.st_uid);
     // A mode bit that somebody has set must not cost a primary its lease.
     if ((status.st_mode & 0077) != 0 && ::fchmod(directory.get(), S_IRWXU) != 0)
-        return io_error("close to group and others (chmod 0700)", path, errno);
+        return io_error("set permissions 0700 on", path, errno);
     return {};
 }
 
@@ -75,7 +77,9 @@ result<descriptor> take_lock(const descriptor& directory, const std::string& pat
         ::openat(directory.get(), lock_name, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
     if (!lock.valid()) {
         auto failed = io_error("open lock file", path, errno);
-        failed.hint = "All in there must belong to the user that runs repld: chown -R.";
+        failed.hint =
+            "All files in the state directory must be owned by the user that runs repld; use "
+            "\"chown -R\".";
         return failed;
     }
     if (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
@@ -83,11 +87,10 @@ result<descriptor> take_lock(const descriptor& directory, const std::string& pat
         char pid[32] = {};
         const auto got = ::pread(lock.get(), pid, sizeof pid - 1, 0);
         const bool known = got > 0 && pid[0] >= '1' && pid[0] <= '9';
-        return error{errc::refused, "another process uses this state directory",
-                     "\"" + path + "\" is locked by " +
-                         (known ? "the process with pid " + std::to_string(std::atol(pid))
-                                : std::string("a process that has not yet written its pid")) +
-                         ".",
+        return error{errc::refused, "the state directory is in use by another process",
+                     fmt::format(R"("{}" is locked by {}.)", path,
+                                 known ? fmt::format("the process with pid {}", std::atol(pid))
+                                       : "a process that has not yet written its pid"),
                      "Run one repld per state directory; stop the other one first.",
                      error_kind::directory_locked};
     }
@@ -131,7 +134,7 @@ result<bool> register_store::marked() const {
     struct stat status {};
     if (::fstatat(directory_.get(), marker_name, &status, AT_SYMLINK_NOFOLLOW) == 0) return true;
     if (errno == ENOENT) return false;
-    return io_error("examine", path_of(marker_name), errno);
+    return io_error("stat", path_of(marker_name), errno);
 }
 
 result<void> register_store::mark() {
@@ -161,13 +164,16 @@ result<std::optional<std::string>> register_store::load() {
         status.st_uid != ::geteuid())
         return of_another_user(path_.string(), status.st_uid);
     auto content = read_file(directory_, register_name, file_size_max, path);
-    if (!content) return corrupt(path, "It is not readable: " + content.error().message + ".");
+    if (!content)
+        return corrupt(path, fmt::format("It could not be read: {}.", content.error().message));
     if (!*content) {
         auto known = marked();
         if (!known) return std::move(known).error();
         if (*known)
-            return corrupt(path, "State lost: the file is gone, but the marker \"" +
-                                     path_of(marker_name) + "\" says that there was one.");
+            return corrupt(
+                path,
+                fmt::format("The file is missing, but marker file \"{}\" shows that it existed.",
+                            path_of(marker_name)));
         writable_ = true;
         return std::optional<std::string>();
     }
@@ -204,7 +210,7 @@ result<void> register_store::keep_reserve() {
 
 result<void> register_store::save(const std::string& payload) {
     if (!writable_)
-        return error{errc::internal, "the register was not loaded before it was saved", "", ""};
+        return error{errc::internal, "the cluster state was saved before it was loaded", "", ""};
     auto content = encode(payload);
     if (!content) return std::move(content).error();
     if (auto placed = place(*content); !placed) return placed;
@@ -240,8 +246,8 @@ result<std::optional<std::string>> peek_register(const fs::path& path) {
     }
     struct stat status {};
     if (::fstatat(directory.get(), marker_name, &status, AT_SYMLINK_NOFOLLOW) == 0)
-        return corrupt(file, "State lost: the file is gone.");
-    if (errno != ENOENT) return io_error("examine", (path / marker_name).string(), errno);
+        return corrupt(file, "The file is missing.");
+    if (errno != ENOENT) return io_error("stat", (path / marker_name).string(), errno);
     return std::optional<std::string>();
 }
 

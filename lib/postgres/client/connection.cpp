@@ -133,7 +133,7 @@ error time_error(const std::string& what) {
 }
 
 error given_up_error() {
-    return error{errc::internal, "work on a PostgreSQL connection was given up"};
+    return error{errc::internal, "operation on a PostgreSQL connection was cancelled"};
 }
 
 // Collects the results of one query into the answer that the caller gets.
@@ -164,8 +164,7 @@ public:
             }
             default: break;
         }
-        return error{errc::protocol,
-                     "PostgreSQL answered with a kind of result that is not expected",
+        return error{errc::protocol, "unexpected result type from PostgreSQL",
                      PQresStatus(PQresultStatus(r))};
     }
 
@@ -195,8 +194,8 @@ private:
             }
             bytes_ += row.size() * sizeof(row_set::value);
             if (bytes_ > answer_bytes_max) {
-                return error{errc::protocol, "answer of PostgreSQL is too large",
-                             fmt::format("More than {} bytes.", answer_bytes_max)};
+                return error{errc::protocol, "query result is too large",
+                             fmt::format("It exceeds {} bytes.", answer_bytes_max)};
             }
         }
         return {};
@@ -246,7 +245,7 @@ task<result<void>> finish_connecting(std::shared_ptr<connection_state> s) {
         const auto outcome = co_await s->wait(next == PGRES_POLLING_READING ? readiness::readable
                                                                             : readiness::writable);
         if (outcome == wait_outcome::limit_passed) {
-            co_return time_error("could not connect to PostgreSQL at " + s->where);
+            co_return time_error(fmt::format("could not connect to PostgreSQL at {}", s->where));
         }
         if (outcome == wait_outcome::given_up) co_return given_up_error();
         // PQconnectPoll may close the socket and open another one, even with the same number.
@@ -283,7 +282,7 @@ task<result<void>> receive(std::shared_ptr<connection_state> s, collector& answe
         while (PQisBusy(s->pg.get()) != 0) {
             const auto outcome = co_await s->wait(readiness::readable);
             if (outcome == wait_outcome::limit_passed) {
-                co_return time_error("PostgreSQL did not answer");
+                co_return time_error("PostgreSQL did not respond");
             }
             if (outcome == wait_outcome::given_up) co_return given_up_error();
             if (PQconsumeInput(s->pg.get()) == 0) {
@@ -421,8 +420,8 @@ task<result<std::unique_ptr<connection>>> connection::open(std::string conninfo_
     const auto deadline = deadline_after(limit);
     // libpq would use its defaults, and they may lead to another server of this host.
     if (conninfo_text.empty())
-        co_return error{errc::unreachable, "it is not known where PostgreSQL listens",
-                        "It does not run, or has not opened its socket yet."};
+        co_return error{errc::unreachable, "the address of the local PostgreSQL server is unknown",
+                        "The server is not running, or has not opened its socket yet."};
     auto wanted = conninfo::parse(conninfo_text);
     if (!wanted) co_return std::move(wanted).error();
     auto target = co_await resolve_hosts(with_defaults(std::move(*wanted)), deadline);
@@ -450,11 +449,11 @@ task<result<row_set>> connection::run(std::shared_ptr<connection_state> s, std::
                                       std::vector<std::optional<std::string>> parameters,
                                       duration limit) {
     if (s->busy) {
-        co_return error{errc::internal, "a query runs on this PostgreSQL connection already"};
+        co_return error{errc::internal, "another query is already in progress on this connection"};
     }
     if (!s->pg || PQstatus(s->pg.get()) != CONNECTION_OK) {
         co_return error{errc::unreachable,
-                        fmt::format("connection to PostgreSQL at {} is gone", s->where)};
+                        fmt::format("connection to PostgreSQL at {} is closed", s->where)};
     }
     if (has_zero_byte(sql, parameters)) {
         co_return error{errc::internal, "a query or parameter contains a zero byte"};

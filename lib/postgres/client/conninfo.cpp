@@ -77,9 +77,9 @@ result<conninfo> conninfo::parse(std::string_view text) {
         // unquoted blank, so if the string may have secrets, only the kind of error is shown.
         const bool secrets = text.find("password") != std::string_view::npos || is_uri(text);
         if (secrets) reason = reason.substr(0, reason.find('"'));
-        return error{errc::configuration, "connection string is not valid", reason,
-                     "Write it as keyword=value pairs or as a postgresql:// URI; put values with "
-                     "blanks in single quotes."};
+        return error{errc::configuration, "invalid connection string", reason,
+                     "Use keyword=value pairs or a postgresql:// URI, and put values that contain "
+                     "spaces in single quotes."};
     }
     // In the writer's order, which libpq does not keep. A URI has none: the most telling keywords
     // come first.

@@ -30,8 +30,7 @@ std::string what_is_wrong_with_host(const std::string& host) {
         return c <= ' ' || c >= 0x80 || c == '=' || c == ';';
     };
     if (std::any_of(host.begin(), host.end(), foreign))
-        return "the host contains a character that no host name has; separate keywords with plain "
-               "spaces";
+        return "the host contains an invalid character; separate keywords with ordinary spaces";
     if (host.starts_with('['))
         return "write an IPv6 address without brackets, as in \"host=fd00::1 port=5432\"";
     if (std::count(host.begin(), host.end(), ':') != 1) return {};

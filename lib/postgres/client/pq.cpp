@@ -118,7 +118,7 @@ error connect_error(const char* libpq_text, const std::string& where, bool wants
     if (sqlstate.empty() && wants_password) sqlstate = state_no_password;
     error e;
     e.code = sqlstate.empty() ? errc::unreachable : errc::postgres;
-    e.message = "could not connect to PostgreSQL at " + where;
+    e.message = fmt::format("could not connect to PostgreSQL at {}", where);
     e.detail = logging::redact(text);
     add_sqlstate(e, sqlstate);
     return e;

@@ -44,7 +44,7 @@ result<std::shared_ptr<platform::unique_fd>> keep_in_memory(const std::string& t
     auto file = std::make_shared<platform::unique_fd>(::memfd_create("service", MFD_CLOEXEC));
     if (!file->valid() ||
         ::write(file->get(), text.data(), text.size()) != static_cast<ssize_t>(text.size()))
-        return platform::os_error("could not keep the secrets of a connection string", errno);
+        return platform::os_error("could not store the secrets of a connection string", errno);
     return file;
 }
 

@@ -1,5 +1,7 @@
 #include "postgres/client/resolve.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <cstdlib>
 #include <memory>
@@ -48,8 +50,8 @@ task<result<std::vector<std::string>>> look_up(std::string name,
     if (!found) {
         if (std::chrono::steady_clock::now() >= deadline)
             co_return error{errc::timed_out,
-                            "could not resolve host name \"" + name + "\" in time"};
-        co_return error{errc::unreachable, "could not resolve host name \"" + name + "\"",
+                            fmt::format(R"(could not resolve host name "{}" in time)", name)};
+        co_return error{errc::unreachable, fmt::format(R"(could not resolve host name "{}")", name),
                         found.error().detail};
     }
     std::vector<std::string> addresses;
@@ -81,9 +83,9 @@ task<result<conninfo>> resolve_hosts(conninfo target,
     for (const auto& h : hosts) names = names || !(is_local(h) || is_address(h));
     if (!names) co_return target;
     if (ports.size() != 1 && ports.size() != hosts.size()) {
-        co_return error{errc::configuration, "connection string names " +
-                                                 std::to_string(hosts.size()) + " hosts and " +
-                                                 std::to_string(ports.size()) + " ports"};
+        co_return error{
+            errc::configuration,
+            fmt::format("connection string has {} hosts but {} ports", hosts.size(), ports.size())};
     }
 
     std::vector<std::string> all_hosts, all_addresses, all_ports;

@@ -36,22 +36,23 @@ result<void> check_target(const fs::path& data_directory) {
     auto living = living_server_processes(data_directory);
     if (!living) return std::move(living).error();
     if (living->empty()) return {};
-    return error{
-        errc::refused, "cannot clone while PostgreSQL runs",
-        fmt::format(R"(Process {} works in "{}".)", living->front().pid, data_directory.string())};
+    return error{errc::refused, "cannot clone while PostgreSQL is running",
+                 fmt::format(R"(Process {} is using data directory "{}".)", living->front().pid,
+                             data_directory.string())};
 }
 
 // The command chooses where it restores tablespaces, and repld cannot move them afterwards.
 result<void> judge_command(const fs::path& data_directory, const clone_options& options) {
     if (!options.tablespaces.empty())
-        return error{errc::usage, "a clone command maps tablespaces itself",
-                     "The option for it belongs into the command."};
+        return error{errc::usage, "--tablespace-mapping cannot be used with a clone command",
+                     "Map the tablespaces in the command itself."};
     if (options.verify)
-        return error{errc::usage, "pg_verifybackup cannot judge what a clone command restores"};
+        return error{errc::usage,
+                     "pg_verifybackup cannot verify a backup restored by a clone command"};
     if (!has_tablespaces(data_directory)) return {};
-    return error{errc::refused, "cannot restore by a command beside a server with tablespaces",
-                 "The command would restore them over those of the data directory that is here.",
-                 "Copy this node from a member: --from NAME."};
+    return error{errc::refused, "cannot use a clone command on a node that has tablespaces",
+                 "The command would overwrite the tablespaces of the existing data directory.",
+                 "Clone from another node with --from NAME."};
 }
 
 // Its tablespaces lie where they shall go on lying: data of the same cluster, or this node's own
@@ -78,8 +79,8 @@ result<copy_target> prepare_target(const fs::path& data_directory, const clone_s
     std::error_code failed;
     const auto room = fs::space(out.place, failed);
     if (!failed && options.command.empty() && room.available < source.bytes)
-        return error{errc::refused, "there is no room for a copy beside the data directory",
-                     fmt::format(R"(The source has {}, and {} are free in "{}".)",
+        return error{errc::refused, "not enough disk space for a clone next to the data directory",
+                     fmt::format(R"(The clone needs {}, but only {} are free in "{}".)",
                                  rounded_size(source.bytes), rounded_size(room.available),
                                  out.place.parent_path().string())};
     if (!options.command.empty()) return out;
@@ -93,7 +94,7 @@ result<copy_target> prepare_target(const fs::path& data_directory, const clone_s
 task<result<void>> fill(clone_options options, std::string source_conninfo, clone_source source,
                         copy_target to) {
     if (!options.command.empty()) {
-        if (options.on_progress) options.on_progress(0, 0, "restoring by the clone command");
+        if (options.on_progress) options.on_progress(0, 0, "restoring with the clone command");
         restore_request request;
         request.bin_directory = options.bin_directory;
         request.folder = to.place;
@@ -258,7 +259,7 @@ task<std::shared_ptr<wal_reservation>> reserve(clone_options options, std::strin
     auto begun = co_await wal_reservation::begin(options.upstream_conninfo, std::move(source));
     if (begun) co_return std::move(*begun);
     if (options.on_warning)
-        options.on_warning(fmt::format("could not keep the WAL that the copy will need: {} {}",
+        options.on_warning(fmt::format("could not reserve the WAL that the clone will need: {} {}",
                                        begun.error().message, begun.error().detail));
     co_return nullptr;
 }
@@ -282,9 +283,11 @@ task<result<finished_copy>> copy_beside(std::string source_conninfo, fs::path da
         if (!found) co_return std::move(found).error();
         options.bin_directory = others = *found;
     } else if (*programs != source->major) {
-        co_return error{errc::refused, "cannot clone a server of another major version",
-                        fmt::format("The source is PostgreSQL {}, the programs here are {}.",
-                                    source->major, *programs)};
+        co_return error{
+            errc::refused, "cannot clone a server of a different major version",
+            fmt::format(
+                "The source runs PostgreSQL {}, but the binaries on this host are version {}.",
+                source->major, *programs)};
     }
     if (options.seed) needs_no_room(*source);
     const auto to = std::make_shared<copy_target>();
@@ -334,7 +337,9 @@ task<result<finished_copy>> copy_beside(std::string source_conninfo, fs::path da
         return clear_clone_place(data_directory);
     };
     const auto tidied = co_await options.disk(std::move(tidy), finish_limit);
-    if (!tidied) why.detail += fmt::format(" Half a clone is left: {}.", tidied.error().message);
+    if (!tidied)
+        why.detail +=
+            fmt::format(" The incomplete clone could not be removed: {}.", tidied.error().message);
     co_return why;
 }
 
@@ -358,7 +363,9 @@ task<result<void>> put_in_place(finished_copy copy, fs::path data_directory,
     // The configuration that is kept comes from the earlier version.
     const auto left_out = co_await leave_unknown_out(programs, *home, disk, programs_limit);
     for (const std::string& setting : left_out.value_or(std::vector<std::string>{}))
-        if (warn) warn(setting + " is no setting of this version any more, and left out");
+        if (warn)
+            warn(fmt::format(
+                "omitting parameter {}, which does not exist in this PostgreSQL version", setting));
     if (!left_out && warn) warn(to_string(left_out.error()));
     co_return done;
 }
@@ -382,7 +389,7 @@ task<result<void>> clone(std::string source_conninfo, fs::path data_directory,
     const auto tidied = co_await drop_copy(data_directory, options.disk);
     if (!tidied) {
         error e = std::move(done).error();
-        e.detail += fmt::format(" A clone is left: {}.", tidied.error().message);
+        e.detail += fmt::format(" The clone could not be removed: {}.", tidied.error().message);
         co_return e;
     }
     co_return done;

@@ -62,7 +62,7 @@ task<result<void>> run_base_backup(clone_options options, program_conninfo sourc
 }
 
 task<result<void>> verify(clone_options options, fs::path place, duration limit) {
-    if (options.on_progress) options.on_progress(0, 0, "reading the copy again to verify it");
+    if (options.on_progress) options.on_progress(0, 0, "verifying the copy");
     process::command what({(options.bin_directory / "pg_verifybackup").string(), place.string()});
     what.extra_env = {{"LC_ALL", "C"}};
     what.progress_of = process::command::watch::process_tree;

@@ -1,5 +1,7 @@
 #include "postgres/clone/clone_progress.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <charconv>
 
@@ -47,10 +49,11 @@ void adapt_listen_addresses(const source_settings& source, const std::string& ow
     for (const std::string& address : ours) list += (list.empty() ? "" : ",") + address;
     out.changes["listen_addresses"] = list;
     if (!unmatched.empty())
-        out.warning = "the source also listens on " + unmatched +
-                      ", which is in no subnet of this host, so listen_addresses is '" + list +
-                      "' here; add this host's client address with ALTER SYSTEM and restart "
-                      "PostgreSQL";
+        out.warning = fmt::format(
+            "the source also listens on {}, which is not in a subnet of this host, so "
+            "listen_addresses is '{}' here; add this host's client address with ALTER SYSTEM and "
+            "restart PostgreSQL",
+            unmatched, list);
 }
 
 }  // namespace

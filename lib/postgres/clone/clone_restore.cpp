@@ -1,5 +1,7 @@
 #include "postgres/clone/clone_restore.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <memory>
 
 #include "async/spawn.hpp"
@@ -21,8 +23,10 @@ std::string quoted_for_shell(const std::string& text) {
 }
 
 error not_ours(std::string detail) {
-    return {errc::refused, "what the clone command has restored is not of this cluster",
-            std::move(detail), "Check its stanza or backup, and that it restores to %d."};
+    return {errc::refused,
+            "the backup restored by the clone command does not belong to this cluster",
+            std::move(detail),
+            "Check the command's stanza or backup name, and that it restores into %d."};
 }
 
 // Updates `bytes` for as long as somebody else holds it.
@@ -55,15 +59,15 @@ result<std::string> restore_command_line(std::string_view command,
         const char letter = ++i < command.size() ? command[i] : ' ';
         if (letter != 'd' && letter != '%')
             return error{errc::configuration, "invalid clone command",
-                         "It has \"%" + std::string(1, letter) +
-                             "\"; there are %d, the folder to restore to, and %%."};
+                         fmt::format("Unknown placeholder \"%{}\"; the valid ones are %d (the "
+                                     "target directory) and %%.",
+                                     letter)};
         named = named || letter == 'd';
         line += letter == 'd' ? quoted_for_shell(folder.string()) : "%";
     }
     if (!named)
         return error{errc::configuration, "invalid clone command",
-                     "It does not say where to restore to.",
-                     "Put %d where the data directory belongs."};
+                     "It does not name the target directory.", "Use %d for the data directory."};
     return line;
 }
 
@@ -81,7 +85,7 @@ task<result<void>> restore_by_command(restore_request request) {
     async::spawn(executor,
                  track_size(request.disk, request.folder, request.stall_limit / 4, restored));
     auto outcome = co_await process::run_command(std::move(what), request.stall_limit);
-    const auto done = process::require_success(std::move(outcome), "restore by the clone command");
+    const auto done = process::require_success(std::move(outcome), "run the clone command");
     if (!done) {
         error e = done.error();
         e.detail = logging::redact(e.detail);
@@ -90,12 +94,11 @@ task<result<void>> restore_by_command(restore_request request) {
     const auto control =
         co_await read_control_data(request.bin_directory, request.folder, judge_limit);
     if (!control)
-        co_return not_ours("There is no data directory of PostgreSQL in \"" +
-                           request.folder.string() + "\": " + control.error().message + ".");
+        co_return not_ours(fmt::format(R"("{}" is not a PostgreSQL data directory: {}.)",
+                                       request.folder.string(), control.error().message));
     if (control->system_identifier != request.system_identifier)
-        co_return not_ours("Its system identifier is " +
-                           std::to_string(control->system_identifier) + ", the cluster's is " +
-                           std::to_string(request.system_identifier) + ".");
+        co_return not_ours(fmt::format("Its system identifier is {}, but the cluster's is {}.",
+                                       control->system_identifier, request.system_identifier));
     const wal_position last{control->timeline, control->checkpoint};
     if (const std::string why = request.history ? request.history(last) : ""; !why.empty())
         co_return not_ours(why);

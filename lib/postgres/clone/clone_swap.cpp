@@ -127,10 +127,10 @@ result<void> drive_swap(operation::machine machine, const clone_swap& swap) {
     // Past the point of no return only the cleanup can fail. The journal stays for the next try.
     if (!first || machine.next().end == operation::outcome::incomplete) return {};
     if (machine.next().end != operation::outcome::undo_failed) return *first;
-    first->detail += fmt::format(R"( The old directory is "{}" now.)", swap.plan.old.string());
+    first->detail += fmt::format(R"( The old data directory is now "{}".)", swap.plan.old.string());
     if (swap.shares_files)
         first->detail +=
-            " If the old data have no global/pg_control, it is global/pg_control.old there.";
+            " If the old directory has no global/pg_control, rename global/pg_control.old there.";
     return *first;
 }
 
@@ -157,8 +157,8 @@ result<void> resume_clone_swap(const fs::path& data_directory) {
     }
     if (done) return done;
     error why = std::move(done).error();
-    why.hint = fmt::format(R"(Fix the problem, or remove "{}" and clone this node again.)",
-                           journal.string());
+    why.hint =
+        fmt::format(R"(Fix the problem, or remove "{}" and re-clone the node.)", journal.string());
     return why;
 }
 

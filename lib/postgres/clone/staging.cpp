@@ -43,10 +43,10 @@ result<void> check_unused(const fs::path& staging) {
     if (!working) return working.error();
     if (working->empty()) return {};
     return error{errc::refused,
-                 fmt::format(R"(an earlier clone still works in "{}")", staging.string()),
+                 fmt::format(R"(an earlier clone is still running in "{}")", staging.string()),
                  fmt::format("Process {} ({}) has it as its working directory.",
                              working->front().pid, working->front().comm),
-                 "Wait for its end, or end it."};
+                 "Wait for the process to exit, or terminate it."};
 }
 
 result<void> create_private_directory(const fs::path& directory) {
@@ -111,9 +111,9 @@ result<std::vector<fs::path>> version_directories(const fs::path& location) {
 
 error bad_location(const source_tablespace& space, const fs::path& here, std::string why) {
     return {errc::refused,
-            fmt::format(R"(cannot put tablespace "{}" into "{}")", space.name, here.string()),
+            fmt::format(R"(cannot place tablespace "{}" in "{}")", space.name, here.string()),
             std::move(why),
-            fmt::format("Name another folder: --tablespace-mapping {}=FOLDER.",
+            fmt::format("Choose another directory with --tablespace-mapping {}=DIRECTORY.",
                         space.location.string())};
 }
 
@@ -125,7 +125,7 @@ result<void> stage_tablespace(const source_tablespace& space, const tablespace_p
     const auto free = fs::space(place.here, failed);
     if (!failed && space.bytes > free.available)
         return bad_location(space, place.here,
-                            fmt::format("It has {}, and {} are free there.",
+                            fmt::format("The tablespace needs {}, but only {} are free.",
                                         rounded_size(space.bytes), rounded_size(free.available)));
     return create_private_directory(place.growing());
 }
@@ -243,7 +243,7 @@ result<std::pair<fs::path, fs::path>> parse_mapping(std::string_view text) {
     }
     if (side != 1 || !sides[0].starts_with('/') || !sides[1].starts_with('/'))
         return error{errc::usage, fmt::format(R"(invalid tablespace mapping "{}")", text),
-                     "It is OLD=NEW, two absolute paths; a \"=\" in a path is written \"\\=\"."};
+                     "Use OLD=NEW with two absolute paths; write \"=\" in a path as \"\\=\"."};
     return std::pair{without_slash(sides[0]), without_slash(sides[1])};
 }
 
@@ -262,15 +262,16 @@ result<std::vector<tablespace_place>> stage_tablespaces(const clone_source& sour
             left.erase(it);
         }
         if (platform::is_inside(place.here, data_directory))
-            return bad_location(space, place.here, "It lies in the data directory.");
+            return bad_location(space, place.here, "That location is inside the data directory.");
         if (!taken.insert(place.here).second)
-            return bad_location(space, place.here, "Another tablespace goes there.");
+            return bad_location(space, place.here,
+                                "Another tablespace is mapped to that location.");
         const auto used = version_directories(place.here);
         if (!used) return used.error();
         place.replaces = before == place.here && !used->empty();
         if (!used->empty() && !place.replaces)
             return bad_location(space, place.here,
-                                fmt::format(R"(A PostgreSQL server has files there: "{}".)",
+                                fmt::format(R"(It contains files of a PostgreSQL server: "{}".)",
                                             (place.here / used->front()).string()));
         places.push_back(std::move(place));
     }

@@ -41,10 +41,11 @@ result<void> check_link(const fs::path& data_directory) {
     if (fs::exists(real, failed) || is_mount_point(parent) ||
         (fs::exists(parent, failed) && !fs::is_empty(parent, failed)))
         return {};
-    return error{errc::refused, "the data directory is a link to a folder that is not there",
-                 fmt::format(R"("{}" leads to "{}", and nothing lies around that.)",
+    return error{errc::refused,
+                 "the data directory is a symbolic link to a directory that does not exist",
+                 fmt::format(R"("{}" points to "{}", whose parent directory is missing or empty.)",
                              data_directory.string(), real.string()),
-                 "Mount its disk, or make the folder."};
+                 "Mount its file system, or create the directory."};
 }
 
 bool may_read(const struct stat& directory, const struct stat& data) {
@@ -167,7 +168,7 @@ bool has_tablespaces(const fs::path& data_directory) {
 result<foreign_folders> find_foreign_folders(const fs::path& data_directory) {
     struct stat data {};
     if (::stat(data_directory.c_str(), &data) != 0)
-        return platform::path_error("look at", data_directory, errno);
+        return platform::path_error("stat", data_directory, errno);
     const auto tablespaces = list_directory(data_directory / "pg_tblspc");
     if (!tablespaces) return tablespaces.error();
     std::vector<fs::path> parents{"", "pg_wal"};

@@ -174,7 +174,7 @@ result<void> check_reversible(const exchange& x) {
     if (!aside) return aside.error();
     if (aside->empty()) return {};
     return error{errc::io, fmt::format(R"(cannot move "{}" back)", x.old.string()),
-                 fmt::format(R"(The staging directory "{}" is gone.)", x.staged.string())};
+                 fmt::format(R"(The staging directory "{}" no longer exists.)", x.staged.string())};
 }
 
 // If a disk is not mounted after a reboot, it looks as if nothing had been moved there. The old
@@ -185,9 +185,10 @@ result<void> check_mounted(const linked_dir& dir, const exchange& x) {
     if (!present) return present.error();
     if (!present->empty()) return {};
     return error{
-        errc::io, fmt::format(R"(there is nothing in "{}")", x.live.string()),
-        fmt::format(R"("{}" of the data directory leads there. Its disk may not be mounted.)",
-                    dir.name.string())};
+        errc::io, fmt::format(R"(directory "{}" is missing or empty)", x.live.string()),
+        fmt::format(
+            R"("{}" in the data directory points there. Its file system may not be mounted.)",
+            dir.name.string())};
 }
 
 // Somebody has put other data in the live path since the old data left. The linked directories may
@@ -220,7 +221,8 @@ result<std::optional<linked_dir>> plan_linked_wal(const fs::path& data_directory
     if (!failed) wal.target = fs::canonical(link, failed);
     if (failed) return platform::path_error("follow link", link, failed);
     if (platform::is_inside(wal.target, real_directory(data_directory)))
-        return error{errc::refused, "pg_wal is a link to another folder of the data directory"};
+        return error{errc::refused,
+                     "pg_wal is a symbolic link to another directory inside the data directory"};
     wal.old = free_old_name(wal.target);
     return std::optional(std::move(wal));
 }

@@ -1,5 +1,7 @@
 #include "postgres/format/conf_files.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <optional>
 #include <string_view>
@@ -32,8 +34,8 @@ void scan_into(conf_contents& found, const fs::path& file, missing_file missing,
     // Stops for good: a file that includes itself n times would be read n^10 times.
     if (found.failure && found.failure->code == errc::corrupt) return;
     if (depth > depth_max) {
-        found.failure = error{errc::corrupt, "configuration files include each other",
-                              "The last one is \"" + file.string() + "\"."};
+        found.failure = error{errc::corrupt, "configuration files are included recursively",
+                              fmt::format(R"(The innermost file is "{}".)", file.string())};
         return;
     }
     found.paths.push_back(file);

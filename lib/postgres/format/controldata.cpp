@@ -1,5 +1,7 @@
 #include "postgres/format/controldata.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <array>
 #include <charconv>
 #include <cstring>
@@ -66,17 +68,16 @@ public:
         if (failure_) return;
         const auto found = values_.find(label);
         if (found == values_.end()) {
-            failure_ = error{errc::corrupt, "output of pg_controldata is not understood",
-                             "The line \"" + std::string(label) + "\" is missing."};
+            failure_ = error{errc::corrupt, "could not parse the output of pg_controldata",
+                             fmt::format(R"(The line "{}" is missing.)", label)};
             return;
         }
         if (auto value = parse(found->second)) {
             field = *value;
             return;
         }
-        failure_ = error{errc::corrupt, "output of pg_controldata is not understood",
-                         "The line \"" + std::string(label) + "\" has the value \"" +
-                             std::string(found->second) + "\"."};
+        failure_ = error{errc::corrupt, "could not parse the output of pg_controldata",
+                         fmt::format(R"(The line "{}" has the value "{}".)", label, found->second)};
     }
 
     [[nodiscard]] const std::optional<error>& failure() const noexcept { return failure_; }
@@ -104,8 +105,8 @@ const char* to_string(cluster_state_on_disk state) noexcept {
 result<control_data> parse_control_data(std::string_view text) {
     // pg_controldata still prints the values then, and succeeds.
     if (text.find("CRC checksum does not match") != std::string_view::npos) {
-        return error{errc::corrupt, "the control file does not match its checksum",
-                     "It was damaged, or written by a server of another version."};
+        return error{errc::corrupt, "incorrect checksum in the control file",
+                     "The file is corrupt, or was written by a different PostgreSQL version."};
     }
     control_data c;
     label_reader lines(text);
@@ -136,8 +137,8 @@ result<control_data> parse_control_data(std::string_view text) {
         lines.read(c.primary_limits[name], label, platform::parse_number<std::int64_t>);
     if (lines.failure()) return *lines.failure();
     if (!valid_segment_size(c.wal_segment_size)) {
-        return error{errc::corrupt, "the control file names an impossible WAL segment size",
-                     std::to_string(c.wal_segment_size) + " bytes."};
+        return error{errc::corrupt, "invalid WAL segment size in the control file",
+                     fmt::format("The size is {} bytes.", c.wal_segment_size)};
     }
     return c;
 }
@@ -146,9 +147,9 @@ task<result<control_data>> read_control_data(fs::path bin_directory, fs::path da
                                              duration limit) {
     auto what =
         in_c_locale({(bin_directory / "pg_controldata").string(), "-D", data_directory.string()});
-    auto outcome =
-        process::require_success(co_await process::run_command(std::move(what), limit),
-                                 "read the control file of \"" + data_directory.string() + "\"");
+    auto outcome = process::require_success(
+        co_await process::run_command(std::move(what), limit),
+        fmt::format(R"(read the control file of "{}")", data_directory.string()));
     if (!outcome) co_return std::move(outcome).error();
     co_return parse_control_data(outcome->output);
 }
@@ -171,7 +172,8 @@ result<std::string> stored_control_file(const fs::path& data_directory) {
         std::memcpy(&version, bytes->data() + sizeof identifier, sizeof version);
     }
     if (identifier == 0 || version < version_least || version > version_most)
-        return error{errc::corrupt, "file \"" + path.string() + "\" is no control file"};
+        return error{errc::corrupt,
+                     fmt::format(R"(file "{}" is not a valid control file)", path.string())};
     return bytes;
 }
 
@@ -202,7 +204,7 @@ result<stored_control> stored_control_of(const fs::path& data_directory) {
     std::memcpy(&c.checkpoint.value, bytes->data() + checkpoint_at, sizeof c.checkpoint.value);
     std::memcpy(&c.timeline, bytes->data() + timeline_at, sizeof c.timeline);
     if (state > static_cast<std::uint32_t>(cluster_state_on_disk::in_production))
-        return error{errc::corrupt, "the control file names a state that is not known"};
+        return error{errc::corrupt, "invalid database cluster state in the control file"};
     // The enum has the order of the server's.
     c.state = static_cast<cluster_state_on_disk>(state);
     return c;
@@ -214,8 +216,9 @@ result<int> data_directory_version(const fs::path& data_directory) {
     if (!text) return std::move(text).error();
     const auto version = platform::parse_number<int>(trimmed(*text));
     if (!version || *version < 10) {
-        return error{errc::corrupt, "file \"" + path.string() + "\" holds no version that is known",
-                     "It holds \"" + std::string(trimmed(*text)) + "\"."};
+        return error{errc::corrupt,
+                     fmt::format(R"(file "{}" does not contain a valid version)", path.string()),
+                     fmt::format(R"(It contains "{}".)", trimmed(*text))};
     }
     return *version;
 }
@@ -230,8 +233,8 @@ result<int> parse_program_version(std::string_view text) {
         std::from_chars(rest.data(), rest.data() + rest.size(), version);
     }
     if (version < 10 || version > 999) {
-        return error{errc::protocol, "version of the server programs is not understood",
-                     "\"postgres --version\" said: " + std::string(trimmed(text))};
+        return error{errc::protocol, "could not determine the version of the PostgreSQL binaries",
+                     fmt::format(R"("postgres --version" printed: {})", trimmed(text))};
     }
     return version;
 }
@@ -239,8 +242,9 @@ result<int> parse_program_version(std::string_view text) {
 task<result<int>> server_programs_version(fs::path bin_directory, duration limit) {
     const auto program = bin_directory / "postgres";
     auto what = in_c_locale({program.string(), "--version"});
-    auto outcome = process::require_success(co_await process::run_command(std::move(what), limit),
-                                            "ask \"" + program.string() + "\" for its version");
+    auto outcome =
+        process::require_success(co_await process::run_command(std::move(what), limit),
+                                 fmt::format(R"(get the version of "{}")", program.string()));
     if (!outcome) co_return std::move(outcome).error();
     co_return parse_program_version(outcome->output);
 }

@@ -46,15 +46,15 @@ result<fs::path> debian_data_directory(std::string_view instance, const fs::path
     const std::string name(instance);
     if (dash == 0 || dash == std::string_view::npos || dash + 1 == instance.size() ||
         instance.find('/') != std::string_view::npos)
-        return error{errc::usage, "invalid name of a Debian cluster \"" + name + "\"", "",
-                     "Give VERSION-CLUSTER, such as 15-main."};
+        return error{errc::usage, fmt::format(R"(invalid Debian cluster name "{}")", name), "",
+                     "Use VERSION-CLUSTER, such as 15-main."};
     const fs::path folder = root / "etc/postgresql" / std::string(instance.substr(0, dash)) /
                             std::string(instance.substr(dash + 1));
     std::error_code failed;
     if (!fs::is_directory(folder, failed))
-        return error{errc::refused, "there is no cluster \"" + name + "\"",
-                     "\"" + folder.string() + "\" is not a directory.",
-                     "\"pg_lsclusters\" shows those of this host."};
+        return error{errc::refused, fmt::format(R"(cluster "{}" does not exist)", name),
+                     fmt::format(R"("{}" is not a directory.)", folder.string()),
+                     R"(Run "pg_lsclusters" to list the clusters on this host.)"};
     auto read = read_conf(folder / "postgresql.conf", {"data_directory"});
     if (!read) return std::move(read).error();
     std::optional<std::string> named;
@@ -64,9 +64,11 @@ result<fs::path> debian_data_directory(std::string_view instance, const fs::path
         return link;
     if (!named && fs::exists(folder / "PG_VERSION", failed)) return folder;
     return error{
-        errc::corrupt, "could not find the data directory of cluster \"" + name + "\"",
-        named ? "postgresql.conf says \"" + *named + "\", which is not an absolute path."
-              : "\"" + (folder / "postgresql.conf").string() + "\" does not set data_directory."};
+        errc::corrupt, fmt::format(R"(could not find the data directory of cluster "{}")", name),
+        named ? fmt::format("postgresql.conf sets it to \"{}\", which is not an absolute path.",
+                            *named)
+              : fmt::format(R"("{}" does not set data_directory.)",
+                            (folder / "postgresql.conf").string())};
 }
 
 std::optional<fs::path> debian_log_file(const fs::path& configuration) {

@@ -1,5 +1,6 @@
 #include "postgres/format/member_mark.hpp"
 
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -86,7 +87,7 @@ std::string body_of(const member_mark& mark) {
 }
 
 error corrupt() {
-    return {errc::corrupt, std::string("file \"") + mark_name + "\" is damaged"};
+    return {errc::corrupt, fmt::format(R"(file "{}" is corrupt)", mark_name)};
 }
 
 // The timeline that the server last wrote on. The control file has a promotion only after the first
@@ -127,7 +128,7 @@ result<member_mark> decode_mark(std::string_view text) {
 }
 
 std::string describe(const mark_owner& owner) {
-    return "node " + std::to_string(owner.node) + " of cluster \"" + owner.cluster + "\"";
+    return fmt::format(R"(node {} of cluster "{}")", owner.node, owner.cluster);
 }
 
 bool strayed_since(const member_mark& mark, node_id self, const stored_control& now) {

@@ -1,5 +1,6 @@
 #include "postgres/format/programs.hpp"
 
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -54,7 +55,8 @@ struct trusted_owners {
 
 // Why another user could change what `path` leads to; empty if none could.
 std::string why_untrusted(const fs::path& path, const trusted_owners& owners, int links) {
-    if (links > links_followed_max) return "\"" + path.string() + "\" has too many symbolic links";
+    if (links > links_followed_max)
+        return fmt::format(R"("{}" has too many symbolic links)", path.string());
     fs::path at;
     std::string open;  // set while others can add entries to `at`
     for (const fs::path& part : path) {
@@ -63,7 +65,7 @@ std::string why_untrusted(const fs::path& path, const trusted_owners& owners, in
         struct stat file {};
         if (::lstat(at.c_str(), &file) != 0) return open;
         const std::string name = "\"" + at.string() + "\"";
-        if (!owners.owns(file)) return name + " is owned by uid " + std::to_string(file.st_uid);
+        if (!owners.owns(file)) return fmt::format("{} is owned by uid {}", name, file.st_uid);
         if (S_ISLNK(file.st_mode)) {
             std::error_code failed;
             const fs::path target = at.parent_path() / fs::read_symlink(at, failed);
@@ -72,7 +74,8 @@ std::string why_untrusted(const fs::path& path, const trusted_owners& owners, in
             open.clear();
             continue;
         }
-        open = owners.others_may_write(file) ? name + " is writable by other users" : "";
+        open =
+            owners.others_may_write(file) ? fmt::format("{} is writable by other users", name) : "";
         // In a sticky directory such as /tmp they cannot replace the entries of others.
         if (!open.empty() && (!S_ISDIR(file.st_mode) || (file.st_mode & S_ISVTX) == 0)) return open;
     }
@@ -82,7 +85,8 @@ std::string why_untrusted(const fs::path& path, const trusted_owners& owners, in
 }  // namespace
 
 result<void> check_trusted_programs(const fs::path& directory, bool root_only) {
-    const std::string message = "refusing to run programs in \"" + directory.string() + "\"";
+    const std::string message =
+        fmt::format(R"(refusing to run programs in "{}")", directory.string());
     if (!directory.is_absolute())
         return error{errc::refused, message, "It is not an absolute path.",
                      "Give the full path to --bin-directory."};
@@ -95,12 +99,12 @@ result<void> check_trusted_programs(const fs::path& directory, bool root_only) {
     for (fs::directory_iterator it(directory, failed), end; why.empty() && !failed && it != end;
          it.increment(failed))
         why = why_untrusted(it->path(), owners, 0);
-    if (why.empty() && failed == std::errc::permission_denied) why = "It cannot be listed";
+    if (why.empty() && failed == std::errc::permission_denied) why = "The directory cannot be read";
     if (why.empty()) return {};
     return error{errc::refused, message, why + ".",
-                 root_only ? "From a witness, name a directory that only root can change."
-                           : "Name a directory that only root or the user that runs PostgreSQL "
-                             "can change."};
+                 root_only
+                     ? "From a witness, specify a directory that only root can modify."
+                     : "Specify a directory that only root or the PostgreSQL user can modify."};
 }
 
 std::vector<fs::path> program_places(const fs::path& named, const fs::path& known, int version) {
@@ -123,9 +127,9 @@ task<result<fs::path>> find_programs(std::vector<fs::path> places, int version, 
         looked += (looked.empty() ? "\"" : ", \"") + place.string() + "\"";
     }
     co_return error{errc::configuration,
-                    "there are no programs of PostgreSQL " + std::to_string(version),
-                    "Looked into " + looked + ".",
-                    "Install that version, or name its directory with --bin-directory."};
+                    fmt::format("could not find the binaries of PostgreSQL {}", version),
+                    fmt::format("Searched {}.", looked),
+                    "Install that version, or specify its directory with --bin-directory."};
 }
 
 }  // namespace repld::postgres

@@ -1,5 +1,6 @@
 #include "postgres/format/settings_file.hpp"
 
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -168,8 +169,8 @@ std::vector<std::pair<std::string, std::string>> parse_settings(std::string_view
 result<void> write_auto_settings(const fs::path& data_directory, const setting_changes& changes) {
     for (const auto& [name, value] : changes) {
         if (value && value->find_first_of(std::string_view("\n\r\0", 3)) != std::string::npos) {
-            return error{errc::refused, "cannot write setting \"" + name + "\"",
-                         "Its value has a line break."};
+            return error{errc::refused, fmt::format(R"(cannot write parameter "{}")", name),
+                         "Its value contains a line break."};
         }
     }
     const fs::path path = data_directory / file_name;

@@ -1,5 +1,7 @@
 #include "postgres/format/wal_file.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <bit>
 #include <charconv>
@@ -35,7 +37,7 @@ std::uint64_t segments_per_id(std::uint64_t segment_size) {
 }
 
 error bad_line(std::size_t line, const std::string& what) {
-    return error{errc::corrupt, "timeline history, line " + std::to_string(line) + ": " + what};
+    return error{errc::corrupt, fmt::format("timeline history, line {}: {}", line, what)};
 }
 
 // Removes and returns the text before the next tab or blank, and removes these too.
@@ -53,12 +55,12 @@ result<timeline_switch> parse_line(std::string_view text, std::size_t line) {
     const char* const end = digits.data() + digits.size();
     const auto [stop, code] = std::from_chars(digits.data(), end, entry.timeline);
     if (code != std::errc{} || stop != end || entry.timeline == 0) {
-        return bad_line(line, "timeline number expected, found \"" + std::string(digits) + "\"");
+        return bad_line(line, fmt::format(R"(timeline number expected, found "{}")", digits));
     }
     const auto position = take_field(text);
     const auto where = parse_lsn(position);
     if (!where) {
-        return bad_line(line, "WAL position expected, found \"" + std::string(position) + "\"");
+        return bad_line(line, fmt::format(R"(WAL position expected, found "{}")", position));
     }
     entry.end = *where;
     entry.reason = text;
@@ -124,12 +126,11 @@ result<std::vector<timeline_switch>> parse_history(std::string_view text, timeli
         auto entry = parse_line(content, line);
         if (!entry) return std::move(entry).error();
         if (!history.empty() && entry->timeline <= history.back().timeline) {
-            return bad_line(line, "timeline numbers do not rise");
+            return bad_line(line, "timeline IDs must be in increasing sequence");
         }
         if (entry->timeline >= child) {
-            return bad_line(line, "timeline " + std::to_string(entry->timeline) +
-                                      " is not below timeline " + std::to_string(child) +
-                                      ", whose history this is");
+            return bad_line(line, fmt::format("timeline {} must be less than its child timeline {}",
+                                              entry->timeline, child));
         }
         // Recovery followed the newest timeline and ended before an earlier switch. PostgreSQL then
         // counts the timelines before it as left at that end at the latest.

@@ -26,7 +26,7 @@ std::string describe(const lost_wal& lost) {
                                                   lost.transactions, lost.bytes)
                                     : "losing an unknown number of transactions";
     if (!lost.aside.empty())
-        text += fmt::format(R"(; the WAL is kept in "{}")", lost.aside.string());
+        text += fmt::format(R"(; the WAL is saved in "{}")", lost.aside.string());
     for (const std::string& name : lost.pruned)
         text += fmt::format(R"(; the older copy "{}" was removed)", name);
     return text;

@@ -40,9 +40,10 @@ result<void> set_aside(const rewind_plan& p) {
     // On a full disk pg_rewind would end half-way, without the copies that a second attempt needs.
     const fs::space_info space = fs::space(p.data / "pg_wal", failed);
     if (!failed && !p.resumed && space.available < 2 * p.control.wal_segment_size)
-        return error{errc::io, "cannot rewind: there is no room in pg_wal",
-                     fmt::format("{} bytes are free, two segments are needed.", space.available),
-                     "Nothing was changed. Make room: it is tried again."};
+        return error{
+            errc::io, "cannot rewind: not enough disk space in pg_wal",
+            fmt::format("{} bytes are free, but two WAL segments are needed.", space.available),
+            "Nothing was changed. Free some space; repld will retry."};
     const fs::path config = rewind_config(p.request.state_directory);
     const bool saved = p.resumed && fs::exists(config, failed);
     if (!saved) {
@@ -145,15 +146,17 @@ task<result<rewind_report>> rewind(local_server& server, rewind_request request)
     if (!ran || (!ran->succeeded && !untouched)) {
         co_return error{errc::needs_person, "could not rewind the data directory",
                         ran ? ran->words : to_string(ran.error()),
-                        "It is not consistent now: it will be rewound again, or clone it. Its "
-                        "configuration is kept and will be put back."};
+                        "The data directory is now inconsistent. repld will retry the rewind, or "
+                        "you can re-clone the node with \"replctl standby clone\". Its "
+                        "configuration files are saved and will be restored."};
     }
     const bool rewound = ran->succeeded;
     auto done = co_await server.on_disk(async::job(put_back, p, rewound), put_back_limit);
     if (!done) co_return std::move(done).error();
     if (!rewound) {
         co_return error{errc::refused, "cannot rewind the data directory", ran->words,
-                        "Nothing was changed. Clone this node if that cannot be mended."};
+                        "Nothing was changed. If the problem cannot be fixed, re-clone the node "
+                        "with \"replctl standby clone\"."};
     }
     report.method = "pg_rewind";
     report.lost.aside = p.aside;

@@ -1,6 +1,7 @@
 #include "postgres/rewind/rewind_branch.hpp"
 
 #include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -88,22 +89,23 @@ task<result<bytes_if_there>> piece_there(connection& source, wal_piece piece,
 
 error cannot_tell(lsn end, bool here) {
     return error{errc::refused,
-                 "cannot rewind: it cannot be told whether this server and the source were one",
-                 "The WAL before " + to_string(end) + " is no longer " +
-                     (here ? "here." : "at the source.") +
-                     " Timelines of the same number may be different ones.",
-                 "Nothing was changed. Clone this node."};
+                 "cannot rewind: could not verify that this server and the source share a history",
+                 fmt::format("The WAL before {} is no longer available on {}. Two different "
+                             "timelines can have the same number.",
+                             to_string(end), here ? "this server" : "the source"),
+                 "Nothing was changed. Re-clone the node with \"replctl standby clone\"."};
 }
 
-error another_branch(timeline_id timeline, std::string detail) {
-    const std::string number = std::to_string(timeline);
+error another_branch(timeline_id timeline, const std::string& detail) {
     return error{
         errc::refused,
-        "cannot rewind: timeline " + number + " here is not timeline " + number + " of the source",
-        std::move(detail) +
-            " Two servers were promoted to one number, or one has written without a "
-            "promotion.",
-        "Nothing was changed. Clone this node."};
+        fmt::format(
+            "cannot rewind: timeline {0} on this server differs from timeline {0} on the source",
+            timeline),
+        fmt::format("{} Two servers were promoted to the same timeline number, or one accepted "
+                    "writes without a promotion.",
+                    detail),
+        "Nothing was changed. Re-clone the node with \"replctl standby clone\"."};
 }
 
 lsn first_difference(const wal_piece& piece, const std::string& a, const std::string& b) {
@@ -129,10 +131,11 @@ task<result<void>> compare(local_server& server, connection& source, shared_wal 
             continue;
         }
         if (**ours != **theirs) {
-            co_return another_branch(shared.own.front(),
-                                     "The WAL differs at " +
-                                         to_string(first_difference(piece, **ours, **theirs)) +
-                                         ", before " + to_string(shared.end) + ".");
+            co_return another_branch(
+                shared.own.front(),
+                fmt::format("The WAL differs at {}, before {}.",
+                            to_string(first_difference(piece, **ours, **theirs)),
+                            to_string(shared.end)));
         }
         compared += piece.bytes;
     }
@@ -175,7 +178,8 @@ std::vector<wal_piece> pieces_to_compare(const shared_wal& shared, std::uint64_t
 task<result<void>> check_same_branch(local_server& server, std::string conninfo_text,
                                      branch_question question, boot_time deadline) {
     if (const auto other = other_promotion(question.own, question.source); other != 0) {
-        co_return another_branch(other, "The history files tell of different promotions to it.");
+        co_return another_branch(other,
+                                 "The history files record different promotions to that timeline.");
     }
     auto opened = co_await connection::open(std::move(conninfo_text), until(deadline));
     if (!opened) co_return std::move(opened).error();
@@ -185,9 +189,10 @@ task<result<void>> check_same_branch(local_server& server, std::string conninfo_
         const auto end = co_await end_of_source(**opened, deadline);
         if (!end) co_return end.error();
         if (question.own_end > *end) {
-            co_return another_branch(question.own.timeline,
-                                     "The WAL here goes to " + to_string(question.own_end) +
-                                         " at least, at the source to " + to_string(*end) + ".");
+            co_return another_branch(
+                question.own.timeline,
+                fmt::format("The local WAL extends to at least {}, but the source's ends at {}.",
+                            to_string(question.own_end), to_string(*end)));
         }
     }
     const auto shared = shared_below(question.own, question.source, limit);

@@ -84,8 +84,9 @@ task<result<void>> fetch_segment(local_server& server, std::string conninfo_text
         auto read = co_await read_source_wal(**opened, segment, offset, wanted, deadline);
         if (!read) co_return std::move(read).error();
         if (!*read) {
-            co_return error{errc::refused, fmt::format(R"(cannot get WAL segment "{}")", segment),
-                            "The source does not have it any more either."};
+            co_return error{errc::refused,
+                            fmt::format(R"(could not fetch WAL segment "{}")", segment),
+                            "The source no longer has it either."};
         }
         auto written = co_await server.on_disk(
             async::job(write_chunk, fresh, offset, std::move(**read)), until(deadline));

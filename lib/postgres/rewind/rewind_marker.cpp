@@ -46,7 +46,7 @@ result<void> move_back(const fs::path& from, const fs::path& to) {
         fs::create_symlink(fs::read_symlink(from, failed), to, failed);
     else if (!failed)
         fs::rename(from, to, failed);
-    if (failed) return platform::path_error("move back", from, failed);
+    if (failed) return platform::path_error("restore", from, failed);
     return platform::sync_directory(to.parent_path());
 }
 
@@ -134,7 +134,7 @@ result<void> set_links_aside(const fs::path& data_directory) {
         if (auto put = point_link(to / flattened(name), fs::read_symlink(link, failed)); !put)
             return put;
         fs::remove(link, failed);
-        if (failed) return platform::path_error("set aside link", link, failed);
+        if (failed) return platform::path_error("remove link", link, failed);
     }
     return platform::sync_directory(data_directory);
 }

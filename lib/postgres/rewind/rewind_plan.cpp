@@ -68,8 +68,8 @@ task<result<void>> back_to_before(local_server& server, rewind_plan& p) {
     if (!undone) co_return std::move(undone).error();
     if (!*undone) {
         co_return error{errc::needs_person, "cannot rewind: an earlier rewind was interrupted",
-                        "The files that a second one needs were not kept: there was no room, or "
-                        "it is not known where the histories part.",
+                        "The files needed to repeat it were not saved, either for lack of disk "
+                        "space or because the divergence point is unknown.",
                         clone_hint};
     }
     p.earlier = std::move(**undone);
@@ -99,18 +99,20 @@ task<result<control_data>> stop_cleanly(local_server& server, const rewind_plan&
     if (!stopped) co_return std::move(stopped).error();
     control = co_await read_control_data(p.bin, p.data, program_limit);
     if (control && !cleanly_stopped(*control)) {
-        co_return error{errc::refused, "cannot rewind: PostgreSQL does not stop cleanly",
-                        fmt::format(R"(The control file says "{}".)", to_string(control->state))};
+        co_return error{
+            errc::refused, "cannot rewind: PostgreSQL did not shut down cleanly",
+            fmt::format(R"(The state in the control file is "{}".)", to_string(control->state))};
     }
     co_return control;
 }
 
 result<void> check_hints(const control_data& control) {
     if (control.wal_log_hints || control.data_checksum_version != 0) return {};
-    return error{errc::refused, "cannot rewind: neither wal_log_hints nor data checksums are on",
-                 "Without one of them WAL does not tell every page that was changed.",
-                 "Clone this node, and set wal_log_hints to on in the cluster, or enable data "
-                 "checksums with pg_checksums."};
+    return error{
+        errc::refused, "cannot rewind: neither wal_log_hints nor data checksums are enabled",
+        "Without one of them, the WAL does not record every modified page.",
+        "Re-clone the node with \"replctl standby clone\". To allow rewinds in future, set "
+        "wal_log_hints = on on all nodes, or enable data checksums with pg_checksums."};
 }
 
 // pg_rewind looks at the last checkpoint, and up to PostgreSQL 15 at nothing else.
@@ -205,8 +207,8 @@ task<result<rewind_outcome>> rehearse(local_server& server, const rewind_plan& p
         auto got = co_await fetch_segment(server, p.request.source_conninfo, *segment, p.fork,
                                           p.step_deadline());
         if (!got) {
-            ran->words +=
-                "\nThe missing WAL could not be fetched from the source: " + got.error().message;
+            ran->words += fmt::format("\nThe missing WAL could not be fetched from the source: {}",
+                                      got.error().message);
             co_return ran;
         }
     }
@@ -218,12 +220,12 @@ result<void> check_earlier(const rewind_plan& p, const rewind_outcome& rehearsed
     const bool covers = rehearsed.needed && rehearsed.checkpoint.end <= p.earlier.checkpoint.end;
     if (!p.resumed || covers) return {};
     return error{
-        errc::needs_person, "cannot finish the rewind that was interrupted",
-        fmt::format("It had begun at the checkpoint at {}; this source {}, so that not all of its "
-                    "blocks would be written again.",
+        errc::needs_person, "cannot complete the interrupted rewind",
+        fmt::format("It started from the checkpoint at {}, but this source {}, so some blocks "
+                    "would not be rewritten.",
                     to_string(p.earlier.checkpoint),
-                    rehearsed.needed ? fmt::format("parts later, at {}", to_string(p.fork.fork))
-                                     : std::string("does not part from here")),
+                    rehearsed.needed ? fmt::format("diverges later, at {}", to_string(p.fork.fork))
+                                     : std::string("has not diverged from this server")),
         clone_hint};
 }
 
@@ -235,25 +237,27 @@ task<result<bool>> find_whether(local_server& server, rewind_plan& p, program_co
         co_return error{
             p.resumed ? errc::needs_person : errc::refused, "cannot rewind the data directory",
             rehearsed->words,
-            p.resumed ? "It is not consistent since an earlier rewind was interrupted: it will be "
-                        "rewound again, or clone it."
-                      : "Nothing was changed. Clone this node if that cannot be mended."};
+            p.resumed
+                ? "An interrupted rewind left the data directory inconsistent. repld will retry "
+                  "the rewind, or you can re-clone the node with \"replctl standby clone\"."
+                : "Nothing was changed. If the problem cannot be fixed, re-clone the node with "
+                  "\"replctl standby clone\"."};
     }
     if (auto may = check_earlier(p, *rehearsed); !may) co_return std::move(may).error();
     if (!rehearsed->needed && must_rewind(p)) {
         co_return error{errc::refused, "cannot rewind the data directory",
-                        fmt::format("pg_rewind says that no rewind is required, but the WAL here "
-                                    "goes beyond {} on timeline {}, where the histories part.",
+                        fmt::format("pg_rewind reports that no rewind is required, but the local "
+                                    "WAL extends past the divergence point {} on timeline {}.",
                                     to_string(p.fork.fork), p.fork.timeline),
-                        "Nothing was changed. Clone this node."};
+                        "Nothing was changed. Re-clone the node with \"replctl standby clone\"."};
     }
     if (!rehearsed->deletes.empty()) {
         const std::filesystem::path old = p.data / rehearsed->deletes;
-        co_return error{p.resumed ? errc::needs_person : errc::refused,
-                        "cannot rewind the data directory",
-                        fmt::format(R"(pg_rewind would delete "{}", which a clone has set aside.)",
-                                    old.string()),
-                        "Delete it if nobody needs it, or move it out of the data directory."};
+        co_return error{
+            p.resumed ? errc::needs_person : errc::refused, "cannot rewind the data directory",
+            fmt::format(R"(pg_rewind would delete "{}", the old data saved by a clone.)",
+                        old.string()),
+            "Delete it if it is no longer needed, or move it out of the data directory."};
     }
     if (!rehearsed->needed || p.fork.timeline == 0) co_return rehearsed->needed;
     p.checkpoint = rehearsed->checkpoint;

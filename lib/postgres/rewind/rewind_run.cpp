@@ -1,5 +1,7 @@
 #include "postgres/rewind/rewind_run.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <charconv>
 
 #include "postgres/datadir/layout.hpp"
@@ -56,7 +58,8 @@ task<result<lsn>> redo_of(std::filesystem::path bin_directory, std::filesystem::
     if (!done) co_return std::move(done).error();
     // rmgr: XLOG ... desc: CHECKPOINT_ONLINE redo 0/3000028; tli 1; ...
     if (const auto redo = lsn_after(done->output, " redo ")) co_return *redo;
-    co_return error{errc::corrupt, "there is no checkpoint at " + to_string(checkpoint),
+    co_return error{errc::corrupt,
+                    fmt::format("could not find a checkpoint record at {}", to_string(checkpoint)),
                     done->output};
 }
 
@@ -98,8 +101,9 @@ task<result<rewind_outcome>> run_pg_rewind(std::filesystem::path bin_directory,
     if (error_at != std::string::npos)
         out.words = ran->output.substr(error_at);
     else if (!out.succeeded)
-        out.words = "pg_rewind " + process::describe(*ran) + "; its last line: " +
-                    ran->output.substr(ran->output.rfind('\n', ran->output.size() - 2) + 1);
+        out.words =
+            fmt::format("pg_rewind {}; last line of output: {}", process::describe(*ran),
+                        ran->output.substr(ran->output.rfind('\n', ran->output.size() - 2) + 1));
     if (out.words.size() > 2000) out.words.erase(0, out.words.size() - 2000);
     while (!out.words.empty() && out.words.back() == '\n') out.words.pop_back();
     co_return out;

@@ -1,5 +1,7 @@
 #include "postgres/rewind/rewind_source.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "postgres/client/connection.hpp"
 #include "postgres/server/server_base.hpp"
 
@@ -62,11 +64,11 @@ task<result<timeline_id>> wait_for_timeline(std::string conninfo_text, timeline_
         co_await pause_for(ask_again);
     }
     if (last) co_return *last;
-    co_return error{errc::refused,
-                    "cannot rewind yet: the source has made no checkpoint on timeline " +
-                        std::to_string(timeline),
-                    "Its control file is on timeline " + std::to_string(seen) + ".",
-                    "Run CHECKPOINT on the source."};
+    co_return error{
+        errc::refused,
+        fmt::format("cannot rewind yet: the source has not completed a checkpoint on timeline {}",
+                    timeline),
+        fmt::format("Its control file is on timeline {}.", seen), "Run CHECKPOINT on the source."};
 }
 
 task<result<std::vector<timeline_switch>>> read_history(std::string conninfo_text,

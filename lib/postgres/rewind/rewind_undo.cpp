@@ -1,5 +1,6 @@
 #include "postgres/rewind/rewind_undo.hpp"
 
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 
 #include <array>
@@ -68,7 +69,7 @@ result<void> cut_back(const fs::path& data, const lengths& before) {
             fs::remove(data / name, failed);
         else if (size > known->second)
             fs::resize_file(data / name, known->second, failed);
-        if (failed) return platform::path_error("cut back file", data / name, failed);
+        if (failed) return platform::path_error("truncate file", data / name, failed);
     }
     return {};
 }
@@ -142,8 +143,8 @@ result<json> read_memory(const fs::path& state) {
                        memory.contains("wal") && memory.contains("whole") &&
                        memory.contains("lengths");
     if (whole) return memory;
-    return error{errc::corrupt, "file \"" + memory_in(state).string() + "\" is damaged",
-                 "It tells how to go on with an interrupted rewind.", clone_hint};
+    return error{errc::corrupt, fmt::format(R"(file "{}" is corrupt)", memory_in(state).string()),
+                 "It is needed to resume an interrupted rewind.", clone_hint};
 }
 
 }  // namespace

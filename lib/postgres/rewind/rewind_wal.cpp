@@ -1,6 +1,7 @@
 #include "postgres/rewind/rewind_wal.hpp"
 
 #include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -102,7 +103,9 @@ result<void> save_segments(const std::vector<written_segment>& segments, std::ui
     for (const written_segment& segment : segments) {
         const fs::path copy = to / segment.path.filename();
         const auto bytes = first_bytes(segment.path, segment.bytes);
-        if (!bytes) return error{errc::io, "could not read file \"" + segment.path.string() + "\""};
+        if (!bytes)
+            return error{errc::io,
+                         fmt::format(R"(could not read file "{}")", segment.path.string())};
         if (auto put = platform::place_file(copy, *bytes, S_IRUSR | S_IWUSR); !put) return put;
         // pg_waldump and recovery accept only segments of full size.
         const platform::unique_fd file(::open(copy.c_str(), O_WRONLY | O_CLOEXEC));
@@ -133,9 +136,10 @@ result<fs::path> save_in(const fs::path& directory, const std::vector<written_se
     for (const written_segment& segment : segments) needed += segment.bytes;
     // Other things must still fit: the cluster state here, WAL beside the data directory.
     if (const auto room = fs::space(directory, failed); !failed && needed > room.available / 2)
-        return error{errc::io, "\"" + directory.string() + "\" has " +
-                                   rounded_size(room.available) + " free, less than twice the " +
-                                   rounded_size(needed) + " of WAL"};
+        return error{
+            errc::io,
+            fmt::format(R"("{}" has {} free, less than twice the {} of WAL to be saved)",
+                        directory.string(), rounded_size(room.available), rounded_size(needed))};
     fs::create_directory(staging, failed);
     auto done = save_segments(segments, where.segment_size, staging);
     if (done) fs::rename(staging, target, failed);

@@ -1,6 +1,7 @@
 #include "postgres/server/postmaster.hpp"
 
 #include <pwd.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -19,7 +20,7 @@ namespace {
 namespace fs = std::filesystem;
 
 error bad_file(const std::string& detail) {
-    return error{errc::corrupt, "file \"postmaster.pid\" is not understood", detail};
+    return error{errc::corrupt, R"(could not parse file "postmaster.pid")", detail};
 }
 
 template <class T>
@@ -103,7 +104,7 @@ result<postmaster_file> parse_postmaster_file(std::string_view text) {
     const bool usable = read_number(lines[0], file.pid) && file.pid != 0 &&
                         file.pid != std::numeric_limits<pid_t>::min();
     if (!usable) {
-        return bad_file("Line 1 is no process number: \"" + std::string(lines[0]) + "\".");
+        return bad_file(fmt::format(R"(Line 1 is not a process ID: "{}".)", lines[0]));
     }
     if (file.pid < 0) {
         file.standalone = true;
@@ -111,11 +112,11 @@ result<postmaster_file> parse_postmaster_file(std::string_view text) {
     }
     file.data_directory = lines[1];
     if (!lines[2].empty() && !read_number(lines[2], file.start_time)) {
-        return bad_file("Line 3 is no time: \"" + std::string(lines[2]) + "\".");
+        return bad_file(fmt::format(R"(Line 3 is not a timestamp: "{}".)", lines[2]));
     }
     const bool port_ok = lines[3].empty() || read_number(lines[3], file.port);
     if (!port_ok || file.port < 0 || file.port > 65535) {
-        return bad_file("Line 4 is no port: \"" + std::string(lines[3]) + "\".");
+        return bad_file(fmt::format(R"(Line 4 is not a port number: "{}".)", lines[3]));
     }
     file.socket_directory = lines[4];
     file.listen_address = lines[5];

@@ -6,20 +6,22 @@ life_verdict judge_life(const life_signs& signs) noexcept {
     if (signs.held) return {false, "the postmaster is stopped by a signal or a debugger"};
     if (signs.refused || signs.wal_written) return {true};
     switch (signs.answer) {
-        case postmaster_answer::silent: return {false, "the postmaster does not answer"};
+        case postmaster_answer::silent: return {false, "the postmaster is not responding"};
         case postmaster_answer::nobody_listens:
             if (signs.woke) return {true};
-            return {false, "nobody listens at its address, and none of its processes works"};
+            return {false,
+                    "nothing is listening at the server's address, and none of its processes is "
+                    "active"};
         case postmaster_answer::answers: break;
     }
     switch (signs.login) {
         case login_process::ended:
         case login_process::waits:
         case login_process::works: return {true};
-        case login_process::none: return {false, "the statement has not come back"};
+        case login_process::none: return {false, "the monitoring query has not returned"};
         case login_process::stands: break;
     }
-    return {false, "a login stands still, and no WAL is written"};
+    return {false, "a login is stuck, and no WAL is being written"};
 }
 
 role_verdict judge_role(const role_signs& signs) noexcept {
@@ -42,7 +44,8 @@ role_verdict judge_role(const role_signs& signs) noexcept {
     // ends the walreceiver and every pause, and then waits for nothing.
     if (signs.walreceiver || signs.startup_rests) return {server_state::standby};
     return {server_state::unknown, false,
-            "it replays WAL, and only a session could tell whether it is being promoted"};
+            "the server is replaying WAL, and without a session repld cannot tell whether it is "
+            "being promoted"};
 }
 
 }  // namespace repld::postgres

@@ -1,5 +1,7 @@
 #include "postgres/server/replay_conflicts.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 namespace repld::postgres {
 
 // A wait for a lock shows the lock. A wait for a snapshot does not: the session with the oldest
@@ -32,12 +34,12 @@ ORDER BY s.kind = 'BufferPin' AND a.state = 'active',
 }
 
 std::string describe_conflict(const row_set& rows, std::size_t row) {
-    std::string text =
-        "process " + rows.text(row, "pid") + " (\"" + rows.text(row, "application") + "\"";
-    if (const std::string from = rows.text(row, "address"); !from.empty()) text += " from " + from;
+    std::string details = fmt::format(R"("{}")", rows.text(row, "application"));
+    if (const std::string from = rows.text(row, "address"); !from.empty())
+        details += fmt::format(" from {}", from);
     if (const std::string age = rows.text(row, "seconds"); !age.empty())
-        text += ", for " + age + " s";
-    return text + ")";
+        details += fmt::format(", running for {} s", age);
+    return fmt::format("process {} ({})", rows.text(row, "pid"), details);
 }
 
 }  // namespace repld::postgres

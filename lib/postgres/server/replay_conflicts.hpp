@@ -13,7 +13,7 @@ namespace repld::postgres {
 // the top: pid, role (its oid), application, address, seconds (since its transaction began).
 [[nodiscard]] std::string_view replay_conflicts_sql() noexcept;
 
-// "process 4711 (\"report\" from 10.0.0.9, for 35 s)"
+// "process 4711 (\"report\" from 10.0.0.9, running for 35 s)"
 [[nodiscard]] std::string describe_conflict(const row_set& rows, std::size_t row);
 
 }  // namespace repld::postgres

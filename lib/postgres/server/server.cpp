@@ -134,8 +134,8 @@ task<result<unsigned>> local_server::end_earlier_sessions(duration limit) {
         if (left == 0) co_return ended;
         ended = std::max(ended, left);
         if (until(deadline) < sessions_poll_interval)
-            co_return time_is_up("end the sessions of an earlier repld",
-                                 fmt::format("{} of them live.", left));
+            co_return time_is_up("terminate the sessions of a previous repld process",
+                                 fmt::format("{} sessions remain.", left));
         co_await pause_for(sessions_poll_interval);
     }
 }

@@ -199,7 +199,8 @@ task<result<std::unique_ptr<commit_probe>>> commit_probe::start(conninfo where, 
     auto executor = co_await asio::this_coro::executor;
     auto made = std::make_shared<shared>(std::move(*opened), executor);
     if (!made->session) {
-        co_return error{errc::unreachable, "the session of the probe commit has ended"};
+        co_return error{errc::unreachable,
+                        "the session that tests synchronous commit was terminated"};
     }
     asio::co_spawn(executor, run(made), asio::detached);
     co_return std::unique_ptr<commit_probe>(new commit_probe(std::move(made)));
@@ -285,7 +286,7 @@ task<result<void>> rule_keeper::rule_change::end_stragglers(std::vector<sender_f
         if (std::find(ended.begin(), ended.end(), sender.pid) != ended.end()) continue;
         ended.push_back(sender.pid);
         of.server_.note(note_level::warning,
-                        fmt::format("ending {}, which does not take up the changed configuration",
+                        fmt::format("terminating {}, which has not reloaded the configuration",
                                     describe({sender})));
         std::string end = fmt::format("SELECT pg_terminate_backend({})", sender.pid);
         auto done = co_await of.link_.statement_until(std::move(end), until_when);
@@ -296,13 +297,13 @@ task<result<void>> rule_keeper::rule_change::end_stragglers(std::vector<sender_f
 
 task<error> rule_keeper::rule_change::not_in_effect(wanted_view wanted,
                                                     std::optional<rule_view> last) {
-    error e = time_is_up("see the commit rule of PostgreSQL in effect");
+    error e = time_is_up("confirm that the new synchronous_standby_names is in effect");
     if (!last) {
-        e.detail = "PostgreSQL did not answer.";
+        e.detail = "PostgreSQL did not respond.";
         co_return e;
     }
     if (!wanted.fits(*last)) {
-        e.detail = fmt::format("Sessions still have {}.", quote_literal(last->setting));
+        e.detail = fmt::format("Sessions still see {}.", quote_literal(last->setting));
         std::string why = "SELECT error FROM pg_file_settings WHERE error IS NOT NULL LIMIT 1";
         const auto rows =
             co_await of.link_.statement_until(std::move(why), platform::boot_now() + reason_limit);
@@ -313,10 +314,11 @@ task<error> rule_keeper::rule_change::not_in_effect(wanted_view wanted,
     }
     const auto late = wanted.owners ? std::vector<sender_facts>() : behind(*last, wanted.names);
     if (!late.empty()) {
-        e.detail = fmt::format("Not taken up by {}.", describe(late));
+        e.detail = fmt::format("The change has not been applied by {}.", describe(late));
     } else {
-        e.detail = fmt::format(R"(Not taken up by the checkpointer (process {}, waits for "{}").)",
-                               last->checkpointer, last->checkpointer_wait);
+        e.detail = fmt::format(
+            "The change has not been applied by the checkpointer (process {}, wait event \"{}\").",
+            last->checkpointer, last->checkpointer_wait);
     }
     co_return e;
 }
@@ -379,7 +381,7 @@ task<result<void>> rule_keeper::rule_change::put_back(std::string setting) {
     if (back || back.error().code == errc::configuration) co_return back;
     error e = back.error();
     e.detail += (e.detail.empty() ? "" : " ") +
-                std::string("PostgreSQL may hold every commit until its commit rule is set again.");
+                std::string("Commits may block until synchronous_standby_names is set again.");
     of.server_.note(note_level::warning, fmt::format("{}: {}", e.message, e.detail));
     co_return e;
 }
@@ -498,11 +500,12 @@ task<result<void>> rule_keeper::set_by_file(commit_rule rule, std::string settin
     // The caller would only try again.
     while (rule.needed > 0) {
         if (co_await link_.statement_until("SELECT 1", deadline))
-            co_return error{errc::refused, "PostgreSQL lets repld log in only now"};
+            co_return error{errc::refused, "repld has only just regained access to PostgreSQL"};
         if (passed(deadline))
-            co_return error{errc::timed_out,
-                            "cannot see which walsenders use the new synchronous_standby_names",
-                            "repld cannot log in to PostgreSQL."};
+            co_return error{
+                errc::timed_out,
+                "cannot verify that the walsenders use the new synchronous_standby_names",
+                "repld cannot log in to PostgreSQL."};
         co_await pause_for(login_again);
     }
     proven_ = {};

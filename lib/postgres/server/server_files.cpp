@@ -1,6 +1,7 @@
 #include "postgres/server/server_files.hpp"
 
 #include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -146,15 +147,15 @@ result<void> drop_spare_signal(const fs::path& data_directory) {
 result<void> reserve_timelines(const fs::path& data_directory, timeline_id current,
                                timeline_id wanted) {
     const fs::path wal = data_directory / "pg_wal";
-    const std::string text = std::to_string(wanted);
+
     if (wanted <= current || wanted - current > reserved_max) {
-        return error{errc::refused, "cannot promote to timeline " + text,
-                     "The server is on timeline " + std::to_string(current) + "."};
+        return error{errc::refused, fmt::format("cannot promote to timeline {}", wanted),
+                     fmt::format("The server is on timeline {}.", current)};
     }
     std::error_code failed;
     if (fs::exists(wal / history_name(wanted), failed)) {
-        return error{errc::refused, "cannot promote to timeline " + text,
-                     "A history file of that timeline is in pg_wal already."};
+        return error{errc::refused, fmt::format("cannot promote to timeline {}", wanted),
+                     "A history file for that timeline already exists in pg_wal."};
     }
     for (timeline_id number = current + 1; number < wanted; ++number) {
         const fs::path path = wal / history_name(number);
@@ -231,8 +232,8 @@ result<lsn> timeline_begin(const fs::path& data_directory, timeline_id timeline)
     const auto lines = timeline_history(data_directory, timeline);
     if (!lines) return lines.error();
     if (lines->empty()) {
-        return error{errc::corrupt,
-                     "history file \"" + history_name(timeline) + "\" names no timeline"};
+        return error{errc::corrupt, fmt::format(R"(history file "{}" contains no timeline)",
+                                                history_name(timeline))};
     }
     return lines->back().end;
 }

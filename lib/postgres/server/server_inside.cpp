@@ -1,5 +1,7 @@
 #include "postgres/server/server_inside.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <limits>
 
 #include "async/disk_worker.hpp"
@@ -161,7 +163,7 @@ task<result<timeline_id>> inside_view::replayed_timeline(const observation& seen
     const auto attempt = identity_;
     if (!co_await login_attempt::wait(attempt,
                                       std::min(deadline, attempt->begun() + identify_patience)))
-        co_return error{errc::timed_out, "PostgreSQL does not let repld log in"};
+        co_return error{errc::timed_out, "login to PostgreSQL timed out"};
     auto opened = attempt->take();
     identity_.reset();
     if (!opened) co_return std::move(opened).error();
@@ -169,7 +171,7 @@ task<result<timeline_id>> inside_view::replayed_timeline(const observation& seen
     if (!rows) co_return std::move(rows).error();
     const auto number = rows->number(0, "timeline");
     if (!number || *number <= 0) {
-        co_return error{errc::protocol, "could not read the answer to IDENTIFY_SYSTEM"};
+        co_return error{errc::protocol, "invalid response to IDENTIFY_SYSTEM"};
     }
     memory_.replayed_timeline = static_cast<timeline_id>(*number);
     memory_.asked_with = now;
@@ -179,8 +181,8 @@ task<result<timeline_id>> inside_view::replayed_timeline(const observation& seen
 task<void> inside_view::locate(observation& seen, boot_time deadline) {
     auto timeline = co_await replayed_timeline(seen, deadline);
     if (!timeline) {
-        seen.core.position_unknown =
-            "the timeline of the last replayed record is not known: " + timeline.error().message;
+        seen.core.position_unknown = fmt::format(
+            "the timeline of the last replayed record is unknown: {}", timeline.error().message);
         co_return co_await locate_by_files(seen, deadline);
     }
     seen.timeline = *timeline;

@@ -144,10 +144,11 @@ task<result<void>> kill_all(async::disk_worker& looking, std::filesystem::path d
         if (empty_looks == enough) co_return result<void>{};
         if (passed(deadline)) {
             if (!living) co_return std::move(living).error();
-            error e = time_is_up("end all processes of PostgreSQL");
+            error e = time_is_up("terminate all PostgreSQL processes");
             if (!targets.empty()) {
-                e.detail = fmt::format("Process {} ({}) and {} others live.", targets.front().pid,
-                                       targets.front().comm, targets.size() - 1);
+                e.detail =
+                    fmt::format("Process {} ({}) and {} others are still running.",
+                                targets.front().pid, targets.front().comm, targets.size() - 1);
             }
             co_return e;
         }

@@ -32,11 +32,12 @@ result<void> no_upstream_below(const std::filesystem::path& data_directory,
         const auto set = read_conf(file, {name});
         if (set && (!set->contains(name) || set->at(name).empty())) continue;
         return error{
-            errc::refused, name + " stays empty in postgresql.auto.conf",
-            set ? fmt::format("The server would stream again, since {} sets it.", file.string())
-                : fmt::format("The other files with settings cannot be read: {}.",
+            errc::refused, fmt::format("leaving {} empty in postgresql.auto.conf", name),
+            set ? fmt::format("The server would otherwise resume streaming, because {} sets it.",
+                              file.string())
+                : fmt::format("The other configuration files could not be read: {}.",
                               set.error().message),
-            fmt::format("Remove it there, then type ALTER SYSTEM RESET {}.", name)};
+            fmt::format("Remove it there, then run ALTER SYSTEM RESET {}.", name)};
     }
     return {};
 }
@@ -92,7 +93,8 @@ task<result<void>> local_server::let_go(duration limit) {
     auto rows = co_await held->statement_until("SELECT pg_is_in_recovery() AS rec", deadline);
     if (!rows) co_return std::move(rows).error();
     if (!rows->flag(0, "rec"))
-        co_return error{errc::refused, "PostgreSQL is no standby, and is not let go"};
+        co_return error{errc::refused,
+                        "cannot remove repld's settings: PostgreSQL is not running as a standby"};
     auto outcome = co_await held->take_settings_back(deadline);
     std::vector<std::string> no_slots;
 
@@ -126,8 +128,10 @@ task<result<void>> local_server::state::return_kept_wal(boot_time deadline) {
     setting_changes changes{{kept_setting, found->earlier}};
     auto changed = co_await running.change(std::move(changes), deadline);
     if (!changed) co_return changed;
-    note(note_level::info, "wal_keep_size, which an earlier version of repld had raised, is " +
-                               found->earlier.value_or("no longer set in postgresql.auto.conf"));
+    note(note_level::info,
+         fmt::format(
+             "restored wal_keep_size, which an earlier repld version had raised; it is now {}",
+             found->earlier.value_or("unset in postgresql.auto.conf")));
     co_return co_await disk.run(async::job(platform::remove_file_durably, data / earlier_name),
                                 file_limit);
 }

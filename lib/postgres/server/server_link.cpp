@@ -25,8 +25,8 @@ constexpr duration login_patience = 1s;
 
 error login_under_way(const login_attempt& login) {
     const auto age = (platform::boot_now() - login.begun()) / 1s;
-    return error{errc::timed_out, "PostgreSQL does not let repld log in",
-                 fmt::format("A login has waited for {} s.", age)};
+    return error{errc::timed_out, "login to PostgreSQL timed out",
+                 fmt::format("The login has been waiting for {} s.", age)};
 }
 
 // The server itself ends an attempt that does not get through authentication.
@@ -54,8 +54,8 @@ task<result<void>> kept_link::wait_for_abandoned(boot_time deadline) {
         if (abandoned_.empty()) co_return result<void>{};
         if (passed(deadline)) {
             co_return time_is_up(
-                "end an earlier session of repld",
-                fmt::format("Process {} lives and may still carry out its last statement.",
+                "terminate an earlier repld session",
+                fmt::format("Process {} is still running and might yet execute its last statement.",
                             abandoned_.front().pid));
         }
         co_await pause_for(abandoned_pause);
@@ -75,8 +75,8 @@ task<result<void>> kept_link::end_abandoned(std::string setting, boot_time deadl
         if (!ended) co_return std::move(ended).error();
         if (ended->number(0, "number") == 0) co_return result<void>{};
         if (passed(deadline)) {
-            co_return time_is_up("change the configuration of PostgreSQL",
-                                 "An earlier ALTER SYSTEM does not end.");
+            co_return time_is_up("change the PostgreSQL configuration",
+                                 "An earlier ALTER SYSTEM is still running.");
         }
         co_await pause_for(abandoned_pause);
     }
@@ -92,7 +92,7 @@ task<result<conninfo>> kept_link::target(boot_time deadline) {
         if (!alive) co_return std::move(alive).error();
         if (!alive->has_value()) {
             co_return error{errc::unreachable,
-                            fmt::format(R"(PostgreSQL does not run on data directory "{}")",
+                            fmt::format(R"(PostgreSQL is not running in data directory "{}")",
                                         server_.settings.data_directory.string())};
         }
         if ((*alive)->file.port == 0) {
@@ -175,7 +175,7 @@ task<result<void>> kept_link::check_login(duration limit) {
 
 task<result<row_set>> kept_link::statement_until(std::string sql, boot_time deadline) {
     auto turn = co_await turns_.take(until(deadline));
-    if (!turn) co_return time_is_up("reach PostgreSQL", "An earlier statement has not come back.");
+    if (!turn) co_return time_is_up("query PostgreSQL", "An earlier statement has not returned.");
 
     // Twice: the first failure may only mean that the connection was ended since its last use (a
     // backend crash, a restart).
@@ -186,7 +186,7 @@ task<result<row_set>> kept_link::statement_until(std::string sql, boot_time dead
         auto rows = co_await link_->query_simple(sql, until(deadline));
         if (rows || fresh || link_->usable() || passed(deadline)) co_return rows;
     }
-    co_return error{errc::unreachable, "could not keep a connection to PostgreSQL"};
+    co_return error{errc::unreachable, "the connection to PostgreSQL was lost repeatedly"};
 }
 
 login_attempt::login_attempt(const asio::any_io_executor& executor)

@@ -54,7 +54,7 @@ task<void> mark_keeper::look(observation& seen, std::uint64_t epoch, bool promot
     // If time is up or the disk hangs, the last mark that was read counts.
     if (limit > duration::zero()) co_await read_again(limit);
     if (mark_) seen.core.marked = describe(mark_->owner);
-    if (damaged_) seen.core.marked = "a cluster that cannot be read from it";
+    if (damaged_) seen.core.marked = "an unknown cluster (the membership file is unreadable)";
     const mark_wish now = wish();
     const bool keep = now.mark == mark_wish::kind::keep;
     const bool ours = keep && seen.system_identifier == now.owner.system_identifier;

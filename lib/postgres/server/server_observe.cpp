@@ -64,7 +64,8 @@ observation silent_folder(const error& why) {
     observation seen;
     seen.core.reason = words_of(why);
     if (why.code == errc::timed_out)
-        seen.core.reason = "the data directory does not answer: " + seen.core.reason;
+        seen.core.reason =
+            fmt::format("the data directory is not responding: {}", seen.core.reason);
     return seen;
 }
 
@@ -107,14 +108,15 @@ task<observation> local_server::state::without_postmaster(duration limit) {
         });
     if (all_end) co_return not_serving(server_state::unknown, "PostgreSQL is shutting down");
     if (server_being_started(*left))
-        co_return not_serving(server_state::starting, "PostgreSQL is being started");
+        co_return not_serving(server_state::starting, "PostgreSQL is starting up");
     if (!left->empty()) {
         seen.core.state = server_state::orphaned;
-        seen.core.reason =
-            fmt::format("the postmaster is dead and {} of its processes still live", left->size());
+        seen.core.reason = fmt::format(
+            "the postmaster has exited, but {} of its child processes are still running",
+            left->size());
         co_return seen;
     }
-    seen = not_serving(server_state::stopped, "PostgreSQL does not run");
+    seen = not_serving(server_state::stopped, "PostgreSQL is not running");
     std::function<result<bool>()> look = [directory = settings.data_directory] {
         std::error_code failed;
         return result<bool>(!fs::exists(directory / "postmaster.pid", failed) && !failed);
@@ -132,7 +134,7 @@ bool local_server::state::classify_connect_error(const error& failure,
     const bool early = status == postmaster_status::starting && failure.code != errc::timed_out;
     seen.postmaster = alive.file.pid;
     seen.core.reason = words_of(failure);
-    seen.core.position_unknown = "PostgreSQL does not answer";
+    seen.core.position_unknown = "PostgreSQL is not responding";
     if (status == postmaster_status::stopping) {
         seen.shutting_down = true;
         seen.core.reason = "PostgreSQL is shutting down";
@@ -263,7 +265,7 @@ task<observation> local_server::state::observe_server(boot_time deadline, bool& 
     if (datadir->postmaster->held) {
         seen.core = {};
         seen.core.reason = "the postmaster is stopped by a signal or a debugger";
-        seen.core.position_unknown = "PostgreSQL does not let anybody in";
+        seen.core.position_unknown = "PostgreSQL is not accepting connections";
     }
     const bool left = mark.wish().mark == mark_wish::kind::remove;
     if (spare_ready != life && !left && !passed(deadline)) {
@@ -282,15 +284,16 @@ task<void> local_server::state::judge_standby(observation& seen, signal_files fi
     if (!*signalled && inside.startup_wait() != "RecoveryWalStream") {
         signalled = co_await inside.promotion_taken_up(deadline);
         if (!signalled) {
-            seen.core.reason = "it cannot be told whether a promotion is under way: " +
-                               words_of(signalled.error());
+            seen.core.reason =
+                fmt::format("cannot determine whether a promotion is in progress: {}",
+                            words_of(signalled.error()));
             seen.core.position_unknown = seen.core.reason;
             co_return;
         }
     }
     seen.promotion_under_way = *signalled;
     seen.core.state = *signalled ? server_state::primary : server_state::standby;
-    if (*signalled) seen.core.reason = "a promotion is under way";
+    if (*signalled) seen.core.reason = "a promotion is in progress";
     co_await inside.locate(seen, deadline);
     seen.core.replay_time = replay_pace.estimate(
         {platform::boot_now(), seen.replay, seen.wal_end, inside.startup_wait()});

@@ -290,7 +290,8 @@ task<void> outside_view::look_at_files(observation& seen, error failure, boot_ti
                                                 server_.config_file, server_.last_postmaster.pid),
                                      std::max<duration>(until(deadline), files_limit));
     if (!view) {
-        seen.core.reason = "its data directory does not answer: " + view.error().message;
+        seen.core.reason =
+            fmt::format("the data directory is not responding: {}", view.error().message);
         co_return;
     }
     role_signs signs = view->role;
@@ -304,11 +305,11 @@ task<void> outside_view::look_at_files(observation& seen, error failure, boot_ti
     }
     seen.core.state = role.state;
     seen.by_files = true;
-    seen.core.position_unknown = "its WAL is being read";
+    seen.core.position_unknown = "the WAL is still being scanned";
     seen.shut_out = failure.detail.empty() ? failure.message : failure.detail;
-    seen.core.reason = "repld cannot log in to it: " + seen.shut_out;
+    seen.core.reason = fmt::format("repld cannot log in to PostgreSQL: {}", seen.shut_out);
     if (role.state == server_state::unknown) seen.core.reason = role.why;
-    if (role.promotion) seen.core.reason = "a promotion is under way";
+    if (role.promotion) seen.core.reason = "a promotion is in progress";
     seen.in_recovery = signs.startup;
     seen.promotion_under_way = role.promotion;
     seen.server_version = view->major * 10000;
@@ -356,7 +357,7 @@ task<observation> outside_view::look(postmaster_process alive, error failure, bo
     observation hangs;
     hangs.postmaster = alive.file.pid;
     hangs.core.reason = fmt::format("{} ({})", verdict.why, failure.message);
-    hangs.core.position_unknown = "PostgreSQL does not answer";
+    hangs.core.position_unknown = "PostgreSQL is not responding";
     co_return hangs;
 }
 

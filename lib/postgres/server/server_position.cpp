@@ -1,5 +1,7 @@
 #include "postgres/server/server_position.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <charconv>
 
@@ -43,12 +45,12 @@ position_verdict judge_position(const position_memory& memory, const standby_fac
                                 timeline_id replayed, timeline_id newest_history) {
     position_verdict verdict;
     if (replayed == 0) {
-        verdict.unknown = "the timeline of the last replayed record is not known";
+        verdict.unknown = "the timeline of the last replayed record is unknown";
         return verdict;
     }
     if (now.received_timeline > replayed) {
-        verdict.unknown = "timeline " + std::to_string(now.received_timeline) +
-                          " is being received and is not replayed yet";
+        verdict.unknown = fmt::format("timeline {} is being received but has not been replayed yet",
+                                      now.received_timeline);
         return verdict;
     }
     // Without a received position it is unknown how much WAL pg_wal has beyond replay. With one,
@@ -70,8 +72,8 @@ position_verdict judge_position(const position_memory& memory, const standby_fac
         const bool other = memory.received_timeline != 0 ? memory.received_timeline != replayed
                                                          : newest_history > replayed;
         if (other) {
-            verdict.unknown = "WAL of a timeline after " + std::to_string(replayed) +
-                              " was received and is not replayed yet";
+            verdict.unknown = fmt::format(
+                "WAL of a timeline after {} has been received but not replayed yet", replayed);
             return verdict;
         }
     }

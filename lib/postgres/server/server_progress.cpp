@@ -82,10 +82,9 @@ task<void> progress_deadline::expiry() {
 task<result<void>> progress_deadline::run(service_command command) {
     using asio::experimental::awaitable_operators::operator||;
     constexpr duration unlimited = std::chrono::hours(24 * 7);
-    error late{
-        errc::io, "could not " + command.purpose,
-        fmt::format("postgres.service.{} did not end in time, and PostgreSQL made no progress.",
-                    command.name)};
+    error late{errc::io, "could not " + command.purpose,
+               fmt::format("postgres.service.{} timed out, and PostgreSQL made no progress.",
+                           command.name)};
     auto either = server_.run_service(std::move(command), unlimited) || expiry();
     auto first = co_await std::move(either);
     if (first.index() != 0) co_return late;

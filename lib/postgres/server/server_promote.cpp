@@ -39,10 +39,11 @@ result<void> remove_if_there(const std::filesystem::path& path) {
 }
 
 error took_another(timeline_id wanted, timeline_id taken) {
-    return error{errc::needs_person,
-                 fmt::format("PostgreSQL was promoted to timeline {}, not {}", taken, wanted),
-                 "A history file in pg_wal or in the archive kept the number from being taken.",
-                 "Fence this server; it has to be rewound or cloned."};
+    return error{
+        errc::needs_person,
+        fmt::format("PostgreSQL was promoted to timeline {}, not {}", taken, wanted),
+        "A history file in pg_wal or in the archive prevented the use of that timeline number.",
+        "Stop this server; it must be rewound or re-cloned."};
 }
 
 constexpr duration ends_within = 200ms;
@@ -134,11 +135,11 @@ task<result<void>> local_server::state::wait_until_writable(
         if (archive.due())
             if (auto hangs = co_await archive.look(looking, last_postmaster.pid))
                 co_return error{errc::timed_out,
-                                "could not promote PostgreSQL: its restore_command hangs",
+                                "could not promote PostgreSQL: restore_command hangs",
                                 std::move(*hangs)};
         co_await deadline.poll();
         if (passed(deadline.at())) {
-            const std::string stalled = fmt::format("Replay makes no progress at {}.", replayed);
+            const std::string stalled = fmt::format("Replay is stalled at {}.", replayed);
             co_return time_is_up("promote PostgreSQL", last ? last->message : stalled);
         }
         auto rows = co_await statement_until(
@@ -157,7 +158,7 @@ task<result<void>> local_server::state::wait_until_writable(
             auto alive = co_await find(until(deadline.at()));
             if (alive && !alive->has_value()) {
                 starter.promotion_ended();
-                co_return error{errc::io, "PostgreSQL ended while it was promoted"};
+                co_return error{errc::io, "PostgreSQL exited during promotion"};
             }
             if (alive && is_shut_out()) {
                 const observation seen = co_await outside.look(**alive, *last, deadline.at());
@@ -197,7 +198,7 @@ task<result<promotion>> local_server::promote(timeline_id timeline, boot_time de
     }
     if (seen.timeline == 0) {
         co_return error{errc::refused, "cannot promote PostgreSQL",
-                        fmt::format("Its timeline is not known: {}.", seen.core.position_unknown)};
+                        fmt::format("Its timeline is unknown: {}.", seen.core.position_unknown)};
     }
     if (timeline <= seen.timeline) {
         co_return error{errc::refused, fmt::format("cannot promote to timeline {}", timeline),
@@ -252,7 +253,8 @@ task<bool> local_server::state::end_conflict(boot_time deadline) {
     const auto now = process::look_up(pid);
     if (!now || now->parent != last_postmaster.pid) co_return true;
     note(note_level::warning,
-         fmt::format("the promotion ends {}, which holds replay up", describe_conflict(*rows, 0)));
+         fmt::format("terminating {}, which blocks replay, to complete the promotion",
+                     describe_conflict(*rows, 0)));
     static_cast<void>(signal_process(executor, {pid, now->start_ticks}, SIGTERM).has_value());
     if (const auto watch = process::process_watch::open(executor, pid, now->start_ticks))
         co_await until_dead(*watch, std::min(until(deadline), ends_within));
@@ -302,7 +304,7 @@ task<result<void>> local_server::state::promote_by_service(progress_deadline& de
         if (!told || *told) co_return result<void>{};
         under_way->helped = true;
         note(note_level::warning,
-             "postgres.service.promote has not promoted PostgreSQL; repld does it itself");
+             "postgres.service.promote did not promote PostgreSQL; promoting it directly");
         co_return co_await signal_promotion(deadline.at());
     };
     auto writable = co_await wait_until_writable(deadline, std::move(look));

@@ -1,5 +1,7 @@
 #include "postgres/server/server_reload_errors.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <csignal>
@@ -48,7 +50,7 @@ std::string describe(const std::vector<config_error>& errors) {
         text += e.name + (e.name.empty() || e.reason.empty() ? "" : ": ") + e.reason;
     }
     if (errors.size() > config_errors_described)
-        text += "; and " + std::to_string(errors.size() - config_errors_described) + " more";
+        text += fmt::format("; and {} more", errors.size() - config_errors_described);
     return text;
 }
 

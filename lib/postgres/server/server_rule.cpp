@@ -1,5 +1,7 @@
 #include "postgres/server/server_rule.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 
 #include "postgres/client/conninfo.hpp"
@@ -70,7 +72,8 @@ std::vector<std::string> names_of_list(std::string_view setting) {
 }
 
 error cannot(std::string detail) {
-    return error{errc::refused, "cannot write the commit rule for PostgreSQL", std::move(detail)};
+    return error{errc::refused, "cannot build a value for synchronous_standby_names",
+                 std::move(detail)};
 }
 
 }  // namespace
@@ -122,11 +125,11 @@ result<std::string> rule_setting(const commit_rule& rule, const member_names& na
     for (const node_id id : rule.standbys) {
         const auto found = names.find(id);
         if (found == names.end() || !usable(found->second))
-            return cannot("Node " + std::to_string(id) + " has no name that can stand in it.");
+            return cannot(fmt::format("The name of node {} is not a valid standby name.", id));
         for (const auto& [other, name] : names) {
             if (other != id && same_name(name, found->second))
-                return cannot("Nodes " + std::to_string(id) + " and " + std::to_string(other) +
-                              " have the same name to PostgreSQL.");
+                return cannot(
+                    fmt::format("The names of nodes {} and {} differ only in case.", id, other));
         }
         out += in_quotes(found->second) + ",";
     }
@@ -204,8 +207,8 @@ std::string describe(const std::vector<sender_facts>& senders) {
     std::string out;
     for (const auto& sender : senders) {
         if (!out.empty()) out += ", ";
-        out += "the walsender of \"" + sender.application_name + "\" (process " +
-               std::to_string(sender.pid) + ")";
+        out += fmt::format(R"(the walsender of "{}" (process {}))", sender.application_name,
+                           sender.pid);
     }
     return out;
 }

@@ -55,8 +55,8 @@ std::vector<config_error> reload_blockers(const row_set& rows) {
 }
 
 error reload_is_blocked(const std::vector<config_error>& errors, const std::string& more = {}) {
-    return error{errc::configuration, "PostgreSQL ignores every reload", describe(errors) + more,
-                 "Fix the configuration file."};
+    return error{errc::configuration, "PostgreSQL cannot reload its configuration",
+                 describe(errors) + more, "Fix the configuration file."};
 }
 
 using text_edit = std::function<std::optional<std::string>(std::string)>;
@@ -70,14 +70,15 @@ result<void> edit_config_file(const std::string& file, const text_edit& edit,
     const auto path = std::filesystem::canonical(file, failed);
     struct stat status {};
     if (failed || ::stat(path.c_str(), &status) != 0 || ::access(path.c_str(), W_OK) != 0)
-        return platform::os_error("could not write file \"" + file + "\"",
+        return platform::os_error(fmt::format(R"(could not write file "{}")", file),
                                   failed ? failed.value() : errno);
     if (status.st_uid != ::geteuid())
-        return error{errc::refused, "file \"" + file + "\" belongs to another user"};
+        return error{errc::refused, fmt::format(R"(file "{}" belongs to another user)", file)};
     auto text = platform::read_file(path, config_file_bytes_max);
     if (!text) return text.error();
     const auto edited = edit(std::move(*text));
-    if (!edited) return error{errc::refused, "file \"" + file + "\" has changed meanwhile"};
+    if (!edited)
+        return error{errc::refused, fmt::format(R"(file "{}" was changed concurrently)", file)};
     // Not "FILE.new", which the owner may have staged.
     const std::string staged = path.string() + ".repld";
     if (auto written = platform::write_file_durably(staged, *edited, status.st_mode & mode_mask);
@@ -146,8 +147,8 @@ task<result<void>> running_settings::store(setting_changes changes, boot_time de
             async::job(somebody_alters, server_.last_postmaster.pid), sessions_limit);
         if (busy && !*busy) break;
         if (passed(deadline))
-            co_return time_is_up("change the configuration of PostgreSQL",
-                                 "An ALTER SYSTEM of somebody does not end.");
+            co_return time_is_up("change the PostgreSQL configuration",
+                                 "Another session's ALTER SYSTEM is still running.");
         co_await pause_for(look_at_sessions_again);
     }
     co_return co_await server_.disk.run(
@@ -200,11 +201,13 @@ task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) 
         if (!done && first && done.error().code != errc::timed_out) edited_file_.clear();
         if (!done)
             co_return reload_is_blocked(
-                errors, "; repld cannot comment the line out: " + words_of(done.error()));
-        server_.note(note_level::warning,
-                     "commenting out a configuration line that makes PostgreSQL ignore every "
-                     "reload: " +
-                         describe(std::vector{wrong}));
+                errors,
+                fmt::format("; repld could not comment out the line: {}", words_of(done.error())));
+        server_.note(
+            note_level::warning,
+            fmt::format(
+                "commenting out a configuration line that prevents PostgreSQL from reloading: {}",
+                describe(std::vector{wrong})));
         edited = true;
     }
     co_return edited;

@@ -25,8 +25,8 @@ constexpr std::size_t blockers_named_max = 3;
 
 std::string describe_process(pid_t pid) {
     const auto words = process::command_line(pid);
-    return "process " + std::to_string(pid) +
-           (words.empty() ? "" : " (" + std::string(short_title(words.front())) + ")");
+    if (words.empty()) return fmt::format("process {}", pid);
+    return fmt::format("process {} ({})", pid, short_title(words.front()));
 }
 
 std::string list_processes(const server_activity& sample, server_role role) {
@@ -35,24 +35,24 @@ std::string list_processes(const server_activity& sample, server_role role) {
     for (const process_activity& p : sample)
         if (p.role == role && ++count <= blockers_named_max)
             out += (out.empty() ? "" : ", ") + describe_process(p.pid);
-    if (count > blockers_named_max)
-        out += " and " + std::to_string(count - blockers_named_max) + " more";
+    if (count > blockers_named_max) out += fmt::format(" and {} more", count - blockers_named_max);
     return out;
 }
 
 // In the order in which a fast shutdown waits for them.
 std::string describe_blockers(const server_activity& sample) {
     if (has_role(sample, server_role::session))
-        return "sessions that do not end: " + list_processes(sample, server_role::session);
+        return fmt::format("sessions that have not exited: {}",
+                           list_processes(sample, server_role::session));
     std::string out;
     if (has_role(sample, server_role::checkpointer))
-        out = "the shutdown checkpoint is not written yet";
+        out = "the shutdown checkpoint has not been written yet";
     if (has_role(sample, server_role::walsender))
         out += std::string(out.empty() ? "" : "; ") + "standbys that have not confirmed all WAL: " +
                list_processes(sample, server_role::walsender);
     if (out.empty() && has_role(sample, server_role::archiver))
         out = "the archiver has not archived all WAL";
-    return out.empty() ? "the postmaster has not ended" : out;
+    return out.empty() ? "the postmaster has not exited" : out;
 }
 
 using namespace std::chrono_literals;
@@ -70,7 +70,7 @@ constexpr duration statistics_limit = 100ms;
 result<stored_control> final_checkpoint(const std::filesystem::path& data_directory) {
     auto first = stored_control_of(data_directory);
     if (!first || first->state != cluster_state_on_disk::shut_down)
-        return error{errc::refused, "there is no shutdown checkpoint yet"};
+        return error{errc::refused, "the shutdown checkpoint has not been written yet"};
     const auto second = stored_control_of(data_directory);
     if (!second || *second != *first)
         return error{errc::refused, "the control file is being written"};
@@ -81,7 +81,7 @@ result<stored_control> final_checkpoint(const std::filesystem::path& data_direct
 
 task<std::string> shutdown_deadline::blockers() {
     const auto sample = co_await sample_activity(server());
-    if (!sample) co_return "its processes cannot be examined";
+    if (!sample) co_return "the server processes could not be inspected";
     co_return describe_blockers(*sample);
 }
 
@@ -141,9 +141,9 @@ task<void> shutdown_deadline::examine(const server_activity& sample, bool advanc
     if (chosen.empty() || !passed(awaited_since_ + (behind ? backlog_limit : confirmation_limit)))
         co_return;
     for (const process_activity& p : chosen) {
-        server().note(note_level::warning,
-                      "terminating " + describe_process(p.pid) +
-                          ": the shutdown is waiting for replication clients to confirm all WAL");
+        server().note(note_level::warning, fmt::format("terminating {}: the shutdown is waiting "
+                                                       "for replication clients to confirm all WAL",
+                                                       describe_process(p.pid)));
         terminate(p);
     }
     if (!std::exchange(others_ended_, true)) extend();
@@ -169,7 +169,7 @@ task<result<stored_control>> watched_stop::await_checkpoint(
         if (found) deadline.fix();
         co_await deadline.poll();
     }
-    co_return error{errc::timed_out, "there is no shutdown checkpoint yet"};
+    co_return error{errc::timed_out, "the shutdown checkpoint has not been written yet"};
 }
 
 // Ends the remaining processes of a server that has written its shutdown checkpoint. Its
@@ -194,8 +194,9 @@ task<result<stop_report>> watched_stop::report_stopped(boot_time deadline) {
         async::job(stored_control_of, server_.settings.data_directory), until(deadline));
     if (!control) co_return std::move(control).error();
     if (control->state != cluster_state_on_disk::shut_down) {
-        co_return error{errc::io, "PostgreSQL ended without a shutdown checkpoint",
-                        fmt::format(R"(Its control file says "{}".)", to_string(control->state))};
+        co_return error{
+            errc::io, "PostgreSQL exited without a shutdown checkpoint",
+            fmt::format(R"(The state in the control file is "{}".)", to_string(control->state))};
     }
     stop_report report;
     report.stopped = true;
@@ -235,7 +236,7 @@ task<result<stop_report>> watched_stop::run(shutdown_deadline& deadline) {
     const boot_time last = deadline.at() + afterwards;
     if (!co_await wait_for_end(server_.looking, directory, last)) {
         stop_report report;
-        report.kept_by = "the postmaster has ended and others of its processes have not";
+        report.kept_by = "the postmaster has exited, but some of its child processes have not";
         co_return report;
     }
     co_return co_await report_stopped(last);
@@ -251,7 +252,8 @@ task<result<void>> watched_stop::seal(boot_time deadline) {
                                     process_life{(*there)->file.pid, (*there)->start_ticks} == own);
         auto through = final_checkpoint(directory);
         if (!same || !through)
-            through = error{errc::refused, "cannot make a standby of PostgreSQL while it runs"};
+            through =
+                error{errc::refused, "cannot demote PostgreSQL to a standby while it is running"};
         return through;
     };
     // Beside a running primary the file would demote it at the next crash of a backend.
@@ -264,7 +266,7 @@ task<result<void>> watched_stop::seal(boot_time deadline) {
     const auto after_all = co_await server_.looking.run(look, until(deadline));
     if (!after_all) co_return after_all.error();
     if (*after_all != *through)
-        co_return error{errc::refused, "PostgreSQL was started while it was made a standby"};
+        co_return error{errc::refused, "PostgreSQL was started while being demoted to a standby"};
     if (!ending_) {
         ending_ = true;
         death_.stop();

@@ -1,5 +1,7 @@
 #include "postgres/server/server_sql.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <charconv>
 
@@ -103,8 +105,8 @@ result<json> rows_of(const row_set& rows, std::string_view column) {
     if (!text) return json::array();
     json parsed = json::parse(*text, nullptr, false);
     if (!parsed.is_array()) {
-        return error{errc::protocol, "could not read column \"" + std::string(column) +
-                                         "\" of the server's answer"};
+        return error{errc::protocol,
+                     fmt::format(R"(could not parse column "{}" of the query result)", column)};
     }
     return parsed;
 }
@@ -131,7 +133,7 @@ void read_settings(const row_set& rows, observation& seen) {
     seen.apply_delay = rows.text(0, "apply_delay");
     if (seen.in_recovery && seen.apply_delay != "0")
         seen.core.held_back =
-            "its replay is delayed by " + seen.apply_delay + " (recovery_min_apply_delay)";
+            fmt::format("replay is delayed by {} (recovery_min_apply_delay)", seen.apply_delay);
     const std::string target = rows.text(0, "target_timeline");
     seen.core.keeps_timeline = seen.in_recovery && !target.empty() && target != "latest";
     seen.synchronous_standby_names = rows.text(0, "synchronous_standby_names");
@@ -197,8 +199,8 @@ result<std::vector<sender_facts>> read_senders(const row_set& rows, std::string_
 
 result<server_answer> read_answer(const row_set& rows) {
     if (rows.size() != 1 || !rows.at(0, "in_recovery")) {
-        return error{errc::protocol, "could not read the server's answer",
-                     "It has " + std::to_string(rows.size()) + " rows."};
+        return error{errc::protocol, "unexpected result from the monitoring query",
+                     fmt::format("It returned {} rows.", rows.size())};
     }
     server_answer answer;
     auto& seen = answer.seen;

@@ -73,7 +73,7 @@ result<void> prepare(const fs::path& data_directory, const upstream_target& upst
 task<error> did_not_start(async::disk_worker& looking, server_settings settings, std::string what) {
     error e{errc::io, "could not start PostgreSQL as a standby", std::move(what)};
     const auto tail = co_await looking.run(async::job(log_tail, std::move(settings)), log_limit);
-    if (tail && !tail->empty()) e.detail += " Its log ends with:\n" + *tail;
+    if (tail && !tail->empty()) e.detail += fmt::format(" The server log ends with:\n{}", *tail);
     co_return e;
 }
 
@@ -114,19 +114,20 @@ result<void> fits(const std::filesystem::path& directory, int programs,
     const auto version = data_directory_version(directory);
     if (version && programs != 0 && *version != programs) {
         return error{errc::configuration,
-                     "cannot start PostgreSQL: its programs are of another major version",
-                     fmt::format(R"("{}" is of version {}, the programs are of version {}.)",
+                     "cannot start PostgreSQL: the binaries are of a different major version",
+                     fmt::format(R"("{}" is version {}, but the binaries are version {}.)",
                                  directory.string(), *version, programs),
-                     "Set postgres.bin_directory; nothing was touched."};
+                     "Correct postgres.bin_directory in repld.yaml. Nothing was changed."};
     }
     // If it cannot be read, the start itself reports that.
     const auto identifier = stored_system_identifier(directory);
     if (owner && identifier && *identifier != owner->system_identifier) {
         return error{errc::refused,
-                     "cannot start PostgreSQL: the data directory holds another cluster",
-                     fmt::format(R"("{}" has system identifier {}, this node's cluster has {}.)",
+                     "cannot start PostgreSQL: the data directory belongs to another cluster",
+                     fmt::format(R"("{}" has system identifier {}, but the cluster's is {}.)",
                                  directory.string(), *identifier, owner->system_identifier),
-                     "Put the right one in its place, or clone this node; nothing was touched."};
+                     "Restore the correct data directory, or re-clone the node with \"replctl "
+                     "standby clone\". Nothing was changed."};
     }
     return {};
 }
@@ -169,8 +170,8 @@ task<result<void>> server_starter::wait_until_up(progress_deadline& deadline) {
             seen_alive = true;
             const auto status = (*alive)->file.status;
             if (status == postmaster_status::standby) {
-                co_return error{errc::refused, "PostgreSQL does not accept connections",
-                                "It is in recovery and hot_standby is off.",
+                co_return error{errc::refused, "PostgreSQL is not accepting connections",
+                                "The server is in recovery and hot_standby is off.",
                                 "Set hot_standby to on."};
             }
             if (status == postmaster_status::ready) {
@@ -185,13 +186,13 @@ task<result<void>> server_starter::wait_until_up(progress_deadline& deadline) {
                 if (auto hangs = co_await archive.look(server_.looking, (*alive)->file.pid)) {
                     archive_hangs_ = true;
                     co_return error{errc::timed_out,
-                                    "could not start PostgreSQL: its restore_command hangs",
+                                    "could not start PostgreSQL: restore_command hangs",
                                     std::move(*hangs)};
                 }
         } else if (seen_alive || passed(appears)) {
             co_return co_await did_not_start(
                 server_.looking, server_.settings,
-                seen_alive ? "The postmaster ended." : "No postmaster appeared.");
+                seen_alive ? "The postmaster exited." : "No postmaster process was started.");
         }
         if (passed(deadline.at())) {
             const auto startup = seen_alive
@@ -220,9 +221,9 @@ task<result<void>> server_starter::start(std::function<result<void>()> prepare_f
     }
     if (!alive) co_return std::move(alive).error();
     if (!alive->empty()) {
-        co_return error{errc::refused, "cannot start PostgreSQL while it runs",
-                        "Process " + std::to_string(alive->front().pid) + " works in \"" +
-                            server_.settings.data_directory.string() + "\"."};
+        co_return error{errc::refused, "cannot start PostgreSQL: it is already running",
+                        fmt::format(R"(Process {} is using data directory "{}".)",
+                                    alive->front().pid, server_.settings.data_directory.string())};
     }
     if (auto fits = co_await check_fits(limit); !fits) co_return fits;
     mark_.begin_epoch();
@@ -317,7 +318,8 @@ task<result<void>> server_starter::start_standby(std::function<result<void>()> p
         return gone ? prepare() : gone;
     };
     co_return co_await start_without_archive(
-        std::move(anew), limit, "the archive has a timeline that this server is not of");
+        std::move(anew), limit,
+        "the archive has a timeline that is not part of this server's history");
 }
 
 task<result<void>> local_server::start_as_standby(duration limit, upstream_target upstream) {
@@ -370,7 +372,7 @@ task<void> server_starter::fit_programs(duration limit) {
     const auto found = co_await find_programs(std::move(places), *version, limit);
     if (!found) co_return;
     server_.note(note_level::info,
-                 fmt::format(R"(the data are of PostgreSQL {}: uses the programs in "{}")",
+                 fmt::format(R"(the data directory is version {}; using the binaries in "{}")",
                              *version, found->string()));
     server_.settings.bin_directory = *found;
     programs_ = *version;
@@ -418,9 +420,9 @@ task<result<bool>> server_starter::raise_limits_after_failure(duration limit) {
     if (!changed) co_return changed.error();
     if (changed->empty()) co_return false;
     server_.note(note_level::warning,
-                 "raised what a standby may not have less of than its primary, in "
-                 "postgresql.auto.conf: " +
-                     *changed);
+                 fmt::format("raised parameters in postgresql.auto.conf that must not be lower on "
+                             "a standby than on the primary: {}",
+                             *changed));
     co_return true;
 }
 
@@ -432,7 +434,8 @@ task<result<void>> server_starter::end_failed_start() {
 
 task<result<void>> server_starter::start_without_archive(
     std::function<result<void>()> prepare_files, duration limit, std::string why) {
-    server_.note(note_level::warning, why + ": starts PostgreSQL without restore_command");
+    server_.note(note_level::warning,
+                 fmt::format("starting PostgreSQL without restore_command: {}", why));
     const fs::path directory = server_.settings.data_directory;
     std::function<result<void>()> work = [directory,
                                           prepare = std::move(prepare_files)]() -> result<void> {
@@ -464,11 +467,12 @@ task<std::optional<server_starter::bypass_reason>> server_starter::why_without_a
     if (own && server_.settings.dead_end)
         found.timeline = co_await server_.settings.dead_end(std::move(*command), *own);
     if (found.timeline != 0)
-        found.why =
-            fmt::format("the archive ends with timeline {}, which the cluster does not go on with",
-                        found.timeline);
+        found.why = fmt::format(
+            "the archive ends with timeline {}, which the cluster has abandoned", found.timeline);
     else if (ended)
-        found.why = "its promotion ended PostgreSQL, as half a file in the archive does";
+        found.why =
+            "PostgreSQL exited during promotion, possibly because of a truncated WAL file in the "
+            "archive";
     else
         co_return std::nullopt;
     co_return found;

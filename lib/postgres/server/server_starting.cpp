@@ -2,6 +2,8 @@
 // server is consistent only with the WAL that its source wrote meanwhile.
 #include "postgres/server/server_starting.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include "postgres/format/controldata.hpp"
 #include "postgres/server/server_limits.hpp"
 #include "postgres/server/server_reload.hpp"
@@ -68,8 +70,8 @@ task<void> halted_recovery::explain_pause(observation& seen, pid_t startup, boot
         paused_ = {startup, seen.replay, too_low(own, control->primary_limits)};
     }
     if (!paused_.why.empty())
-        seen.core.start_again =
-            "its replay is paused, since it has less than the primary: " + paused_.why;
+        seen.core.start_again = fmt::format(
+            "replay is paused because parameters are lower than on the primary: {}", paused_.why);
 }
 
 }  // namespace repld::postgres

@@ -1,6 +1,8 @@
 // The ways to stop the server: a fence, a planned stop, and the stop of a switchover.
 #include "postgres/server/server_stop.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <csignal>
 #include <tuple>
@@ -69,10 +71,12 @@ task<bool> stop_in_order(server_base& server, process_life postmaster, boot_time
     // this server needs (rewind_slot.hpp).
     static_cast<void>(signal_process(server.executor, postmaster, SIGINT).has_value());
     if (co_await wait_for_end(server.looking, directory, begun + time * 2 / 5)) co_return true;
-    server.note(note_level::warning, "fast stop takes too long, stopping immediately");
+    server.note(note_level::warning,
+                "fast shutdown is taking too long; requesting immediate shutdown");
     static_cast<void>(signal_process(server.executor, postmaster, SIGQUIT).has_value());
     if (co_await wait_for_end(server.looking, directory, begun + time * 7 / 10)) co_return true;
-    server.note(note_level::warning, "immediate stop takes too long, killing");
+    server.note(note_level::warning,
+                "immediate shutdown is taking too long; killing the server processes");
     co_return false;
 }
 
@@ -107,7 +111,7 @@ task<result<void>> leave_fenced(async::disk_worker& disk, async::disk_worker& lo
 task<result<void>> local_server::fence(boot_time deadline, std::string why, ended_when orphans) {
     const auto held = state_;
     const auto& directory = held->settings.data_directory;
-    held->note(note_level::warning, "fencing PostgreSQL: " + why);
+    held->note(note_level::warning, fmt::format("fencing PostgreSQL: {}", why));
     const boot_time begun = platform::boot_now();
     const duration time = until(deadline);
     const duration share = std::max<duration>(time / 10, 50ms);
@@ -156,7 +160,7 @@ task<result<void>> local_server::fence(boot_time deadline, std::string why, ende
         co_await leave_fenced(held->disk, held->looking, directory, before, deadline + kill_time);
     held->promoting = {};
     if (!killed) co_return killed;
-    if (left) held->note(note_level::info, "PostgreSQL is fenced: nothing of it runs");
+    if (left) held->note(note_level::info, "PostgreSQL is fenced: no server processes remain");
     co_return left;
 }
 
@@ -214,7 +218,7 @@ task<result<void>> local_server::stop(stop_mode mode, duration limit) {
         co_await deadline.poll();
     } while (!passed(deadline.at()));
     const std::string blockers = co_await deadline.blockers();
-    co_return time_is_up("stop PostgreSQL", "The shutdown makes no progress: " + blockers + ".");
+    co_return time_is_up("stop PostgreSQL", fmt::format("The shutdown is stalled: {}.", blockers));
 }
 
 task<result<stop_report>> local_server::stop_watched(stop_server order) {
@@ -223,8 +227,7 @@ task<result<stop_report>> local_server::stop_watched(stop_server order) {
                                order.successor);
     if (!order.follows_progress) deadline.fix();
     auto report = co_await held->stopping.run(deadline);
-    if (report && report->stopped)
-        held->note(note_level::debug, "the shutdown checkpoint is written");
+    if (report && report->stopped) held->note(note_level::debug, "shutdown checkpoint complete");
     co_return report;
 }
 

@@ -90,8 +90,8 @@ task<result<void>> wait_until_gone(asio::any_io_executor executor, pid_t postmas
         }
         if (passed(deadline))
             co_return time_is_up(
-                "freeze the standby",
-                fmt::format("The walreceiver (process {}) does not end.", found.pid));
+                "stop replication",
+                fmt::format("The walreceiver (process {}) has not exited.", found.pid));
     }
 }
 
@@ -161,18 +161,19 @@ task<result<wal_position>> local_server::state::frozen_position(boot_time deadli
             frozen_look.emplace(seen, platform::boot_now());
             co_return *seen.core.position;
         }
-        unknown = told_all ? seen.core.position_unknown : "it has not read primary_conninfo yet";
+        unknown = told_all ? seen.core.position_unknown
+                           : "the server has not reloaded primary_conninfo yet";
         if (passed(deadline) || until(deadline) < 5ms) break;
         co_await pause_for(5ms);
     }
-    co_return time_is_up("tell how far the WAL of this standby goes",
-                         fmt::format("It is frozen, but {}.", unknown));
+    co_return time_is_up("determine the end of WAL on this standby",
+                         fmt::format("Replication is stopped, but {}.", unknown));
 }
 
 task<result<wal_position>> local_server::freeze(duration limit, duration drain) {
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + limit;
-    held->note(note_level::debug, "freezes the standby");
+    held->note(note_level::debug, "stopping replication on the standby");
     const boot_time drained_by = std::min(deadline, platform::boot_now() + drain);
     if (const auto still = co_await held->still_frozen(deadline)) co_return *still;
     // A look has just shown an upstream, as for the target of a switchover. All steps are due then,
@@ -184,7 +185,7 @@ task<result<wal_position>> local_server::freeze(duration limit, duration drain) 
     if (!follows) {
         seen = co_await held->look(limit);
         if (seen.core.state != server_state::standby) {
-            if (passed(deadline)) co_return time_is_up("freeze the standby", seen.core.reason);
+            if (passed(deadline)) co_return time_is_up("stop replication", seen.core.reason);
             co_return not_a_standby("stop replication", seen);
         }
     }
@@ -242,7 +243,8 @@ task<result<upstream_target>> local_server::state::upstream_now(boot_time deadli
         now = {seen.primary_conninfo, seen.primary_slot_name};
     }
     if (!standby)
-        co_return error{errc::refused, "cannot follow an upstream: PostgreSQL is no standby"};
+        co_return error{errc::refused,
+                        "cannot follow an upstream: PostgreSQL is not running as a standby"};
     co_return now;
 }
 
@@ -317,8 +319,9 @@ task<result<wal_position>> local_server::catch_up(std::string source_conninfo, w
     auto frozen = co_await freeze(std::max(until(deadline), freeze_min));
     if (!frozen || !told) co_return frozen ? result<wal_position>(told.error()) : frozen;
     if (*frozen < target) {
-        co_return time_is_up(fmt::format("fetch WAL up to {}", to_string(target)),
-                             fmt::format("It is frozen again at {}.", to_string(*frozen)));
+        co_return time_is_up(
+            fmt::format("fetch WAL up to {}", to_string(target)),
+            fmt::format("Replication was stopped again at {}.", to_string(*frozen)));
     }
     co_return *frozen;
 }
@@ -329,7 +332,7 @@ task<result<wal_position>> local_server::catch_up(std::string source_conninfo, w
 task<result<wal_position>> local_server::end_of_written_wal(duration limit) {
     const auto held = state_;
     if (held->primary_wal.timeline == 0)
-        co_return error{errc::refused, "PostgreSQL was not seen as a primary"};
+        co_return error{errc::refused, "PostgreSQL was not running as a primary"};
     co_return co_await held->copying.run(async::job(find_end_of_wal, held->settings.data_directory,
                                                     held->primary_wal, held->segment_size),
                                          limit);
@@ -345,13 +348,13 @@ task<result<std::string>> local_server::written_wal(wal_position from, lsn end, 
 task<std::string> local_server::state::fetch_wal(wal_position& at, wal_position target,
                                                  wal_giver give, boot_time deadline) {
     while (at < target) {
-        if (passed(deadline)) co_return "it took too long";
+        if (passed(deadline)) co_return "the transfer timed out";
         auto bytes = co_await give(at, std::min(until(deadline), answer_limit));
         if (!bytes) co_return bytes.error().message;
         // The source sends everything that it has, also beyond the target.
         bytes->resize(std::min<std::uint64_t>(bytes->size(), target.end.value - at.end.value));
         const std::uint64_t size = bytes->size();
-        if (size == 0) co_return "the answer is wrong";
+        if (size == 0) co_return "the source sent no data";
         const auto done = co_await disk.run(
             async::job(write_wal, settings.data_directory, at, std::move(*bytes), segment_size),
             std::max(until(deadline), take_up_time));
@@ -401,7 +404,7 @@ task<result<salvage_report>> local_server::salvage(wal_position target, wal_give
     }
     if (held->inside.startup_wait() == "RecoveryPause" ||
         held->inside.startup_wait() == "RecoveryApplyDelay") {
-        report.missing = "replay is paused or delayed here";
+        report.missing = "replay is paused or delayed on this server";
         co_return report;
     }
     held->frozen_look.reset();
@@ -415,7 +418,7 @@ task<result<salvage_report>> local_server::salvage(wal_position target, wal_give
     const boot_time last = std::max(deadline, platform::boot_now() + take_up_time);
     const auto end = co_await held->disk.run(std::move(find), until(last));
     if (!end || !(*end > *frozen)) {
-        report.missing = "the WAL that came is not valid";
+        report.missing = "the received WAL is invalid";
         co_return report;
     }
     const auto taken = co_await held->take_up(*frozen, last);

@@ -44,7 +44,7 @@ task<void> wait_for_death(process::process_watch watch, stop_timer stop,
 
 result<platform::unique_fd> open_directory_watch(const std::filesystem::path& directory) {
     platform::unique_fd fd(::inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
-    if (!fd.valid()) return platform::os_error("could not watch files", errno);
+    if (!fd.valid()) return platform::os_error("could not initialize inotify", errno);
     if (::inotify_add_watch(fd.get(), directory.c_str(), file_events | own_events | IN_ONLYDIR) < 0)
         return platform::os_error(
             fmt::format(R"(could not watch directory "{}")", directory.string()), errno,

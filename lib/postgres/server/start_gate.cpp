@@ -1,5 +1,7 @@
 #include "postgres/server/start_gate.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <sstream>
 
 #include "postgres/format/controldata.hpp"
@@ -73,14 +75,16 @@ task<void> start_gate::update(pid_t postmaster) {
 
 std::string start_gate::refusal() const {
     if (host_shuts_down_) return "repld or its host is shutting down";
-    if (package_ == package_state::being_replaced) return "its package is being upgraded";
-    if (in_unit_stop()) return "systemd is stopping its unit";
+    if (package_ == package_state::being_replaced)
+        return "the PostgreSQL package is being upgraded";
+    if (in_unit_stop()) return "systemd is stopping the PostgreSQL unit";
     return {};
 }
 
 std::string start_gate::obstacle() const {
     const std::string reason = refusal();
-    return reason.empty() && restart_may_follow_ ? "systemd is stopping its unit" : reason;
+    return reason.empty() && restart_may_follow_ ? "systemd is stopping the PostgreSQL unit"
+                                                 : reason;
 }
 
 // Nothing follows that record, and every start changes the state in the control file first.
@@ -101,7 +105,7 @@ task<result<void>> start_gate::pass() {
         co_await pause_for(unit_poll_interval);
     }
     if (const std::string reason = refusal(); !reason.empty())
-        co_return error{errc::refused, "cannot start PostgreSQL now: " + reason};
+        co_return error{errc::refused, fmt::format("cannot start PostgreSQL now: {}", reason)};
     if (package_ == package_state::interrupted)
         server_.note(note_level::warning,
                      "starting PostgreSQL although the upgrade of its package was interrupted; "

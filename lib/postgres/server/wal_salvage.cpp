@@ -1,6 +1,7 @@
 #include "postgres/server/wal_salvage.hpp"
 
 #include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -135,8 +136,8 @@ result<std::vector<branch>> branches_between(const fs::path& data_directory, tim
         begin = each.end;
     }
     if (branches.empty())
-        return error{errc::refused, "timeline " + std::to_string(newest) +
-                                        " does not descend from timeline " + std::to_string(first)};
+        return error{errc::refused,
+                     fmt::format("timeline {} does not descend from timeline {}", newest, first)};
     branches.push_back({newest, begin});
     std::reverse(branches.begin(), branches.end());
     return branches;
@@ -160,8 +161,9 @@ result<wal_position> find_end_of_wal(const fs::path& data_directory, const wal_p
     };
     const auto end = end_of_records(pages, from, segment_size);
     if (!end)
-        return error{errc::refused, "there is no valid WAL record around " + to_string(from) +
-                                        " in \"" + (data_directory / "pg_wal").string() + "\""};
+        return error{errc::refused,
+                     fmt::format(R"(could not find a valid WAL record near {} in "{}")",
+                                 to_string(from), (data_directory / "pg_wal").string())};
     return wal_position{from.timeline, *end};
 }
 
@@ -174,9 +176,11 @@ result<wal_position> find_end_of_history(const fs::path& data_directory, const w
     const wal_pages pages = [&reader](lsn at, wal_page& into) { return reader.read(at, into); };
     const auto end = end_of_records(pages, {last, from.end}, segment_size);
     if (reader.failed())
-        return error{errc::io,
-                     "could not read the WAL in \"" + (data_directory / "pg_wal").string() + "\""};
-    if (!end) return error{errc::refused, "there is no valid WAL record around " + to_string(from)};
+        return error{errc::io, fmt::format(R"(could not read the WAL in "{}")",
+                                           (data_directory / "pg_wal").string())};
+    if (!end)
+        return error{errc::refused,
+                     fmt::format("could not find a valid WAL record near {}", to_string(from))};
     return wal_position{reader.timeline_before(*end), *end};
 }
 
@@ -199,7 +203,8 @@ result<std::string> read_wal(const fs::path& data_directory, const wal_position&
         path_of(data_directory, segment_of(from.timeline, from.end, segment_size), segment_size);
     const platform::unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     if (!fd.valid() && errno == ENOENT)
-        return error{errc::refused, "WAL segment \"" + path.string() + "\" is gone"};
+        return error{errc::refused,
+                     fmt::format(R"(WAL segment "{}" has been removed)", path.string())};
     if (!fd.valid()) return platform::path_error("open file", path, errno);
     const std::uint64_t offset = from.end.value % segment_size;
     const std::uint64_t wanted =

@@ -60,12 +60,12 @@ TEST_CASE("half of a file is told at the second look") {
 
 TEST_CASE("a refusal is told with what helps") {
     const auto half = refusal_text(refused_name, archived_copy::half, true);
-    CHECK(half.find("only half of \"" + refused_name + "\"") != std::string::npos);
+    CHECK(half.find(refused_name + "\" is truncated") != std::string::npos);
     CHECK(half.find("Remove it from the archive") != std::string::npos);
     const auto same = refusal_text(refused_name, archived_copy::same, true);
-    CHECK(same.find("the archive has the same file") != std::string::npos);
+    CHECK(same.find("the archive has an identical file") != std::string::npos);
     CHECK(same.find("remove \"" + refused_name + "\" from the archive") != std::string::npos);
     const auto unknown = refusal_text(refused_name, archived_copy::unknown, false);
     CHECK(unknown.find("restore_command is not set") != std::string::npos);
-    CHECK(unknown.find("remove that from the archive") != std::string::npos);
+    CHECK(unknown.find("If it has one, remove it") != std::string::npos);
 }

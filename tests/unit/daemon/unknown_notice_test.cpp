@@ -25,7 +25,8 @@ TEST_CASE("an unknown server is told after three seconds, once for each reason")
     REQUIRE(told);
     CHECK(told->name == "server_unknown");
     CHECK(told->level == severity::warning);
-    CHECK(told->text == "does not know whether its PostgreSQL is writable: it refuses the login");
+    CHECK(told->text ==
+          "cannot determine whether the local PostgreSQL server is writable: it refuses the login");
     CHECK_FALSE(notice.look(refused, boot_time{104s}));
     CHECK(notice.look(seen_as(server_state::unknown, "it does not answer"), boot_time{105s}));
 }

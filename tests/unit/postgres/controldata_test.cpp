@@ -96,7 +96,7 @@ TEST_CASE("what is missing or wrong in the control file is named") {
     CHECK(refusal(replaced("16777216", "1000")) == "1000 bytes.");
     CHECK(
         refusal("WARNING: Calculated CRC checksum does not match value stored in file.\n" + sample)
-            .find("damaged") != std::string::npos);
+            .find("corrupt") != std::string::npos);
 }
 
 TEST_CASE("versions of server programs") {

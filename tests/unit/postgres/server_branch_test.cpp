@@ -84,7 +84,7 @@ void refused_as_another(test_group& group, test_server& s, const postgres::rewin
     REQUIRE_FALSE(refused);
     INFO(to_string(refused.error()));
     CHECK(refused.error().code == errc::refused);
-    CHECK(refused.error().message.find("timeline " + timeline + " here is not") !=
+    CHECK(refused.error().message.find("timeline " + timeline + " on this server differs") !=
           std::string::npos);
     CHECK_FALSE(postgres::rewind_interrupted(request.state_directory));
 }
@@ -208,7 +208,8 @@ TEST_CASE("a server on the very branch of its source needs no rewind, and is tol
         REQUIRE_FALSE(refused);
         INFO(to_string(refused.error()));
         CHECK(refused.error().code == errc::refused);
-        CHECK(refused.error().detail.find("no longer at the source") != std::string::npos);
+        CHECK(refused.error().detail.find("no longer available on the source") !=
+              std::string::npos);
     }
 }
 

@@ -122,7 +122,7 @@ TEST_CASE("a copy grows while the server runs, with tablespaces of its own") {
     // On this host the source's own folder is the one that it would go to.
     const auto taken = loop.run(postgres::clone(a->conninfo(), b->data(), options));
     REQUIRE_FALSE(taken);
-    CHECK(taken.error().detail.find("server has files there") != std::string::npos);
+    CHECK(taken.error().detail.find("files of a PostgreSQL server") != std::string::npos);
     CHECK_FALSE(fs::exists(theirs / "repld-clone"));
 
     const fs::path ours = group.path() / "b-space";

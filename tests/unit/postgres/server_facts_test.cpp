@@ -51,7 +51,7 @@ TEST_CASE("the versions of a real server") {
     CHECK(data_directory_version("/nonexistent").error().code == errc::refused);
     const auto none = run_task(server_programs_version("/nonexistent", 10s));
     REQUIRE_FALSE(none);
-    CHECK(none.error().message == "could not ask \"/nonexistent/postgres\" for its version");
+    CHECK(none.error().message == "could not get the version of \"/nonexistent/postgres\"");
     const auto no_directory =
         run_task(read_control_data(testing::server_programs(), "/nonexistent", 10s));
     REQUIRE_FALSE(no_directory);

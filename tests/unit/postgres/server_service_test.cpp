@@ -43,7 +43,7 @@ TEST_CASE("a postgres.service.promote that does not promote costs nobody the pri
     b->service.promote = GENERATE("true", "echo not today; exit 3", "sleep 60");
     b->forget();
     CHECK(must(promote_to_2(group, *b, 10s)).timeline == 2);
-    CHECK(says(b->notes, "has not promoted"));
+    CHECK(says(b->notes, "did not promote"));
 }
 
 TEST_CASE("a postgres.service.promote that is cut off promotes nothing later") {

@@ -112,8 +112,8 @@ TEST_CASE("a damaged history file is refused with the line that is wrong") {
     CHECK(history_refusal("1\n") == "timeline history, line 1: WAL position expected, found \"\"");
     CHECK(history_refusal("1\t03000148\n").ends_with("found \"03000148\""));
     CHECK(history_refusal("2\t0/1\n2\t0/2\n") ==
-          "timeline history, line 2: timeline numbers do not rise");
+          "timeline history, line 2: timeline IDs must be in increasing sequence");
     CHECK(history_refusal("2\t0/1\n1\t0/2\n") ==
-          "timeline history, line 2: timeline numbers do not rise");
-    CHECK(history_refusal("9\t0/2\n").find("is not below timeline 9") != std::string::npos);
+          "timeline history, line 2: timeline IDs must be in increasing sequence");
+    CHECK(history_refusal("9\t0/2\n").find("less than its child timeline 9") != std::string::npos);
 }

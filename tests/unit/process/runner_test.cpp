@@ -160,7 +160,7 @@ TEST_CASE("when the limit passes the whole group ends, first asked, then killed"
     const auto killed = must_run(std::move(deaf), 100ms);
     CHECK(killed.timed_out);
     CHECK(killed.signal == SIGKILL);
-    CHECK(describe(killed) == "did not end in time");
+    CHECK(describe(killed) == "timed out");
     for (int i = 0; i < 100 && !processes_with_cwd(dir.path())->empty(); ++i) ::usleep(10000);
     CHECK(processes_with_cwd(dir.path())->empty());
 
@@ -265,7 +265,7 @@ TEST_CASE("require_success says what could not be done and what the command said
                                "clone the node");
     REQUIRE_FALSE(bad);
     CHECK(bad.error().message == "could not clone the node");
-    CHECK(bad.error().detail == "The command exited with status 1. It said: no space");
+    CHECK(bad.error().detail == "The command exited with status 1. Its output was: no space");
     auto late = require_success(run_task(run_command(shell_command("sleep 9"), 50ms)), "wait",
                                 errc::postgres);
     CHECK(late.error().code == errc::timed_out);

@@ -310,7 +310,7 @@ task<void> another_server_is_left_alone(const testing::test_server& server) {
     writer.reach("", 4711);
     const auto nowhere = co_await writer.write(1, three_nodes(), limit);
     REQUIRE_FALSE(nowhere);
-    CHECK(nowhere.error().message == "it is not known where PostgreSQL listens");
+    CHECK(nowhere.error().message == "the address of the local PostgreSQL server is unknown");
     writer.reach(conninfo, 4711);
     const auto refused = co_await writer.write(1, three_nodes(), limit);
     REQUIRE_FALSE(refused);

@@ -132,7 +132,7 @@ TEST_CASE("a disk that hangs does not let the queue grow without end") {
     r.loop.poll();
     REQUIRE(r.answers.size() == 3);
     CHECK(r.answers[0].sequence == async_store::waiting_max + 1);
-    CHECK(r.answers[0].error_message.find("does not keep up") != std::string::npos);
+    CHECK(r.answers[0].error_message.find("too slow") != std::string::npos);
     system.release();
     r.loop.restart();
     r.loop.run();
@@ -172,8 +172,8 @@ TEST_CASE("stopping finishes the write in progress and refuses the rest") {
     CHECK(r.answers[0] == write_outcome{1, ""});
     // The second was refused, or was begun before the stop was seen and then finished.
     if (!r.answers[1].error_message.empty())
-        CHECK(r.answers[1].error_message == "the register store is stopping");
-    CHECK(r.answers[2] == write_outcome{3, "the register store is stopping"});
+        CHECK(r.answers[1].error_message == "cannot save the cluster state during shutdown");
+    CHECK(r.answers[2] == write_outcome{3, "cannot save the cluster state during shutdown"});
 }
 
 TEST_CASE("a disk that hangs does not hold up the end") {

@@ -31,7 +31,7 @@ TEST_CASE("a file that is larger than any that was ever written is corrupt") {
     const std::string much(payload_size_max + 1, 'x');
     const std::string header =
         "repld-register 1 " + std::to_string(much.size()) + " " + std::string(64, '0') + "\n";
-    CHECK(reason(header + much).find("at most") != std::string::npos);
+    CHECK(reason(header + much).find("the limit is") != std::string::npos);
 }
 
 TEST_CASE("the file on disk looks like this") {
@@ -69,12 +69,13 @@ TEST_CASE("the reason is exact") {
     const auto after_magic = content.substr(16);
     CHECK(reason("") == "The file is empty.");
     CHECK(reason(std::string(4096, '\0')) == "It does not begin with \"repld-register\".");
-    CHECK(reason(content.substr(0, 30)) == "The file ends within its header.");
+    CHECK(reason(content.substr(0, 30)) == "The header is truncated.");
     CHECK(reason("repld-register 2" + after_magic) ==
-          "Its format version is 2; this program knows 1.");
-    CHECK(reason("repld-register x" + after_magic).starts_with("The format version"));
+          "Its format version is 2, but this repld supports 1.");
+    CHECK(reason("repld-register x" + after_magic)
+              .starts_with("The header has an invalid format version"));
     CHECK(reason(content.substr(0, content.size() - 1)) ==
-          "It has 30 bytes of payload; its header says 31.");
+          "It has 30 bytes of payload, but the header specifies 31.");
     auto damaged = content;
     damaged.back() = '!';
     CHECK(reason(damaged) == "The checksum does not match the payload.");

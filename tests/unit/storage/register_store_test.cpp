@@ -100,7 +100,7 @@ TEST_CASE("a directory that others may enter is closed to them") {
     }
     if (::geteuid() == 0) {
         REQUIRE(::chown(state.path().c_str(), 12345, 12345) == 0);
-        CHECK(register_store::open(state.path()).error().detail.find("user id 12345") !=
+        CHECK(register_store::open(state.path()).error().detail.find("user ID 12345") !=
               std::string::npos);
     }
 }
@@ -168,7 +168,7 @@ TEST_CASE("a file that is gone is lost state, not a new node") {
     std::filesystem::remove(state.file("register.json"));
     const auto lost = load_error(state);
     CHECK(lost.code == errc::corrupt);
-    CHECK(lost.detail.starts_with("State lost"));
+    CHECK(lost.detail.starts_with("The file is missing"));
     state.write("register.json.new", *encode("x"));
     CHECK(load_error(state).code == errc::corrupt);
 }
