@@ -16,7 +16,9 @@ error os_error(const std::string& what, int number, errc code) {
 }
 
 error path_error(const std::string& what, const std::filesystem::path& path,
-                 const std::error_code& code) return path_error(what, path, code.value());
+                 const std::error_code& code) {
+    return path_error(what, path, code.value());
+}
 
 error path_error(const std::string& what, const std::filesystem::path& path, int number) {
     return os_error(fmt::format(R"(could not {} "{}")", what, path.string()), number);

@@ -35,10 +35,10 @@ std::string_view field(std::string_view status, std::string_view name) {
 
 std::optional<process_rest> parse_rest(std::string_view status) {
     const auto state = field(status, "State");
-    const auto own = platform::parse_number<std::uint64_t>(field(status, "SigPnd"), 16);
-    const auto shared = platform::parse_number<std::uint64_t>(field(status, "ShdPnd"), 16);
+    const auto own = platform::parse_number<std::uint64_t, 16>(field(status, "SigPnd"));
+    const auto shared = platform::parse_number<std::uint64_t, 16>(field(status, "ShdPnd"));
     const auto sleeps =
-        platform::parse_number<std::uint64_t>(field(status, "voluntary_ctxt_switches"), 10);
+        platform::parse_number<std::uint64_t>(field(status, "voluntary_ctxt_switches"));
     if (state.empty() || !own || !shared || !sleeps) return std::nullopt;
     constexpr std::uint64_t hangup = std::uint64_t{1} << (SIGHUP - 1);
     return process_rest{state.front(), ((*own | *shared) & hangup) != 0, *sleeps};
