@@ -22,6 +22,8 @@ namespace repld {
 namespace {
 
 constexpr int observations_max = 3;
+// The failover waits for it. Two cached files take a fraction of a millisecond.
+constexpr duration describe_exit_limit = std::chrono::milliseconds(20);
 constexpr duration exits_limit = std::chrono::seconds(30);
 constexpr duration between_requested_polls = std::chrono::milliseconds(2);
 
@@ -151,10 +153,17 @@ void server_host::postmaster_died() {
         quick_until_ = platform::boot_now() + std::chrono::seconds(1);
         return static_cast<void>(wake_.cancel());
     }
-    // The core hears of it before the next look: clients of the primary wait from now on.
+    async::spawn(executor_, report_exit());
+}
+
+// The core hears of it before the next observation: clients of the primary wait from now on.
+task<void> server_host::report_exit() {
+    const std::uint64_t before = tasks_.changes();
     server_observation seen;
     seen.state = server_state::orphaned;
-    seen.reason = "the postmaster has died";
+    seen.reason = co_await server_.describe_exit(describe_exit_limit);
+    if (stopped_) co_return;
+    if (before != tasks_.changes()) co_return observe_soon();
     seen.start_deferred = !server_.gate().obstacle().empty();
     last_.core = seen;
     last_.postmaster = 0;

@@ -85,6 +85,7 @@ private:
     // After a rewind or a clone: streams from the start.
     task<result<void>> start_from(node_id upstream);
     void postmaster_died();
+    task<void> report_exit();
     [[nodiscard]] login_probe::moment login_moment() const;
     [[nodiscard]] bool streams_as_itself(const postgres::observation& seen);
 

@@ -25,13 +25,13 @@ _ELECTION = (
 )
 CRASH = (
     Border("detect", "", "old", "fencing the primary: "),
-    Border("fence", "nothing runs", "old", "PostgreSQL is fenced: nothing of it runs"),
+    Border("fence", "nothing runs", "old", "PostgreSQL is fenced: no server processes remain"),
     Border("fence", "end of its WAL", "old", "released the lease of term "),
     Border("release", "", "new", " released its lease"),
     *_ELECTION,
 )
 SWITCHOVER = (
-    Border("fence", "", "old", "the shutdown checkpoint is written"),
+    Border("fence", "", "old", "shutdown checkpoint complete"),
     Border("release", "is received", "old", " has received the shutdown checkpoint"),
     Border("release", "sealed and agreed", "old", "released the lease of term "),
     Border("release", "is heard", "new", " handed over to "),

@@ -146,7 +146,7 @@ def test_no_start_during_dpkg_unless_it_was_interrupted(cluster):
     standby.run(f"""mkfifo /run/go
         systemd-run apt-get -o 'DPkg::Options::=--post-invoke=cat /run/go' install --reinstall postgresql-{PG}""")
     wait_for(lambda: "unpacked" in standby.run(f"dpkg -s postgresql-{PG}").stdout, "the package is unpacked")
-    wait_for(lambda: "its package is being upgraded" in problems(standby), "the reason is shown")
+    wait_for(lambda: "the PostgreSQL package is being upgraded" in problems(standby), "the reason is shown")
     assert not os.path.exists(standby.path(f"{DATA}/postmaster.pid"))
     standby.run("systemctl kill --signal KILL 'run-*.service'; rm /run/go")
     cluster.wait_healthy()

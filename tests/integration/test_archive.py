@@ -89,7 +89,7 @@ def test_a_restore_after_a_promotion_that_fails(trio, archive):
 
 
 def told_of_half(host, since, name, there):
-    wait_for(lambda: f'only half of "{name}"' in host.log_text()[since:], 60, "it is told")
+    wait_for(lambda: f'"{name}" is truncated' in host.log_text()[since:], 60, "it is told")
     kept = re.search(rf'"([^"]*/unarchived/{name})"', host.log_text()[since:]).group(1)
     assert os.path.getsize(there) == 100000 and os.path.getsize(kept) == 16 * 1024 * 1024
 
@@ -106,7 +106,7 @@ def test_half_a_file_of_a_killed_archiver(trio, archive):
         half.write(whole.read(100000))
     sandbox.give(there)
     archive.go_on()
-    wait_for(lambda: f'only half of "{cut}"' in primary.log_text()[told:], 60, "it is told")
+    wait_for(lambda: f'"{cut}" is truncated' in primary.log_text()[told:], 60, "it is told")
     assert not os.path.exists(os.path.join(archive.path, later)), "nothing counts as archived that is not"
     os.unlink(there)
     last, _ = archive.add_row()
@@ -170,7 +170,7 @@ def test_a_segment_archived_before_a_crash_holds_up_no_others(trio, archive):
     def settled():
         archive.add_row()
         log = primary.log_text()[told:]
-        return all(f'refuses "{name}" and has the same file already' in log for name in there)
+        return all(f'rejects "{name}" but already has an identical file' in log for name in there)
     wait_for(settled, 120, "both count as archived")
     waiting = "select count(*) from pg_ls_archive_statusdir() where name in (%s, %s)"
     assert primary.value(waiting, [name + ".ready" for name in there]) == 0

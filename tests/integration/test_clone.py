@@ -82,7 +82,7 @@ def test_clone_from_a_standby_that_spares_the_primary(trio):
     with trio.writers() as record:
         done = standby.replctl("standby", "clone", "--from", source.name, "--verify", "--yes", form="json", limit=180)
         wait_for(lambda: len(record.acknowledged()) > 50, 20, "writes go on")
-    assert "cloned again" in done.json["done"] and os.stat(standby.data).st_ino != inode, done
+    assert "re-cloned" in done.json["done"] and os.stat(standby.data).st_ino != inode, done
     assert sent_base_backups(primary) == before[0] and sent_base_backups(source) > before[1]
     trio.wait_healthy(60)
     wait_for(lambda: standby.value("select count(*) from kept") == 300000, 20, "it has the cluster's data")
@@ -302,4 +302,4 @@ def test_a_host_that_waits_for_its_first_copy_raises_no_alarm(new_lab):
     lab = new_lab("waits")
     host = lab.add("n1", 1)
     lab.start_daemon(host)
-    holds_for(5, lambda: "does not know whether its PostgreSQL is writable" not in host.log_text(), "no warning, which a member gives after 3 s")
+    holds_for(5, lambda: "cannot determine whether the local PostgreSQL server is writable" not in host.log_text(), "no warning, which a member gives after 3 s")

@@ -59,7 +59,7 @@ def test_half_of_the_last_segment_in_the_archive_prevents_no_failover(trio, arch
     asks_archive = [host for host in standbys if host.value("show restore_command") != "false"]
     old.power_off()
     new = trio.wait_healthy(90, members=[host for host in trio.hosts.values() if host is not old])
-    assert new not in asks_archive or "as half a file in the archive does" in new.log_text()
+    assert new not in asks_archive or "because of a truncated WAL file in the archive" in new.log_text()
     os.unlink(half)
     archive.go_on()
     trio.start_daemon(old)
@@ -122,7 +122,7 @@ def test_what_a_server_promoted_without_repld_has_left_is_not_archived(trio, arc
         pass
     wait_for(lambda: os.path.exists(done), 30, "it counts as archived")
     assert not os.path.exists(os.path.join(archive.path, name))
-    wait_for(lambda: f"does not archive {name}" in standby_of(trio).log_text(), 30, "it is told")
+    wait_for(lambda: f"not archiving {name}" in standby_of(trio).log_text(), 30, "it is told")
     os.unlink(os.path.join(wal, name))
     os.unlink(done)
 

@@ -140,7 +140,7 @@ def test_the_source_of_a_rewind_is_lost(trio):
             holds_for(1, lambda: _rewound_and_down(old, history), "the rewound server lacks WAL; otherwise this test shows nothing")
             source.power_off()
             wait_for(lambda: record.reigns()[-1].node == third.name, 60, "the third host acknowledges writes")
-            wait_for(lambda: "was cloned again" in old.log_text()[told:], 120, "the old primary is cloned")
+            wait_for(lambda: "was re-cloned" in old.log_text()[told:], 120, "the old primary is cloned")
             wait_for(lambda: trio.streaming(old, third), 60, "it streams from the new one")
         trio.start_daemon(source)
         assert trio.wait_healthy(120) is third

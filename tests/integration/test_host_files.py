@@ -191,7 +191,7 @@ def test_a_rewind_that_cannot_be_finished_ends_in_a_clone(trio):
     settings.write_file(os.path.join(standby.dir, "state", "rewind-under-way"), "")
     trio.start_daemon(standby)
     trio.wait_healthy(90)
-    assert "was cloned again" in standby.log_text()
+    assert "was re-cloned" in standby.log_text()
     assert read(standby, "postgresql.conf") == before
 
 

@@ -42,7 +42,7 @@ FILES = {
     # name: (text, exit code, words of the output)
     "port in the host": (yaml("host=10.0.0.11:5432"), 1, ["other.yaml:4", "host=HOST port=PORT"]),
     "brackets in the host": (yaml("host=[fd00::1] port=5432"), 1, ["other.yaml:4", "without brackets"]),
-    "semicolons": (yaml("host=db1;port=5432"), 1, ["other.yaml:4", "plain spaces"]),
+    "semicolons": (yaml("host=db1;port=5432"), 1, ["other.yaml:4", "ordinary spaces"]),
     "port is no number": (yaml("host=db1 port=5432;"), 1, ["other.yaml:4", "not a number"]),
     "IPv6 host": (yaml("host=fd00::1 port=5432"), 0, ["host=fd00::1 port=5432"]),
     "no-break space after the host": (yaml("host=db1\u00a0port=5432"), 0, ["host=db1 port=5432"]),

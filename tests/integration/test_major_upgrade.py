@@ -89,7 +89,7 @@ def test_what_stands_in_the_way(new_lab):
     assert told.code == 2 and "feed" in told.out and "HINT" in told.err, told
     primary.sql("select pg_drop_replication_slot('feed')")
     missing = primary.replctl("cluster", "upgrade", "--to", "16", check=False)
-    assert missing.code == 2 and "no programs of PostgreSQL 16" in missing.out, missing
+    assert missing.code == 2 and "could not find the binaries of PostgreSQL 16" in missing.out, missing
     earlier = primary.replctl("cluster", "upgrade", "--to", "14", check=False)
     assert earlier.code == 2 and "must be later" in earlier.err, earlier
     cluster.leaves_nothing()
@@ -268,4 +268,4 @@ def test_other_versions(new_lab, old, to):
     assert cluster.serves(to, limit=180) is cluster.primary
     for host in cluster.lab.data_hosts():
         assert host.value("show data_checksums") == ("on" if old == 15 else "off")
-        assert host is cluster.primary or "goes on with its own files" in host.log_text()
+        assert host is cluster.primary or "reusing the existing data files" in host.log_text()

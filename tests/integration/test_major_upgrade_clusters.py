@@ -50,7 +50,7 @@ def test_cascade_and_disks_of_their_own(new_lab):
         assert host.value("select current_setting('server_version_num')::int / 10000") == 17
         assert host.value("select count(*) from far") == 1000
         assert host.value("select pg_tablespace_location(oid) from pg_tablespace where spcname = 'extra'") == places[host.name]
-        assert host is primary or "goes on with its own files" in host.log_text()
+        assert host is primary or "reusing the existing data files" in host.log_text()
         file = os.path.join(host.data, host.value("select pg_relation_filepath('far')"))
         assert os.stat(file).st_nlink == 2
     cluster.leaves_nothing()

@@ -55,8 +55,8 @@ def test_own_files(new_lab):
     primary.sql("insert into points select point(n, 1) from generate_series(1, 5000) n")
     assert lab.wait_healthy(180) is primary
     assert sent_base_backups(primary) == before + 2, "only those that cannot link their files are cloned"
-    assert "goes on with its own files" in linked.log_text()
-    assert "cannot go on with its own files" in behind.log_text()
+    assert "reusing the existing data files" in linked.log_text()
+    assert "cannot reuse the existing data files" in behind.log_text()
     # Only a stopped server shows that. It runs again before the clone, which may take hours, begins.
     assert "could not get the new data after the upgrade" in other.log_text()
     assert own_file(linked, "words").st_nlink == 2 and own_file(behind, "words").st_nlink == 1

@@ -99,7 +99,7 @@ def test_upgrade(redhat):
     assert serves(redhat, 15) is primary
     standby.replctl("cluster", "upgrade", "--to", "17", limit=240)
     assert serves(redhat, 17) is primary
-    assert "goes on with its own files" in standby.log_text()
+    assert "reusing the existing data files" in standby.log_text()
     primary.replctl("cluster", "upgrade", "--drop-old", "--yes", limit=60)
     assert not os.listdir("/var/lib/pgsql/15") and not os.path.exists(f"{OWN}/old")
     # Nobody needs the old package any more.

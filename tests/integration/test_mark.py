@@ -108,7 +108,7 @@ def test_standby_made_primary_without_a_promotion(trio, how):
             wait_for(lambda: rogue.postmaster() is None, 20, "it is dead")
         trio.start_daemon(rogue)
         # By now the primary is far beyond the rogue's writes on the same timeline.
-        wait_for(lambda: "was cloned again" in rogue.log_text()[told:], 120, "it is cloned")
+        wait_for(lambda: "was re-cloned" in rogue.log_text()[told:], 120, "it is cloned")
         assert trio.wait_healthy(90) is primary
         wait_writes(record, primary)
     assert trio.show(primary)["term"] == term, "no election"

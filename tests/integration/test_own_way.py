@@ -71,7 +71,7 @@ def test_a_standby_copied_by_hand_streams_under_its_own_name(trio):
     trio.start_daemon(made)
     assert trio.wait_healthy(30) is primary
     assert made.value("show primary_slot_name") == f"repld_{made.node_id}"
-    assert f'called itself "{source.node_name}" with slot "repld_{source.node_id}"' in made.log_text()
+    assert f'was streaming as "{source.node_name}" through slot "repld_{source.node_id}"' in made.log_text()
     wait_for(lambda: {row[0] for row in primary.sql("select application_name from pg_stat_replication")}
              == {host.node_name for host in others(trio, primary)}, 20, "each streams under its own name")
 

@@ -143,7 +143,7 @@ def test_a_shutdown_that_hangs_undoes_the_switchover(trio, hosts):
         wait_for(lambda: is_stopping(primary), 60, "the shutdown begins")
         processes.send(checkpointer, signal.SIGSTOP)
         undone = running.result()
-    assert undone.code == 5 and "does not finish" in undone.err, undone
+    assert undone.code == 5 and "is not finishing" in undone.err, undone
     assert trio.primary() is primary
 
 

@@ -238,7 +238,7 @@ def test_clone_by_hand(trio):
     assert refused.code == 1 and "--yes" in refused.err, refused
     assert os.stat(standby.data).st_ino == before
     done = standby.replctl("standby", "clone", "--yes", form="json", limit=180)
-    assert "cloned again" in done.json["done"], done
+    assert "re-cloned" in done.json["done"], done
     assert os.stat(standby.data).st_ino != before
     aside = [name for name in os.listdir(standby.dir) if name.startswith("pgdata.repld-old-") and name not in earlier]
     assert len(aside) == 1 and os.stat(os.path.join(standby.dir, aside[0])).st_ino == before, aside

@@ -8,6 +8,7 @@
 
 #include "async/disk_worker.hpp"
 #include "postgres/format/controldata.hpp"
+#include "postgres/format/wal_scan.hpp"
 #include "postgres/rewind/rewind_run.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
@@ -25,11 +26,23 @@ std::string describe(const lost_wal& lost) {
     std::string text = lost.counted ? fmt::format("losing {} transactions in {} bytes of WAL",
                                                   lost.transactions, lost.bytes)
                                     : "losing an unknown number of transactions";
+    if (lost.counted && lost.incomplete)
+        text = fmt::format(
+            "losing at least {} transactions in {} bytes of WAL (some of the WAL is missing or "
+            "unreadable)",
+            lost.transactions, lost.bytes);
     if (!lost.aside.empty())
         text += fmt::format(R"(; the WAL is saved in "{}")", lost.aside.string());
     for (const std::string& name : lost.pruned)
         text += fmt::format(R"(; the older copy "{}" was removed)", name);
     return text;
+}
+
+void check_for_gap(lost_wal& lost, lsn fork, lsn end) {
+    // A standby may have received the beginning of one more record.
+    if (!lost.counted || fork.value + lost.bytes + wal_page_size >= end.value) return;
+    lost.incomplete = true;
+    lost.bytes = end.value - fork.value;
 }
 
 task<lost_wal> count_lost_wal(local_server& server, wal_fork fork, timeline_id last,
@@ -49,6 +62,7 @@ task<lost_wal> count_lost_wal(local_server& server, wal_fork fork, timeline_id l
             auto own = co_await server.read_disk(async::job(timeline_begin, data, t), file_limit);
             if (!own || *own < fork.fork) continue;
             begin = passed_over.value_or(*own);
+            if (!passed_over && end.value + wal_page_size < own->value) lost.incomplete = true;
         }
         auto counted = co_await count_wal(bin, data / "pg_wal", wal_position{t, begin},
                                           fork.segment_size, until(end_of_count));
@@ -73,6 +87,7 @@ task<lost_wal> set_lost_wal_aside(local_server& server, lsn fork, wal_position o
     if (!control) co_return lost_wal{};
     const wal_fork where{own.timeline, fork, control->wal_segment_size};
     lost_wal lost = co_await count_lost_wal(server, where, own.timeline, deadline);
+    check_for_gap(lost, fork, own.end);
     std::function<result<lost_wal>()> save = [data, where, directory, lost]() mutable {
         lost.aside = save_divergent_wal(data, where, directory).value_or(fs::path());
         if (!lost.aside.empty()) lost.pruned = prune_divergent_wal(lost.aside);

@@ -19,6 +19,7 @@ struct lost_wal {
     std::uint64_t transactions = 0;
     std::uint64_t bytes = 0;
     bool counted = false;               // false: the two numbers are not known
+    bool incomplete = false;            // the WAL has a gap: the two numbers are lower bounds
     std::filesystem::path aside{};      // the folder with the WAL; empty: none
     std::vector<std::string> pruned{};  // older directories beside it that were removed
 };
@@ -29,6 +30,10 @@ struct lost_wal {
 // own if it has a history file here.
 [[nodiscard]] task<lost_wal> count_lost_wal(local_server& server, wal_fork fork, timeline_id last,
                                             boot_time deadline);
+
+// pg_waldump stops at a gap as it does at the end of the WAL. `end`: a position that the server's
+// WAL is known to reach.
+void check_for_gap(lost_wal& lost, lsn fork, lsn end);
 
 // Counts the changes and sets their WAL aside, before a clone replaces the data directory. `fork`:
 // the position at which `own` was left. Failures are told in the result.

@@ -131,6 +131,8 @@ task<result<rewind_report>> rewind(local_server& server, rewind_request request)
     }
     if (p.fork.timeline != 0) {
         report.lost = co_await count_lost_wal(server, p.fork, p.own_timeline, p.step_deadline());
+        check_for_gap(report.lost, p.fork.fork,
+                      std::max(p.control.checkpoint, p.control.min_recovery_end));
         std::function<result<fs::path>()> save = [p] {
             return save_divergent_wal(p.data, p.fork, p.request.aside_directory);
         };

@@ -60,6 +60,8 @@ public:
     // there was none, it takes effect with the next observe().
     void watch(std::function<void()> on_death);
 
+    // After that event: whether it was a clean shutdown or a crash, as a clause for operators.
+    [[nodiscard]] task<std::string> describe_exit(duration limit);
     // Calls `on_change` on the event loop within milliseconds when a file appears or vanishes that
     // decides the role of the server (standby.signal, recovery.signal, promote, postmaster.pid),
     // also if repld did not do it; and when a walreceiver that streamed has ended. Replaces an

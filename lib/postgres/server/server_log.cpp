@@ -5,7 +5,9 @@
 
 #include <algorithm>
 #include <fstream>
+#include <optional>
 
+#include "logging/redact.hpp"
 #include "platform/files.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/debian_cluster.hpp"
@@ -17,6 +19,8 @@ namespace fs = std::filesystem;
 
 constexpr std::size_t log_lines_shown = 12;
 constexpr std::size_t log_bytes_read = 8192;
+constexpr std::size_t log_bytes_searched = std::size_t{256} * 1024;
+constexpr std::size_t log_message_bytes_max = 400;
 
 bool can_append_to(const fs::path& file) {
     return ::access(file.c_str(), W_OK) == 0 ||
@@ -26,6 +30,18 @@ bool can_append_to(const fs::path& file) {
 fs::path log_beside(fs::path data_directory) {
     if (!data_directory.has_filename()) data_directory = data_directory.parent_path();
     return data_directory += ".log";
+}
+
+// At most `bytes_max` before `end`, and nothing before `since` if that is in the same file.
+std::string read_log(const log_position& end, const log_position& since, std::size_t bytes_max) {
+    std::uintmax_t from = end.offset - std::min<std::uintmax_t>(end.offset, bytes_max);
+    if (since.file == end.file && since.offset <= end.offset) from = std::max(from, since.offset);
+    std::ifstream file(end.file, std::ios::binary);
+    std::string text(end.offset - from, '\0');
+    file.seekg(static_cast<std::streamoff>(from));
+    file.read(text.data(), static_cast<std::streamsize>(text.size()));
+    text.resize(static_cast<std::size_t>(file.gcount()));
+    return text;
 }
 
 }  // namespace
@@ -50,7 +66,7 @@ void point_to_log(const server_settings& settings, const fs::path& log) {
     if (last != line) std::ofstream(usual, std::ios::app) << line;
 }
 
-std::string log_tail(const server_settings& settings) {
+log_position log_end(const server_settings& settings) {
     fs::path path = log_file_of(settings);
     if (auto text = platform::read_file(settings.data_directory / "current_logfiles", 4096)) {
         if (const auto at = text->find("stderr "); at != std::string::npos) {
@@ -64,20 +80,32 @@ std::string log_tail(const server_settings& settings) {
             if (!failed && (no_ours || theirs >= ours)) path = collected;
         }
     }
-    std::ifstream file(path, std::ios::binary | std::ios::ate);
-    if (!file) return {};
-    const auto size = static_cast<std::size_t>(std::max<std::streamoff>(0, file.tellg()));
-    const std::size_t from = size > log_bytes_read ? size - log_bytes_read : 0;
-    file.seekg(static_cast<std::streamoff>(from));
-    std::string text(size - from, '\0');
-    file.read(text.data(), static_cast<std::streamsize>(text.size()));
-    text.resize(static_cast<std::size_t>(std::max<std::streamsize>(0, file.gcount())));
+    std::error_code failed;
+    const auto size = fs::file_size(path, failed);
+    return {path, failed ? 0 : size};
+}
+
+std::string log_tail(const server_settings& settings) {
+    std::string text = read_log(log_end(settings), {}, log_bytes_read);
     while (!text.empty() && text.back() == '\n') text.pop_back();
     std::size_t at = text.size();
     for (std::size_t lines = 0; lines < log_lines_shown && at != std::string::npos && at > 0;
          ++lines)
         at = text.rfind('\n', at - 1);
     return at == std::string::npos || at == 0 ? text : text.substr(at + 1);
+}
+
+std::string last_log_message(const server_settings& settings,
+                             const std::vector<std::string_view>& beginnings,
+                             const log_position& since) {
+    const std::string text = read_log(log_end(settings), since, log_bytes_searched);
+    std::optional<std::size_t> last;
+    for (const std::string_view beginning : beginnings)
+        if (const auto at = text.rfind(beginning); at != std::string::npos)
+            last = std::max(last.value_or(0), at);
+    if (!last) return {};
+    const auto length = std::min(text.find('\n', *last) - *last, log_message_bytes_max);
+    return logging::redact(text.substr(*last, length));
 }
 
 }  // namespace repld::postgres

@@ -87,6 +87,18 @@ observation not_serving(server_state state, const std::string& reason) {
     return seen;
 }
 
+// Only a postmaster that is killed leaves its file behind. One that gives up after a PANIC does
+// not, so the control file decides whether the shutdown was clean.
+std::string how_it_exited(const fs::path& directory) {
+    std::error_code failed;
+    if (fs::exists(directory / "postmaster.pid", failed))
+        return "the postmaster exited unexpectedly";
+    const auto control = stored_control_of(directory);
+    const bool clean = control && (control->state == cluster_state_on_disk::shut_down ||
+                                   control->state == cluster_state_on_disk::shut_down_in_recovery);
+    return clean ? "PostgreSQL was shut down" : "PostgreSQL exited without a clean shutdown";
+}
+
 }  // namespace
 
 // No postmaster lives. A backend can outlive it by seconds and still commit.
@@ -298,6 +310,7 @@ task<void> local_server::state::judge_standby(observation& seen, signal_files fi
     seen.core.replay_time = replay_pace.estimate(
         {platform::boot_now(), seen.replay, seen.wal_end, inside.startup_wait()});
     co_await halts.explain_pause(seen, inside.startup(), deadline);
+    if (!*signalled) co_await halts.explain_no_stream(seen, deadline);
     co_await end_rest(seen, deadline);
     if (seen.core.streaming || seen.primary_conninfo.empty() || !seen.core.position) co_return;
     // Replay that is held up is reason enough not to stream, and a start would end a person's
@@ -329,6 +342,13 @@ void local_server::know_members(member_names names) {
 task<observation> local_server::observe(duration limit) {
     const auto held = state_;
     co_return co_await held->look(limit);
+}
+
+task<std::string> local_server::describe_exit(duration limit) {
+    const auto held = state_;
+    const auto how =
+        co_await held->looking.run(async::job(how_it_exited, held->settings.data_directory), limit);
+    co_return how.value_or("the postmaster exited");
 }
 
 }  // namespace repld::postgres

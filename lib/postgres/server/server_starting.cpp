@@ -1,10 +1,9 @@
-// Recovery that waits for WAL from an upstream before the server accepts connections. A rewound
-// server is consistent only with the WAL that its source wrote meanwhile.
 #include "postgres/server/server_starting.hpp"
 
 #include <spdlog/fmt/fmt.h>
 
 #include "postgres/format/controldata.hpp"
+#include "postgres/server/replay_conflicts.hpp"
 #include "postgres/server/server_limits.hpp"
 #include "postgres/server/server_reload.hpp"
 #include "postgres/server/server_title.hpp"
@@ -33,8 +32,24 @@ pid_t lonely_startup(pid_t postmaster) {
     return own && own->empty() ? startup : 0;
 }
 
+// Also the first wait, so that a failover or a switchover is not slowed down by the search.
+constexpr duration no_stream_interval = 2s;
+
+// The errors of walreceiver.c, libpqwalreceiver.c and xlogrecovery.c that prevent streaming.
+std::string last_streaming_error(const server_settings& settings, const log_position& since) {
+    return last_log_message(
+        settings,
+        {"could not connect to the primary server", "could not start WAL streaming",
+         "could not receive data from WAL stream", "could not receive timeline history file",
+         "database system identifier differs", "highest timeline ", "new timeline ",
+         "terminating walreceiver due to timeout", "could not write to WAL segment",
+         "could not write to log segment", "could not write to file \"pg_wal/"},
+        since);
+}
+
 }  // namespace
 
+// A rewound server is consistent only with the WAL that its source wrote meanwhile.
 task<bool> halted_recovery::waits_for_upstream(process_life postmaster, duration limit) {
     const auto startup =
         co_await server_.looking.run(async::job(lonely_startup, postmaster.pid), limit);
@@ -72,6 +87,35 @@ task<void> halted_recovery::explain_pause(observation& seen, pid_t startup, boot
     if (!paused_.why.empty())
         seen.core.start_again = fmt::format(
             "replay is paused because parameters are lower than on the primary: {}", paused_.why);
+}
+
+// Recovery starts a walreceiver only when it has replayed all local WAL, so whatever holds replay
+// up comes first.
+task<std::string> halted_recovery::find_no_stream_cause(boot_time deadline) {
+    const auto rows = co_await link_.statement_until(std::string(replay_conflicts_sql()), deadline);
+    if (rows && !rows->empty())
+        co_return fmt::format("replay is blocked by a query in {}", describe_conflict(*rows, 0));
+    const auto logged = co_await server_.looking.run(
+        async::job(last_streaming_error, server_.settings, no_stream_.log), until(deadline));
+    if (!logged || logged->empty()) co_return std::string();
+    co_return fmt::format("PostgreSQL reports: {}", *logged);
+}
+
+task<void> halted_recovery::explain_no_stream(observation& seen, boot_time deadline) {
+    if (seen.core.streaming || seen.primary_conninfo.empty()) {
+        no_stream_ = {};
+        co_return;
+    }
+    if (no_stream_.upstream != seen.primary_conninfo) {
+        const auto end =
+            co_await server_.looking.run(async::job(log_end, server_.settings), until(deadline));
+        if (!end) co_return;
+        no_stream_ = {seen.primary_conninfo, *end, platform::boot_now() + no_stream_interval, {}};
+    } else if (passed(no_stream_.next_check)) {
+        no_stream_.next_check = platform::boot_now() + no_stream_interval;
+        no_stream_.cause = co_await find_no_stream_cause(deadline);
+    }
+    seen.core.reason = seen.replay_paused ? "replay is paused" : no_stream_.cause;
 }
 
 }  // namespace repld::postgres

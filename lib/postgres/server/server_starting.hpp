@@ -4,6 +4,7 @@
 #include <string>
 
 #include "postgres/server/server_link.hpp"
+#include "postgres/server/server_log.hpp"
 
 namespace repld::postgres {
 
@@ -16,8 +17,19 @@ public:
     // Fills core.start_again if replay is paused because a setting is too low.
     task<void> explain_pause(observation& seen, pid_t startup, boot_time deadline);
 
+    // Fills core.reason if a standby has an upstream and does not stream.
+    task<void> explain_no_stream(observation& seen, boot_time deadline);
+
 private:
+    task<std::string> find_no_stream_cause(boot_time deadline);
+
     server_base& server_;
+    struct {
+        std::string upstream{};  // primary_conninfo; empty: it streams, or need not
+        log_position log{};      // older messages are about something else
+        boot_time next_check{};
+        std::string cause{};
+    } no_stream_{};
     kept_link& link_;
     struct {
         pid_t startup = 0;

@@ -185,7 +185,7 @@ def slot_of_a_dead_standby(trial):
     trial.check(largest < (64 << 20) + (256 << 20) + 8 * SEGMENT, f"pg_wal had {largest >> 20} MB at most")
     trial.power_on(standby)
     trial.whole(what=f"{standby.name} is a standby again, by itself")
-    trial.must_tell("was cloned again", standby)
+    trial.must_tell("was re-cloned", standby)
 
 
 @scenario("D6", failover="any", fresh=True)
@@ -278,7 +278,7 @@ def promotion_hangs(trial):
     trial.await_writes(60, "writes on a server that could be promoted")
     # Where the old primary was not back before one of them had been asked.
     if trial.told("promoting PostgreSQL", trial.standbys):
-        trial.must_tell("its restore_command hangs", *trial.standbys)
+        trial.must_tell("restore_command hangs", *trial.standbys)
     for host, hold in holds.items():
         os.unlink(hold)
         wait_for(lambda host=host: set_values(host, {"restore_command": None}) or True, 60, "its archive answers again")

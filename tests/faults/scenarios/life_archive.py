@@ -62,7 +62,7 @@ def prepare(trial):
 
 def rewound(trial, host):
     trial.must_tell("rewound to", host)
-    trial.check(not trial.told("was cloned again", [host]), f"{host.name} was rewound, not cloned")
+    trial.check(not trial.told("was re-cloned", [host]), f"{host.name} was rewound, not cloned")
 
 
 @contextlib.contextmanager

@@ -156,7 +156,7 @@ def slot_has_lost_its_wal(trial):
                "the slot is made anew")
     trial.power_on(standby)
     trial.whole()
-    trial.must_tell("was cloned again", standby)
+    trial.must_tell("was re-cloned", standby)
     trial.check(standby.value("select slot_name from pg_stat_wal_receiver") == slot, f"it streams through {slot}")
 
 

@@ -133,7 +133,7 @@ def wrong_programs(trial):
     settings.write_repld(standby)
     before = fingerprint(standby)
     trial.lab.start_daemon(standby)
-    trial.must_tell("of another major version", standby)
+    trial.must_tell("of a different major version", standby)
     trial.stand_still(2)
     trial.check(standby.postmaster() is None and fingerprint(standby) == before, "nothing was started or touched", "I6")
     trial.kill_daemon(standby, signal.SIGTERM)
@@ -153,7 +153,7 @@ def foreign_data_directory(trial):
     before = fingerprint(standby)
     try:
         trial.lab.start_daemon(standby)
-        trial.must_tell("holds another cluster", standby)
+        trial.must_tell("belongs to another cluster", standby)
         trial.stand_still(2 + (DEGRADE_DELAY if trial.mode == "sync" else 0))
         trial.check(standby.postmaster() is None and fingerprint(standby) == before, "nothing was started or touched",
                     "I6")

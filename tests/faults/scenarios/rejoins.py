@@ -46,7 +46,7 @@ def cannot_be_rewound(trial):
     trial.stand_still(1)
     trial.heal()
     trial.whole()
-    trial.must_tell("was cloned again", trial.old)
+    trial.must_tell("was re-cloned", trial.old)
     trial.check(not trial.told("could not rewind", [trial.old]), "no rewind was tried in vain")
 
 

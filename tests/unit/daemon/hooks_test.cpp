@@ -158,7 +158,7 @@ TEST_CASE("a hook that does not end is killed with its group, and the next one r
     node.host.tell(event_called("next"));
     node.loop.run();
     CHECK(node.names() == "hook_failed hook ");
-    CHECK(node.outcomes.front().text.find("did not end in time") != std::string::npos);
+    CHECK(node.outcomes.front().text.find("timed out") != std::string::npos);
     std::istringstream lines(file.text());
     pid_t sleeper = 0;
     std::string rest;
@@ -238,5 +238,5 @@ TEST_CASE("R37 only an answer can refuse a promotion") {
     CHECK(ask("echo a; echo not today; exit 1") == "no: not today ");
     CHECK(ask("exit 127") == "silent: it exited with status 127 hook_failed ");
     CHECK(ask("kill -9 $$") == "silent: it was killed by signal 9 hook_failed ");
-    CHECK(ask("sleep 100") == "silent: it did not end in time hook_failed ");
+    CHECK(ask("sleep 100") == "silent: it timed out hook_failed ");
 }

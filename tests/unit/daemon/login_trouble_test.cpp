@@ -17,6 +17,9 @@ TEST_CASE("a refused login names its remedy") {
     refused.sqlstate = "53300";
     CHECK(explain_login(refused).hint.find("superuser_reserved_connections") != std::string::npos);
 
+    const error down{errc::unreachable, "could not connect", "Connection refused"};
+    CHECK(explain_login(down).hint.starts_with("Nothing is listening"));
+
     const error waits{errc::timed_out, "PostgreSQL does not let repld log in", ""};
     CHECK(explain_login(waits).text == waits.message);
     CHECK(explain_login(waits).hint.find("pg_locks") != std::string::npos);

@@ -125,7 +125,8 @@ TEST_CASE("witnesses of one process start side by side, and one that cannot says
     CHECK(good["result"]["role"] == "witness");
     const json bad = rig.ask("shop");
     REQUIRE(bad.contains("error"));
-    CHECK(bad["error"]["detail"].get<std::string>().find("State lost") != std::string::npos);
+    CHECK(bad["error"]["detail"].get<std::string>().find("The file is missing") !=
+          std::string::npos);
     CHECK(rig.ask("wrong").is_string());
 
     // Mended, and a file that was not there before: neither needs a restart.

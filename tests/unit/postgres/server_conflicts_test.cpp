@@ -85,3 +85,45 @@ TEST_CASE("a promotion ends a cursor that rests on a page which replay cleans, a
     CHECK(b->sql(left + "'cursor'") == "0");
     CHECK(b->sql(left + "'innocent'") == "1");
 }
+
+TEST_CASE("a standby that does not stream reports the logged error, or the query in the way") {
+    test_group group;
+    auto a = group.primary("a");
+    auto b = group.standby("b", *a);
+    const auto reports = [&](const std::string& text) {
+        return group.loop().run_until(
+            [&] { return b->observe().core.reason.find(text) != std::string::npos; }, 60s);
+    };
+    b->sql("ALTER SYSTEM SET max_standby_streaming_delay = -1");
+    b->sql("ALTER SYSTEM SET wal_retrieve_retry_interval = 200");
+    must(group.loop().run(b->server().follow(a->conninfo_as("b"), "missing")));
+    CHECK(reports(R"(replication slot "missing" does not exist)"));
+
+    must(group.loop().run(b->server().follow(a->conninfo_as("b"), "")));
+    REQUIRE(b->wait_for("SELECT status FROM pg_stat_wal_receiver", "streaming"));
+    CHECK(b->observe().core.reason.empty());
+
+    pending_statement report(group.loop(), b->conninfo_as("report"),
+                             "SELECT count(*) FROM t; SELECT pg_sleep(120)");
+    REQUIRE(b->wait_for("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'", "1"));
+    a->sql("TRUNCATE t");
+    REQUIRE(b->wait_for("SELECT count(*) FROM pg_locks WHERE NOT granted", "1"));
+    a->sql("SELECT pg_terminate_backend(pid) FROM pg_stat_replication");
+    const std::string pid =
+        b->sql("SELECT pid FROM pg_stat_activity WHERE application_name = 'report'");
+    CHECK(reports("replay is blocked by a query in process " + pid + R"( ("report", running for)"));
+}
+
+TEST_CASE("a clean shutdown is not described as a crash") {
+    test_group group;
+    auto a = group.primary("a");
+    const auto described = [&] { return group.loop().run(a->server().describe_exit(10s)); };
+    must(group.loop().run(a->server().stop(postgres::stop_mode::fast, 30s)));
+    CHECK(described() == "PostgreSQL was shut down");
+    a->start();
+    must(group.loop().run(a->server().stop(postgres::stop_mode::immediate, 30s)));
+    CHECK(described() == "PostgreSQL exited without a clean shutdown");
+    a->start();
+    a->kill_postmaster();
+    CHECK(described() == "the postmaster exited unexpectedly");
+}

@@ -252,6 +252,30 @@ TEST_CASE("lost commits are counted beside segments that nobody has written yet"
     CHECK(beyond.missing);
 }
 
+TEST_CASE("lost transactions beyond a gap in the WAL are not passed over in silence") {
+    test_group group;
+    auto a = group.primary("a");
+    const auto position = [&] {
+        return parse_lsn(a->sql("SELECT pg_current_wal_flush_lsn()")).value_or(lsn{});
+    };
+    a->sql("SELECT pg_create_physical_replication_slot('keep', true)");
+    a->sql("INSERT INTO t VALUES (0)");
+    const lsn fork = position();
+    a->sql("INSERT INTO t VALUES (1)");
+    a->sql("SELECT pg_switch_wal()");
+    a->sql("INSERT INTO t VALUES (2)");
+    const std::string middle = a->sql("SELECT pg_walfile_name(pg_switch_wal())");
+    a->sql("INSERT INTO t VALUES (3)");
+    const wal_position end{1, position()};
+    const auto count = [&](const char* aside) {
+        return group.loop().run(
+            postgres::set_lost_wal_aside(a->server(), fork, end, group.path() / aside, 60s));
+    };
+    CHECK(describe(count("whole")).starts_with("losing 3 transactions"));
+    fs::remove(a->data() / "pg_wal" / middle);
+    CHECK(describe(count("gap")).starts_with("losing at least 1 transactions"));
+}
+
 TEST_CASE("a rewind that is refused changes nothing") {
     test_group group;
     auto& loop = group.loop();
