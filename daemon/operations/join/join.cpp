@@ -10,7 +10,7 @@
 #include "membership/entry.hpp"
 #include "membership/peers.hpp"
 #include "net/call_peer.hpp"
-#include "net/tcp_connect.hpp"
+#include "net/tcp.hpp"
 #include "operations/join/join_server.hpp"
 #include "operations/rejoin/clone.hpp"
 #include "security/proofs.hpp"
