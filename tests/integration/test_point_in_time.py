@@ -228,7 +228,7 @@ def test_a_standby_that_only_a_person_may_clone(archived):
 
     assert outcomes() == [{"node": "n2", "outcome": "cloned"}]
     primary.sql("select pg_create_physical_replication_slot('barman')")
-    wait_for(lambda: any('are gone: "barman"' in step for step in planned()["steps"]), 20, "the plan names a slot that is lost")
+    wait_for(lambda: any('other tools: "barman"' in step for step in planned()["steps"]), 20, "the plan names a slot that is lost")
     primary.replctl("cluster", "settings", "rejoin", "follow")
     assert outcomes() == [{"node": "n2", "outcome": "left to a person"}]
     done = primary.replctl("cluster", "restore", "--to", moment, "--yes", limit=240, form="json").json
