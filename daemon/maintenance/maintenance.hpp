@@ -16,6 +16,8 @@ struct host_maintenance {
           stops(context, poolers, paused_primary),
           binary(context, stops, commands) {
         commands.add<api::prepare_stop_request>(&planned_stop::prepare_unit_stop, &stops);
+        commands.add<api::restart_standby_request>(restart_standby_on_request, std::cref(context),
+                                                   std::ref(stops), std::cref(commands));
     }
 
     void start() {

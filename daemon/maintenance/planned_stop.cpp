@@ -150,9 +150,13 @@ task<void> planned_stop::outlast_primary() {
 }
 
 // False: it could not begin. The core ends a switchover that makes no progress.
-task<bool> planned_stop::try_switchover(bool pause_poolers) {
+task<bool> planned_stop::try_switchover(stop_cause cause, bool pause_poolers) {
     co_await node_.server.observe();
     switch_over order;
+    order.cause =
+        cause == stop_cause::host_shutdown
+            ? "the primary's host is shutting down or rebooting"
+            : "PostgreSQL is being stopped or restarted by systemctl or a package upgrade";
     order.unsuitable = co_await find_held_back_standbys(node_);
     if (!node_.cluster.state()->switchover) {
         // Forced: a pooler on this host may have been stopped already.
@@ -174,7 +178,7 @@ task<void> planned_stop::hand_over(stop_cause cause) {
     // The second switchover ignores the poolers, in case one of them has aborted the first.
     unsigned undone = 0;
     while (node_.cluster.leads() && !node_.cluster.state()->paused && undone < 2) {
-        const bool ran = co_await try_switchover(undone == 0);
+        const bool ran = co_await try_switchover(cause, undone == 0);
         if (ran) {
             ++undone;
             continue;

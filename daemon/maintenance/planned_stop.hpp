@@ -43,7 +43,7 @@ public:
 private:
     task<void> expire_announcement(std::uint64_t number);
     task<void> hand_over(stop_cause cause);
-    task<bool> try_switchover(bool pause_poolers);
+    task<bool> try_switchover(stop_cause cause, bool pause_poolers);
     task<void> stop_primary();
     task<void> outlast_primary();
 

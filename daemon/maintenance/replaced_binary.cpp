@@ -42,6 +42,17 @@ bool may_restart_standby(const maintenance_context& node) {
            !seen.replay_paused && node.server.doing().empty() && !node.host.upgrading();
 }
 
+// With the checks of an operator's restart, such as for errors in the configuration.
+task<result<void>> restart_by_command(const command_table& commands, std::string by, bool force) {
+    request_context restart;
+    restart.by = std::move(by);
+    restart.arguments = api::encode(api::service_request{.action = "restart", .force = force});
+    json body = co_await commands.find(api::service_request::command.name)->run(std::move(restart));
+    const auto reply = api::decode_reply<api::service_response>(std::move(body));
+    if (!reply) co_return reply.error();
+    co_return result<void>();
+}
+
 // The lowest id among the other reachable members that have announced a stop; 0: there is none.
 node_id first_other_stopping(const maintenance_context& node) {
     node_id first = 0;
@@ -53,6 +64,22 @@ node_id first_other_stopping(const maintenance_context& node) {
 }
 
 }  // namespace
+
+task<result<api::no_fields>> restart_standby_on_request(const maintenance_context& node,
+                                                        planned_stop& stops,
+                                                        const command_table& commands,
+                                                        api::restart_standby_request request,
+                                                        request_context call) {
+    if (call.from != node.cluster.leader())
+        co_return error{errc::refused, "only the primary can restart this standby"};
+    stops.announce(stop_cause::restart);
+    co_await stops.wait_until_dispensable();
+    // This refuses if the node has been promoted meanwhile.
+    const auto done = co_await restart_by_command(commands, request.by, request.force);
+    if (done) co_return api::no_fields{};
+    stops.cancel_announcement();
+    co_return done.error();
+}
 
 // Announces the restart. False: another node goes first. Of two that announce at the same time,
 // the lower id does.
@@ -84,15 +111,9 @@ task<std::string> replaced_binary_watch::restart_standby() {
     std::string refusal;
     if (may_restart_standby(node_)) {
         node_.events.log.info("restarting PostgreSQL because its binary has been replaced");
-        // With the checks of an operator's restart, such as for errors in the configuration.
-        request_context restart;
-        restart.by = "repld";
-        restart.arguments = api::encode(api::service_request{.action = "restart"});
-        const command_entry* service = commands_.find(api::service_request::command.name);
-        json body = co_await service->run(std::move(restart));
-        const auto reply = api::decode_reply<api::service_response>(std::move(body));
-        if (reply) co_return std::string();
-        refusal = reply.error().detail.empty() ? reply.error().message : reply.error().detail;
+        const auto done = co_await restart_by_command(commands_, "repld", false);
+        if (done) co_return std::string();
+        refusal = done.error().detail.empty() ? done.error().message : done.error().detail;
     }
     stops_.cancel_announcement();
     co_return refusal;

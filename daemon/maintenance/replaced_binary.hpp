@@ -5,12 +5,21 @@
 
 #include <string>
 
+#include "api/request_context.hpp"
+#include "api/restart.hpp"
 #include "maintenance/context.hpp"
 
 namespace repld {
 
 class command_table;
 class planned_stop;
+
+// The part of a standby in a rolling restart. It leaves the synchronous set first.
+task<result<api::no_fields>> restart_standby_on_request(const maintenance_context& node,
+                                                        planned_stop& stops,
+                                                        const command_table& commands,
+                                                        api::restart_standby_request request,
+                                                        request_context call);
 
 class replaced_binary_watch {
 public:

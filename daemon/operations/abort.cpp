@@ -66,6 +66,14 @@ task<abort_reply> abort_host_operation(operation_lock& operations, bool dry_run)
     const active_operation& running = *operations.current();
     if (const auto why = running.why_no_abort()) co_return *why;
     const operation::kind kind = running.is;
+    if (kind == operation::kind::restart) {
+        if (dry_run)
+            co_return api::abort_response{
+                {}, false, true, "would stop the rolling restart after the current node"};
+        const auto stopped = co_await operations.abort(kind, abort_limit);
+        if (!stopped) co_return stopped.error();
+        co_return api::abort_response{{}, true, false, "stopped the rolling restart"};
+    }
     const std::string what =
         kind == operation::kind::upgrade ? "PostgreSQL upgrade" : running.title;
     if (dry_run)

@@ -74,6 +74,9 @@ task<resume_reply> resume_normally(const pause_context& node, const api::resume_
         co_return error{
             errc::refused, "PostgreSQL is being upgraded", "",
             "The cluster resumes automatically when the upgrade has completed or been undone."};
+    if (was_paused && cluster.state()->paused->work != 0 &&
+        node.operations.find(operation::kind::restart) != nullptr)
+        co_return node.operations.check(operation::kind::restart).error();
     const bool dry_run = request.dry_run;
     const bool manual = cluster.state()->settings.failover == failover_mode::manual;
     const char* const text = !was_paused ? "the cluster is not paused"

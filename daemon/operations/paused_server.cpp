@@ -142,6 +142,24 @@ task<result<void>> start_own(const node_services& node) {
     co_return up;
 }
 
+task<result<void>> start_own_as_primary(const node_services& node) {
+    server_service& server = *node.server;
+    co_await server.observe();
+    const auto known = [&node, &server] {
+        const server_state seen = server.last().core.state;
+        return node.host.stopped() ||
+               (seen != server_state::starting && seen != server_state::unknown);
+    };
+    co_await node.cluster.changes.until(known, platform::boot_now() + start_limit);
+    if (server.last().core.state == server_state::standby) {
+        // A standby of another primary serves readers, and may confirm that primary's commits.
+        auto done = co_await may_start_own(node);
+        if (done) done = co_await stop_own(node);
+        if (!done) co_return done;
+    }
+    co_return co_await start_own(node);
+}
+
 work_pause_watch::work_pause_watch(const node_services& node, question is_needed)
     : cluster_(node.cluster),
       events_(node.events),

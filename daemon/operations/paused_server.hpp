@@ -33,6 +33,8 @@ inline constexpr duration lead_again_limit = std::chrono::seconds(30);
 // Starts the server as the primary, unless another node may lead by now. Succeeds also if it runs
 // already. Errors: needs_person, those of a start.
 [[nodiscard]] task<result<void>> start_own(const node_services& node);
+// The same if the host may have rebooted meanwhile, and started the server as a standby.
+task<result<void>> start_own_as_primary(const node_services& node);
 
 // Resumes a cluster that is paused for an operation that is over: the majority committed the pause
 // after the operation gave up waiting for it, or the operation died.

@@ -5,7 +5,7 @@
 
 namespace repld::operation {
 
-enum class kind { restore, upgrade, clone };
+enum class kind { restore, upgrade, clone, restart };
 
 struct claim {
     kind is = kind::restore;
@@ -19,6 +19,7 @@ struct claim {
     // A clone repairs a standby, including a former primary whose restore or upgrade is stuck.
     if (wanted.is == kind::clone) return running.owns_server;
     if (running.is == kind::clone) return false;
+    if (running.is != kind::restore && wanted.is != kind::restore) return true;
     // The cleanup of a restore touches neither the server nor its data directory.
     const claim& restore = running.is == kind::restore ? running : wanted;
     return restore.at != phase::finishing;

@@ -116,7 +116,8 @@ task<result<void>> in_place_restore::check_possible(restore_context& context) {
     if (context.cluster.state()->paused)
         co_return error{errc::refused, "the cluster is paused", "",
                         "Run \"replctl cluster resume\" first."};
-    if (context.operations.find(operation::kind::upgrade) != nullptr)
+    if (context.operations.find(operation::kind::upgrade) != nullptr ||
+        context.operations.find(operation::kind::restart) != nullptr)
         co_return context.operations.check(operation::kind::restore);
     if (context.cluster.state()->switchover)
         co_return error{errc::refused, "a switchover is in progress", "",
@@ -348,23 +349,8 @@ task<result<void>> in_place_restore::swap_data() {
     });
 }
 
-// If the host rebooted during the swap, the server may have been started as a standby.
 task<result<void>> in_place_restore::start_primary() {
-    server_service& server = *context_.server;
-    co_await server.observe();
-    const auto known = [this, &server] {
-        const server_state seen = server.last().core.state;
-        return context_.host.stopped() ||
-               (seen != server_state::starting && seen != server_state::unknown);
-    };
-    co_await context_.cluster.changes.until(known, platform::boot_now() + start_limit);
-    if (server.last().core.state == server_state::standby) {
-        // A standby of another primary serves readers, and may confirm that primary's commits.
-        auto done = co_await may_start_own(context_);
-        if (done) done = co_await stop_own(context_);
-        if (!done) co_return done;
-    }
-    co_return co_await start_own(context_);
+    return start_own_as_primary(context_);
 }
 
 // Leaves a pause alone that an operator has requested meanwhile.

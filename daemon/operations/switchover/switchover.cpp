@@ -243,7 +243,19 @@ std::shared_ptr<asked_switchover> track_request(asked_switchovers& all, node_id 
     return untracked;
 }
 
-task<switchover_reply> run_switchover(const switchover_context& ctx,
+enum class switchover_purpose { requested, restart };
+
+std::vector<finding> findings_for(switchover_purpose purpose, const switchover_view& view) {
+    std::vector<finding> all = check_switchover(view);
+    // The old primary still runs with the values that the restart is about to change.
+    if (purpose == switchover_purpose::restart)
+        std::erase_if(all, [](const finding& f) {
+            return f.check == "settings" || f.check == "configuration";
+        });
+    return all;
+}
+
+task<switchover_reply> run_switchover(const switchover_context& ctx, switchover_purpose purpose,
                                       api::switchover_request request,
                                       const request_context& call) {
     cluster_service& cluster = ctx.cluster;
@@ -251,12 +263,15 @@ task<switchover_reply> run_switchover(const switchover_context& ctx,
     if (target == nullptr) co_return no_such_standby(cluster, request.to);
     const node_id to = target->id;
     if (auto done = switched_before(cluster, to, request)) co_return std::move(*done);
+    if (purpose == switchover_purpose::requested &&
+        ctx.operations.find(operation::kind::restart) != nullptr)
+        co_return ctx.operations.check(operation::kind::restart).error();
     const wait_limit limit(request);
     auto asked = track_request(ctx.asked, to, request);
     auto view = co_await examine_switchover(ctx, *asked, limit.at(), call);
     if (view && !request.dry_run && !request.is_scheduled() && view->facts.contains(to) &&
         should_catch_up(view->facts.at(to)) &&
-        !refusal_by(check_switchover(*view), request.force)) {
+        !refusal_by(findings_for(purpose, *view), request.force)) {
         std::string obstacle = co_await wait_for_replay(ctx, *asked, limit, call);
         view = co_await examine_switchover(ctx, *asked, limit.at(), call);
         if (view) view->replay_obstacle = std::move(obstacle);
@@ -265,7 +280,7 @@ task<switchover_reply> run_switchover(const switchover_context& ctx,
     if (!view) co_return view.error();
     api::switchover_response response{.to = request.to,
                                       .from = ctx.host.config.node.name,
-                                      .checks = check_switchover(*view),
+                                      .checks = findings_for(purpose, *view),
                                       .dry_run = request.dry_run};
     ctx.poolers.check(view->facts, response.checks);
     response.refused = refusal_by(response.checks, request.force,
@@ -290,8 +305,10 @@ task<switchover_reply> run_switchover(const switchover_context& ctx,
     ctx.events.history.begin_switchover();
     const auto has_poolers = [](const auto& of_node) { return of_node.second.pooler_count > 0; };
     ctx.poolers.expect_switchover(std::ranges::any_of(view->facts, has_poolers), request.force);
-    const switch_over order{to, request.stop_limit.value_or(std::chrono::seconds(0)),
-                            request.planned};
+    switch_over order{to, request.stop_limit.value_or(std::chrono::seconds(0)), request.planned};
+    order.cause = purpose == switchover_purpose::restart
+                      ? fmt::format("rolling restart requested by {}", request.by)
+                      : fmt::format("requested by {}", request.by);
     const auto begun = co_await cluster.request(order, commit_limit);
     asked.reset();
     cluster.changes.notify();
@@ -302,8 +319,16 @@ task<switchover_reply> run_switchover(const switchover_context& ctx,
 
 }  // namespace
 
+task<switchover_reply> switch_over_for_restart(const switchover_context& ctx,
+                                               api::switchover_request request) {
+    const request_context unattended;
+    request.wait_follows_progress = true;
+    co_return co_await run_switchover(ctx, switchover_purpose::restart, std::move(request),
+                                      unattended);
+}
+
 void add_switchover_commands(command_table& table, const switchover_context& ctx) {
-    table.add<api::switchover_request>(run_switchover, ctx);
+    table.add<api::switchover_request>(run_switchover, ctx, switchover_purpose::requested);
     table.before_forwarding<api::switchover_request>(complete_request, ctx);
     table.add<api::server_facts_request>(collect_server_facts, std::ref(ctx.host), ctx.server);
 }

@@ -2,7 +2,9 @@
 // progress.
 #pragma once
 
+#include "api/switchover.hpp"
 #include "commands/table.hpp"
+#include "services/operation_lock.hpp"
 #include "services/services.hpp"
 
 namespace repld {
@@ -17,7 +19,13 @@ struct switchover_context : node_services {
     pooler_coordinator& poolers;
     foreign_slot_keeper& foreign_slots;
     const server_host* server_tasks;  // null on a witness
+    operation_lock& operations;
 };
+
+// The switchover of a rolling restart, which checks the parameters of the nodes itself.
+// Precondition: this node leads.
+task<api::reply<api::switchover_response>> switch_over_for_restart(const switchover_context& ctx,
+                                                                   api::switchover_request request);
 
 // Also adds "server facts", with which the leader examines the other nodes.
 void add_switchover_commands(command_table& table, const switchover_context& ctx);

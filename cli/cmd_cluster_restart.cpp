@@ -1,0 +1,43 @@
+// `replctl cluster restart`: a rolling restart.
+#include <unistd.h>
+
+#include <memory>
+
+#include "api/restart.hpp"
+#include "commands.hpp"
+#include "outcome_view.hpp"
+#include "text.hpp"
+
+namespace repld::cli {
+namespace {
+
+exit_code run_restart(session& s, const api::restart_request& request) {
+    progress_display display(isatty(STDERR_FILENO) == 1);
+    auto [code, answer, result] =
+        ask(s, request, effect::changes, {changing_limit, silence_limit}, &display);
+    if (!answer) return code;
+    if (s.out.format == output_format::as_json)
+        s.out.print(pretty(result));
+    else if (!show_checks(s, result, request.dry_run) &&
+             (s.out.format == output_format::as_table || !request.dry_run))
+        show_outcome(s, result);
+    return code;
+}
+
+}  // namespace
+
+void add_cluster_restart(CLI::App* group, command& chosen) {
+    auto* app = add_command(group, "restart", "Restart PostgreSQL on all nodes, one at a time.",
+                            "replctl cluster restart --pending");
+    auto request = std::make_shared<api::restart_request>();
+    app->add_flag("--pending", request->pending,
+                  "only the nodes with parameter changes that need a restart");
+    app->add_flag("-F,--force", request->force,
+                  "override checks that report \"blocked\", and skip unavailable standbys");
+    app->add_flag("--dry-run", request->dry_run, "show the checks and the order, change nothing");
+    app->callback([request, &chosen] {
+        chosen = [request](session& s) { return run_restart(s, *request); };
+    });
+}
+
+}  // namespace repld::cli

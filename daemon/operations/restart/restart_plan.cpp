@@ -1,0 +1,209 @@
+#include "operations/restart/restart_plan.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <tuple>
+
+#include "api/codec.hpp"
+#include "api/names.hpp"
+
+namespace repld {
+
+namespace {
+
+using verdict = api::finding::verdict;
+
+constexpr int restart_journal_version = 1;
+
+// A standby needs at least the values of the primary whose WAL it replays
+// (CheckRequiredParameterValues() in xlog.c).
+constexpr std::array replay_limits{"max_connections", "max_worker_processes", "max_wal_senders",
+                                   "max_prepared_transactions", "max_locks_per_transaction"};
+
+std::int64_t next_limit(const restart_node& node, const std::string& name) {
+    std::int64_t value = node.facts.limit(name);
+    for (const api::pending_parameter& each : node.next.pending)
+        if (each.name == name)
+            std::from_chars(each.next.data(), each.next.data() + each.next.size(), value);
+    return value;
+}
+
+class restart_planner {
+public:
+    explicit restart_planner(const restart_view& view)
+        : view_(view), state_(*view.state), primary_(view.nodes.at(view.primary)) {}
+
+    restart_plan plan() {
+        check_cluster();
+        if (!primary_.unavailable.empty()) return std::move(plan_);
+        for (const char* limit : replay_limits)
+            if (next_limit(primary_, limit) < primary_.facts.limit(limit))
+                plan_.lowered.emplace_back(limit);
+        plan_.restarts_primary = !view_.pending_only || !primary_.next.pending.empty();
+        for (const node_id id : standbys()) add_standby(id, view_.nodes.at(id));
+        if (plan_.restarts_primary) check_restart(view_.primary, primary_);
+        std::ranges::reverse(plan_.candidates);
+        if (!plan_.lowered.empty()) plan_.candidates.clear();
+        return std::move(plan_);
+    }
+
+private:
+    [[nodiscard]] std::string name(node_id id) const { return quoted_name(&state_, id); }
+    void add(const char* check, verdict is, std::string text, std::string hint = {}) {
+        plan_.findings.push_back({check, is, std::move(text), std::move(hint)});
+    }
+
+    void check_cluster() {
+        if (state_.paused)
+            add("pause", verdict::refused, "the cluster is paused",
+                "Run \"replctl cluster resume\" first.");
+        if (state_.switchover || state_.planned)
+            add("operation", verdict::refused, "a switchover is in progress or scheduled",
+                "Wait for it to finish, or run \"replctl cluster abort\".");
+        for (const auto& [id, node] : view_.nodes) {
+            if (node.unavailable.empty()) continue;
+            const bool primary = id == view_.primary;
+            add("nodes", primary ? verdict::refused : verdict::blocked,
+                fmt::format("cannot restart {}: {}", name(id), node.unavailable),
+                primary ? "See \"replctl cluster show\"."
+                        : "See \"replctl cluster show\", or use --force to skip that node.");
+        }
+    }
+
+    // The one that is needed least comes first, because the first restart may fail.
+    [[nodiscard]] std::vector<node_id> standbys() const {
+        std::vector<node_id> ids;
+        for (const auto& [id, node] : view_.nodes)
+            if (id != view_.primary && node.unavailable.empty()) ids.push_back(id);
+        const auto importance = [this](node_id id) {
+            const restart_node& node = view_.nodes.at(id);
+            const auto follows = [id](const auto& other) { return other.second.upstream == id; };
+            // A delayed standby would not show whether streaming still works.
+            return std::tuple(node.facts.apply_delay_ms > 0, node.upstream == view_.primary,
+                              std::ranges::any_of(view_.nodes, follows), state_.find(id)->priority,
+                              -std::int64_t{id});
+        };
+        std::ranges::sort(ids, {}, importance);
+        return ids;
+    }
+
+    void add_standby(node_id id, const restart_node& node) {
+        const auto is_lowered = [this](const api::pending_parameter& each) {
+            return std::ranges::find(plan_.lowered, each.name) != plan_.lowered.end();
+        };
+        const auto exceeds_primary = [&](const std::string& limit) {
+            return node.facts.limit(limit) > next_limit(primary_, limit);
+        };
+        const bool after = std::ranges::any_of(plan_.lowered, exceeds_primary);
+        // If only lowered limits are pending, a restart before the primary's would change nothing.
+        const bool before =
+            !view_.pending_only || !std::ranges::all_of(node.next.pending, is_lowered);
+        if (before) plan_.work.before.push_back(id);
+        if (after) plan_.work.after.push_back(id);
+        if (node.facts.apply_delay_ms > 0) plan_.work.delayed.insert(id);
+        if (before || after) {
+            check_restart(id, node);
+            check_standby(id, node);
+        }
+        if (before || after || plan_.restarts_primary) check_limits(id, node);
+        if (may_succeed(id, node)) plan_.candidates.push_back(id);
+    }
+
+    void check_restart(node_id id, const restart_node& node) {
+        for (const std::string& obstacle : node.next.obstacles)
+            add("next start", verdict::blocked,
+                fmt::format("PostgreSQL would not start on {}: {}", name(id), obstacle),
+                "Correct the configuration there, or use --force.");
+        std::vector<std::string> changes;
+        changes.reserve(node.next.pending.size());
+        for (const api::pending_parameter& each : node.next.pending)
+            changes.push_back(fmt::format("{} {} -> {}", each.name, each.running, each.next));
+        if (node.next.obstacles.empty())
+            add("next start", verdict::good,
+                changes.empty()
+                    ? fmt::format("{} has no pending changes", name(id))
+                    : fmt::format("{} will change {}", name(id), fmt::join(changes, ", ")));
+        if (node.facts.backups > 0)
+            add("backups", verdict::blocked,
+                fmt::format("a base backup of {} is running and would be terminated", name(id)),
+                "Wait for it to finish, or use --force.");
+    }
+
+    void check_standby(node_id id, const restart_node& node) {
+        node_set streaming;
+        for (const auto& [other, its] : view_.nodes)
+            if (its.upstream == view_.primary) streaming.insert(other);
+        if (!commits_survive_without(state_, streaming, id))
+            add("synchronous", verdict::blocked,
+                state_.settings.strict
+                    ? fmt::format("commits would wait while {} restarts", name(id))
+                    : fmt::format("commits would have fewer than {} synchronous standby(s) while "
+                                  "{} restarts",
+                                  state_.settings.synchronous, name(id)),
+                "Add another standby, or use --force to accept that.");
+        if (node.facts.replay_paused)
+            add("replay", verdict::blocked,
+                fmt::format("replay is paused on {}, and a restart would resume it", name(id)),
+                "Run \"replctl standby replay resume\" there, or use --force.");
+    }
+
+    void check_limits(node_id id, const restart_node& node) {
+        for (const char* limit : replay_limits) {
+            const std::int64_t needed = next_limit(primary_, limit);
+            if (next_limit(node, limit) >= needed) continue;
+            add("settings", verdict::blocked,
+                fmt::format("{} would be {} on {}, but a standby needs at least the primary's {}",
+                            limit, next_limit(node, limit), name(id), needed),
+                fmt::format("Set it on all nodes with \"replctl cluster parameter {} VALUE\".",
+                            limit));
+        }
+    }
+
+    // The checks of the switchover decide the rest.
+    [[nodiscard]] bool may_succeed(node_id id, const restart_node& node) const {
+        const auto all_can_follow = [&](const char* limit) {
+            return next_limit(node, limit) <= next_limit(primary_, limit);
+        };
+        return state_.find(id)->priority > 0 && node.upstream == view_.primary &&
+               node.facts.apply_delay_ms == 0 && std::ranges::all_of(replay_limits, all_can_follow);
+    }
+
+    const restart_view& view_;
+    const cluster_state& state_;
+    const restart_node& primary_;
+    restart_plan plan_;
+};
+
+}  // namespace
+
+restart_plan plan_restart(const restart_view& view) {
+    return restart_planner(view).plan();
+}
+
+bool commits_survive_without(const cluster_state& state, const node_set& streaming,
+                             node_id standby) {
+    if (!state.sync || !state.sync->members.contains(standby)) return true;
+    const auto confirms = [&](node_id id) {
+        return id != standby && state.sync->members.contains(id);
+    };
+    return std::cmp_greater_equal(std::ranges::count_if(streaming, confirms),
+                                  state.settings.synchronous);
+}
+
+std::string encode(const restart_journal& journal) {
+    json body = api::encode(journal);
+    body["version"] = restart_journal_version;
+    return body.dump(-1, ' ', false, json::error_handler_t::replace) + "\n";
+}
+
+result<restart_journal> decode_restart_journal(const std::string& text) {
+    json body = json::parse(text, nullptr, false);
+    auto journal = api::decode<restart_journal>(body, api::strictness::strict);
+    if (journal && body["version"] == restart_journal_version) return journal;
+    return error{errc::corrupt, "could not parse the journal of a rolling restart"};
+}
+
+}  // namespace repld
