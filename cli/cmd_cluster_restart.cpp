@@ -35,9 +35,7 @@ void add_cluster_restart(CLI::App* group, command& chosen) {
     app->add_flag("-F,--force", request->force,
                   "override checks that report \"blocked\", and skip unavailable standbys");
     app->add_flag("--dry-run", request->dry_run, "show the checks and the order, change nothing");
-    app->callback([request, &chosen] {
-        chosen = [request](session& s) { return run_restart(s, *request); };
-    });
+    on_parsed(app, chosen, request, run_restart);
 }
 
 }  // namespace repld::cli

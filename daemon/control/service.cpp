@@ -5,6 +5,7 @@
 #include "checks/server_facts.hpp"
 #include "control/control.hpp"
 #include "control/service_plan.hpp"
+#include "operations/paused_server.hpp"
 #include "operations/rejoin/rejoin.hpp"
 #include "poolers/pooler_coordinator.hpp"
 #include "services/limits.hpp"
@@ -214,12 +215,17 @@ task<result<api::service_response>> run_service(const control_context& ctx,
                         "Valid actions are start, stop, restart and reload. To promote, use "
                         "\"replctl standby promote\" or \"replctl standby switchover\"."};
     std::optional<api::config_facts> configuration;
-    if (*wanted == service_action::restart) configuration = co_await collect_config_facts(ctx.host);
+    std::optional<std::string> obstacle;
+    if (*wanted == service_action::restart) {
+        configuration = co_await collect_config_facts(ctx.host);
+        if (ctx.cluster.leads() && !request.force) obstacle = co_await why_no_next_start(ctx);
+    }
     ctx.server->expect_no_restart();
     co_await ctx.server->observe();
     ctx.cluster.advance_clock();
     service_view view = service_view_of(ctx, request);
     if (configuration) view.file_errors = check_config_files(configuration->file_errors);
+    if (obstacle) view.file_errors.push_back({*obstacle + ".", "Correct the configuration."});
     const service_plan plan = plan_service(*wanted, view);
     if (plan.refusal) co_return *plan.refusal;
     api::service_response response{

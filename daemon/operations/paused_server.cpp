@@ -4,6 +4,7 @@
 
 #include <map>
 
+#include "checks/next_start.hpp"
 #include "core/paused_start.hpp"
 #include "core/work_pause.hpp"
 #include "services/limits.hpp"
@@ -119,6 +120,12 @@ task<result<void>> may_start_own(const node_services& node) {
         };
         co_await node.cluster.changes.until(news, platform::boot_now() + majority_again);
     }
+}
+
+task<std::optional<std::string>> why_no_next_start(const node_services& node) {
+    const auto next = co_await check_next_start(node.host, *node.server);
+    if (!next || next->obstacles.empty()) co_return std::nullopt;
+    co_return fmt::format("PostgreSQL would not start again: {}", fmt::join(next->obstacles, "; "));
 }
 
 task<result<void>> stop_own(const node_services& node) {

@@ -28,6 +28,9 @@ inline constexpr duration lead_again_limit = std::chrono::seconds(30);
 // Waits until the core or a majority confirms that no other node leads. Errors: needs_person.
 [[nodiscard]] task<result<void>> may_start_own(const node_services& node);
 
+// Why the running server would not start again. Nothing: no obstacle was found.
+task<std::optional<std::string>> why_no_next_start(const node_services& node);
+
 // Succeeds also if the server is down already.
 [[nodiscard]] task<result<void>> stop_own(const node_services& node);
 // Starts the server as the primary, unless another node may lead by now. Succeeds also if it runs

@@ -124,9 +124,10 @@ task<void> verify_restart(const node_services& ctx, restart_reply& reply) {
 
 task<restart_reply> handle_restart(const switchover_context& ctx, api::restart_request request,
                                    request_context call) {
-    auto lock = ctx.operations.acquire(operation::kind::restart);
-    if (!lock) co_return lock.error();
-    const operation_guard status = std::move(*lock);
+    if (auto free = ctx.operations.check(operation::kind::restart); !free) co_return free.error();
+    const operation_guard status = request.dry_run
+                                       ? std::make_shared<active_operation>()
+                                       : ctx.operations.acquire(operation::kind::restart).value();
     status->title = "rolling restart";
     status->by = call.by;
     status->pause = platform::random_nonce();

@@ -5,7 +5,6 @@
 #include "api/names.hpp"
 #include "api/restart.hpp"
 #include "async/delay.hpp"
-#include "checks/next_start.hpp"
 #include "operations/pause.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/refusal.hpp"
@@ -76,9 +75,10 @@ task<result<void>> rolling_restart::run(bool interrupted) {
         co_await node_.server->observe();
     }
     expected_ = streaming_standbys();
-    // One of them may be in the middle of the restart that the previous daemon requested.
-    for (const node_id id : journal_.before.empty() ? journal_.after : journal_.before)
-        if (!journal_.delayed.contains(id)) expected_.insert(id);
+    // After a crash, one of them may be in the middle of its restart or not linked yet.
+    expected_.insert(journal_.before.begin(), journal_.before.end());
+    expected_.insert(journal_.after.begin(), journal_.after.end());
+    if (journal_.successor != 0) expected_.insert(journal_.successor);
     if (!ended.undo_error) ended = co_await run_operation(*this, status_);
     const auto removed = co_await file_.remove(restart_journal_limit);
     if (!removed) node_.events.log.warning(one_line(removed.error()));
@@ -146,7 +146,7 @@ node_set rolling_restart::streaming_standbys() const {
     return ids;
 }
 
-// Waits until every expected standby streams and is a synchronous standby again if it was one.
+// Waits until every expected standby streams.
 // `catching_up` (0: none) is stopped next: it must have replayed the WAL so far, which may lower
 // its limits, and commits must not depend on it.
 task<result<void>> rolling_restart::wait_for_standbys(node_id catching_up) {
@@ -168,14 +168,15 @@ task<result<void>> rolling_restart::wait_for_standbys(node_id catching_up) {
             obstacle = fmt::format("commits depend on {}", node_.cluster.quoted_name(catching_up));
         for (const node_id id : expected_) {
             const node_status* status = node_.peers.status(id);
-            if (status == nullptr || journal_.delayed.contains(id)) continue;
-            const bool behind = id == catching_up && status->replay < wal_end && !journal_.force;
+            if (node_.cluster.find(id) == nullptr || journal_.delayed.contains(id)) continue;
+            const lsn replay = status != nullptr ? status->replay : lsn{};
+            const bool behind = id == catching_up && replay < wal_end && !journal_.force;
             if (streaming.contains(id) && !behind) continue;
             obstacle = streaming.contains(id)
                            ? fmt::format("{} has not caught up", node_.cluster.quoted_name(id))
                            : fmt::format("{} is not streaming", node_.cluster.quoted_name(id));
-            reason = status->reason;
-            if (std::exchange(replayed[id], status->replay) < status->replay)
+            if (status != nullptr) reason = status->reason;
+            if (std::exchange(replayed[id], replay) < replay)
                 deadline = platform::boot_now() + standby_stall_limit;
         }
         if (obstacle.empty()) co_return result<void>();
@@ -225,18 +226,19 @@ task<result<void>> rolling_restart::restart_primary() {
     // Otherwise it was restarted before the daemon died.
     if (node_.server->last().postmaster == journal_.postmaster) {
         auto done = co_await wait_for_standbys(0);
-        // The files may have changed while the standbys were restarted.
-        if (done && !journal_.force) done = co_await check_can_start(node_.host, *node_.server);
         if (!done) co_return done;
+        // The files may have changed while the standbys were restarted.
+        const auto obstacle = co_await why_no_next_start(node_);
+        if (obstacle && !journal_.force) co_return error{errc::refused, *obstacle};
         step restart = journal_.successor != 0 ? switch_over() : restart_in_place();
         done = co_await std::move(restart);
         if (!done) co_return done;
     }
     journal_.postmaster = 0;
     auto done = co_await save();
-    if (done && node_.cluster.leads()) done = co_await wait_for_standbys(0);
-    if (done && !node_.cluster.leads()) done = co_await wait_until_following();
-    co_return done;
+    if (!done) co_return done;
+    step settle = node_.cluster.leads() ? wait_for_standbys(0) : wait_until_following();
+    co_return co_await std::move(settle);
 }
 
 task<result<void>> rolling_restart::switch_over() {
