@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/restart.hpp"
+#include "api/status.hpp"
 #include "checks/next_start.hpp"
 #include "checks/server_facts.hpp"
 #include "operations/refusal.hpp"
