@@ -233,6 +233,7 @@ void add_cluster_commands(CLI::App& root, command& chosen) {
     add_settings(group, chosen);
     add_cluster_pause(group, chosen);
     add_cluster_operation(group, chosen);
+    add_cluster_restart(group, chosen);
     add_cluster_restore(group, chosen);
     add_cluster_upgrade(group, chosen);
     add_cluster_force(group, chosen);

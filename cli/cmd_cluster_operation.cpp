@@ -38,7 +38,11 @@ void show_status(const session& s, const json& status, bool operation_only) {
         rows.add({"Paused", summary.pause ? "by " + summary.pause->by : std::string("no")});
     }
     std::vector<std::string> operations = operation_texts(summary);
-    if (!on_host.title.empty())
+    const bool restart = on_host.kind == "restart";
+    if (restart)
+        operations.push_back(
+            fmt::format("{} by {}: {}", on_host.title, on_host.by, on_host.progress));
+    else if (!on_host.title.empty())
         operations.push_back(fmt::format("{} on {}, {}: {}", on_host.title, on_host.node,
                                          on_host.phase,
                                          on_host.step.empty() ? on_host.progress : on_host.step));
@@ -46,7 +50,9 @@ void show_status(const session& s, const json& status, bool operation_only) {
     if (operations.empty()) rows.add({"Operation", std::string("none")});
     s.out.print(rows);
     if (operations.empty() || s.out.format != output_format::as_table) return;
-    if (!on_host.title.empty())
+    if (restart)
+        s.out.remark("To stop it after the current node, run \"replctl cluster abort\".");
+    else if (!on_host.title.empty())
         s.out.remark(on_host.abortable
                          ? "To roll it back, run \"replctl cluster abort\"."
                          : "The operation is past the point of no return and cannot be aborted.");
@@ -79,10 +85,11 @@ void add_cluster_operation(CLI::App* group, command& chosen) {
     status->add_flag("--operation", *only, "show only the operation in progress");
     on_parsed(status, chosen, only, run_status);
 
-    auto* abort = add_command(group, "abort",
-                              "Roll back the switchover, restore or major upgrade in progress, if "
-                              "still possible, or cancel a scheduled switchover.",
-                              "replctl cluster abort");
+    auto* abort =
+        add_command(group, "abort",
+                    "Roll back the switchover, restore or major upgrade in progress, if "
+                    "still possible, cancel a scheduled switchover, or stop a rolling restart.",
+                    "replctl cluster abort");
     auto dry_run = std::make_shared<bool>(false);
     abort->add_flag("--dry-run", *dry_run,
                     "show the operation that would be rolled back, change nothing");

@@ -44,6 +44,7 @@ void add_cluster_pause(CLI::App* group, command& chosen);
 void add_cluster_secrets(CLI::App* group, command& chosen);
 void add_cluster_dsn(CLI::App* group, command& chosen);
 void add_cluster_force(CLI::App* group, command& chosen);
+void add_cluster_restart(CLI::App* group, command& chosen);
 void add_cluster_restore(CLI::App* group, command& chosen);
 void add_cluster_operation(CLI::App* group, command& chosen);
 void add_cluster_upgrade(CLI::App* group, command& chosen);

@@ -15,9 +15,10 @@
 #include "operations/join/admission.hpp"
 #include "operations/join/join.hpp"
 #include "operations/pause.hpp"
+#include "operations/restart/restart_command.hpp"
+#include "operations/restart/rolling_restart.hpp"
 #include "operations/restore/commands.hpp"
 #include "operations/switchover/planned.hpp"
-#include "operations/switchover/switchover.hpp"
 #include "operations/upgrade/upgrade_command.hpp"
 #include "probes/limit_overrides.hpp"
 #include "security/secret_commands.hpp"
@@ -102,7 +103,8 @@ void node_parts::add_cluster_commands() {
                                   [this] { return status.summary(); }});
     add_restore_commands(commands, restores, creation);
     add_rejoin_commands(commands, rejoining);
-    add_switchover_commands(commands, {services, asked, poolers, foreign_slots, tasks});
+    add_switchover_commands(commands, switching);
+    add_restart_command(commands, switching);
     add_promotion_commands(commands, {services, tasks, acknowledge});
     add_explain_commands(commands, {services, peers, rooms});
     add_control_commands(commands, {services, poolers, upgrade,
@@ -135,6 +137,7 @@ void node_parts::start_loops() {
     run(upgrade.recover());
     run(after_upgrade.run());
     run(resume_restore_at_start(restores));
+    run(resume_rolling_restart(switching));
     run(late_pauses.run());
     run(trial.sweep());
 }

@@ -18,6 +18,7 @@
 #include "operations/rejoin/rejoin.hpp"
 #include "operations/restore/stager.hpp"
 #include "operations/switchover/asked_switchovers.hpp"
+#include "operations/switchover/switchover.hpp"
 #include "operations/upgrade/major_upgrade.hpp"
 #include "operations/upgrade/standby_upgrade.hpp"
 #include "operations/upgrade/upgrade_trial.hpp"
@@ -75,6 +76,8 @@ public:
     client_network_watch clients{services};
     pooler_keeper own_poolers{services};
     pooler_coordinator poolers{services};
+    const switchover_context switching{
+        services, asked, poolers, foreign_slots, server ? &*server : nullptr, operations};
     std::optional<host_maintenance> maintenance;  // none on a witness
     restore_context restores{services, operations};
     http_host http;

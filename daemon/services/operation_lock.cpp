@@ -21,12 +21,13 @@ struct kind_texts {
 };
 
 const kind_texts& texts_of(operation::kind is) {
-    static constexpr std::array<kind_texts, 3> all{
+    static constexpr std::array<kind_texts, 4> all{
         {{"restore", "a restore of the cluster is in progress",
           "To revert it, restore again; see docs/restore.md."},
          {"upgrade", "an upgrade of PostgreSQL is in progress",
           "To revert it, restore a backup; see docs/upgrade.md."},
-         {"clone", "a clone of this node is in progress", "Wait for it to finish."}}};
+         {"clone", "a clone of this node is in progress", "Wait for it to finish."},
+         {"restart", "a rolling restart is in progress", "Wait for it to finish."}}};
     return all.at(static_cast<std::size_t>(is));
 }
 

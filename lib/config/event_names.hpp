@@ -7,7 +7,8 @@ namespace repld::config {
 
 // Each is followed by a space.
 inline constexpr std::string_view event_names =
-    "archive_refused archived catch_up clock_jump cluster_cleanup cluster_created commits_held "
+    "archive_refused archived catch_up clock_jump cluster_cleanup cluster_created "
+    "cluster_restart_stopped cluster_restarted commits_held "
     "commits_released could_not_follow elected election election_deferred era_ended "
     "failover_limit "
     "failovers_acknowledged fence fence_command fence_command_failed fence_failed follow_failed "

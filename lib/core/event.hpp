@@ -100,6 +100,7 @@ struct switch_over {              // to be given to the leader
     duration stop_limit{};        // for the fast stop; 0: as long as it advances (R42)
     nonce planned = 0;      // the plan that this carries out; while one waits no other may begin
     node_set unsuitable{};  // never chosen as the best standby
+    std::string cause{};    // for its event; may be empty
 };
 // To be given to the leader, which fills in the plan's id and its own id.
 struct plan_switchover {

@@ -64,6 +64,7 @@ foreach(topic
     shared_witness
     certificates
     point_in_time
+    rolling_restart
     restore_places
     restore_timelines
     new_cluster

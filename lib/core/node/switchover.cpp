@@ -117,7 +117,9 @@ void switchover::request(std::uint64_t id, const switch_over& r) {
     work_ = {};
     work_.stop_limit = r.stop_limit;
     out_.say(severity::notice, "switchover",
-             fmt::format("starting a switchover to {}", durable_.name_of(to)));
+             r.cause.empty()
+                 ? fmt::format("starting a switchover to {}", durable_.name_of(to))
+                 : fmt::format("starting a switchover to {}: {}", durable_.name_of(to), r.cause));
     rounds_.propose(std::move(next), {id});
 }
 

@@ -35,6 +35,7 @@ repld_unit(daemon
   pooler_record_test.cpp
   refused_login_test.cpp
   request_rights_test.cpp
+  restart_plan_test.cpp
   restore_in_place_test.cpp
   restore_steps_test.cpp
   restore_test.cpp
