@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <map>
 #include <optional>
+#include <set>
 #include <sstream>
 
 #include "platform/files.hpp"
@@ -155,8 +156,8 @@ std::optional<server_unit> named_unit(const host_question& q) {
 
 // Programs that promote and start servers by themselves, by the names of their processes.
 std::vector<std::string> other_managers(const fs::path& root) {
-    constexpr std::array known{"repmgrd", "patroni", "pg_autoctl"};
-    std::vector<std::string> found;
+    const std::set<std::string> known{"repmgrd", "patroni", "pg_autoctl"};
+    std::set<std::string> found;
     std::error_code ec;
     for (const auto& entry : fs::directory_iterator(root / "proc", ec)) {
         const std::string pid = entry.path().filename().string();
@@ -164,11 +165,9 @@ std::vector<std::string> other_managers(const fs::path& root) {
         const auto name = platform::read_file(entry.path() / "comm", 64);
         if (!name || name->empty()) continue;
         const std::string word = name->substr(0, name->find('\n'));
-        const bool is_one = std::find(known.begin(), known.end(), word) != known.end();
-        if (is_one && std::find(found.begin(), found.end(), word) == found.end())
-            found.push_back(word);
+        if (known.contains(word)) found.insert(word);
     }
-    return found;
+    return {found.begin(), found.end()};
 }
 
 }  // namespace

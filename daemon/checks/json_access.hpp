@@ -8,12 +8,6 @@
 
 namespace repld {
 
-[[nodiscard]] inline bool flag_in(const json& facts, const char* key) {
-    if (!facts.is_object()) return false;
-    const auto found = facts.find(key);
-    return found != facts.end() && found->is_boolean() && found->get<bool>();
-}
-
 [[nodiscard]] inline const json& member_of(const json& body, const char* key) {
     static const json none;
     if (!body.is_object()) return none;
@@ -21,10 +15,13 @@ namespace repld {
     return found == body.end() ? none : *found;
 }
 
+[[nodiscard]] inline bool flag_in(const json& facts, const char* key) {
+    return member_of(facts, key) == true;
+}
+
 [[nodiscard]] inline std::string text_in(const json& facts, const char* key) {
-    if (!facts.is_object()) return {};
-    const auto found = facts.find(key);
-    return found != facts.end() && found->is_string() ? found->get<std::string>() : std::string();
+    const json& found = member_of(facts, key);
+    return found.is_string() ? found.get<std::string>() : std::string();
 }
 
 }  // namespace repld

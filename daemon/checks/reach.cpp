@@ -64,6 +64,7 @@ task<api::probe_result> probe_server(std::string conninfo, sql_kind kind,
     const boot_time deadline = platform::boot_now() + limit;
     auto parsed = postgres::conninfo::parse(conninfo);
     if (!parsed) co_return failed_probe(parsed.error());
+    parsed->set("application_name", probe_application_name);
     if (kind == sql_kind::replication) parsed->set("replication", "true");
     auto opened = co_await postgres::connection::open(parsed->to_string(), limit);
     if (!opened) co_return failed_probe(opened.error());
@@ -82,12 +83,12 @@ task<api::probe_result> probe_server(std::string conninfo, sql_kind kind,
 }
 
 task<api::probe_result> probe_upstream(const host_service& host, const cluster_service& cluster,
-                                       node_id id) {
+                                       node_id id, sql_kind kind, std::string_view password) {
     auto conninfo = postgres::conninfo::parse(host.conninfo.upstream(id));
     if (!conninfo) co_return api::probe_result{false, conninfo.error().message};
-    conninfo->set("application_name", probe_application_name);
-    co_return co_await probe_server(conninfo->to_string(), sql_kind::replication,
-                                    cluster.state()->data_identifier(), probe_limit);
+    if (!password.empty()) conninfo->set("password", std::string(password));
+    co_return co_await probe_server(conninfo->to_string(), kind,
+                                    cluster.state()->data_identifier());
 }
 
 api::probe_result link_state(const peer_service& peers, node_id id) {

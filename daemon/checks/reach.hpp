@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "api/doctor.hpp"
 #include "async/asio.hpp"
@@ -22,13 +23,16 @@ inline constexpr duration probe_limit = std::chrono::seconds(2);
 
 enum class sql_kind { query, replication };
 
-// Connects, and verifies that the server has this system identifier.
+// Connects as probe_application_name, and verifies that the server has this system identifier.
 [[nodiscard]] task<api::probe_result> probe_server(std::string conninfo, sql_kind kind,
-                                                   std::uint64_t system_identifier, duration limit);
+                                                   std::uint64_t system_identifier,
+                                                   duration limit = probe_limit);
 
-// Connects as a standby of that node would.
+// Connects as a standby of that node would. `password`: replaces this node's, unless it is empty.
 [[nodiscard]] task<api::probe_result> probe_upstream(const host_service& host,
-                                                     const cluster_service& cluster, node_id id);
+                                                     const cluster_service& cluster, node_id id,
+                                                     sql_kind kind = sql_kind::replication,
+                                                     std::string_view password = {});
 
 // The state of the link between the two daemons.
 [[nodiscard]] api::probe_result link_state(const peer_service& peers, node_id id);

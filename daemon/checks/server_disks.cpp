@@ -3,7 +3,6 @@
 #include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 
-#include <functional>
 #include <map>
 #include <optional>
 #include <system_error>
@@ -62,10 +61,10 @@ std::vector<server_disk> measure_server_disks(const fs::path& data_directory) {
 task<result<std::vector<server_disk>>> ask_for_server_disks(async::disk_worker& worker,
                                                             fs::path data_directory,
                                                             duration limit) {
-    std::function<result<std::vector<server_disk>>()> job = [data = std::move(data_directory)] {
+    const auto measure = [](const fs::path& data) {
         return result<std::vector<server_disk>>(measure_server_disks(data));
     };
-    co_return co_await worker.run(std::move(job), limit);
+    return worker.run(async::job(measure, std::move(data_directory)), limit);
 }
 
 api::tablespace_facts tablespaces_of(const result<std::vector<server_disk>>& disks) {

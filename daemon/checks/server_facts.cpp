@@ -161,9 +161,9 @@ task<api::server_facts> collect_instance_facts(const host_service& host, server_
     co_return added ? *complete : *queried;
 }
 
-task<api::server_facts> collect_pooler_facts(const host_service& host) {
+task<api::server_facts> collect_poolers(const host_service& host) {
     api::server_facts facts;
-    facts.poolers = co_await repld::collect_pooler_facts(host.config.poolers);
+    facts.poolers = co_await collect_pooler_facts(host.config.poolers);
     co_return facts;
 }
 
@@ -203,7 +203,7 @@ task<api::server_facts> collect_server_facts(const host_service& host, server_se
     if (server == nullptr) co_return api::server_facts();
     std::vector<task<api::server_facts>> parts;
     parts.push_back(collect_instance_facts(host, *server));
-    parts.push_back(collect_pooler_facts(host));
+    parts.push_back(collect_poolers(host));
     auto found = co_await all_of(std::move(parts));
     api::server_facts facts = std::move(found.front());
     facts.poolers = std::move(found.back().poolers);

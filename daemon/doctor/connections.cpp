@@ -6,7 +6,6 @@
 #include "commands/table.hpp"
 #include "config/endpoint.hpp"
 #include "net/call_peer.hpp"
-#include "postgres/client/conninfo.hpp"
 #include "security/proofs.hpp"
 #include "services/gather.hpp"
 #include "services/services.hpp"
@@ -164,14 +163,11 @@ task<std::vector<api::node_connections>> probe_members(const node_services& serv
         if (m.id != self) rows[i].probes[api::probe::link] = link_state(services.peers, m.id);
         if (thorough) start(api::probe::peer_port, probe_peer_port(services, proofs, m));
         if (services.server == nullptr || m.role != node_role::data || m.conninfo.empty()) continue;
-        auto parsed = postgres::conninfo::parse(services.host.conninfo.streaming(m.conninfo));
-        if (!parsed) continue;
-        parsed->set("application_name", probe_application_name);
-        const std::string conninfo = parsed->to_string();
-        start(api::probe::sql, probe_server(conninfo, sql_kind::query, identifier, probe_limit));
+        const std::string conninfo = services.host.conninfo.streaming(m.conninfo);
+        start(api::probe::sql, probe_server(conninfo, sql_kind::query, identifier));
         if (thorough)
             start(api::probe::replication,
-                  probe_server(conninfo, sql_kind::replication, identifier, probe_limit));
+                  probe_server(conninfo, sql_kind::replication, identifier));
     }
     auto results = co_await all_of(std::move(probes));
     for (std::size_t i = 0; i < slots.size(); ++i) *slots[i] = std::move(results[i]);

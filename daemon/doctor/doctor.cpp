@@ -11,7 +11,6 @@
 #include "commands/table.hpp"
 #include "doctor/connections.hpp"
 #include "doctor/doctor_checks.hpp"
-#include "doctor/node_checks.hpp"
 #include "platform/boottime.hpp"
 #include "security/proofs.hpp"
 #include "services/gather.hpp"

@@ -25,16 +25,11 @@ constexpr std::uint64_t state_bytes_least = 16ULL * 1024 * 1024;
 constexpr duration rate_span_least = std::chrono::milliseconds(500);
 constexpr const char* see_explain = R"(See "replctl cluster explain".)";
 
-std::string member_name(const cluster_state& state, node_id id) {
-    const member* m = state.find(id);
-    return m != nullptr ? m->name : fmt::to_string(id);
-}
-
 // --- the cluster --------------------------------------------------------------------------------
 
 void check_leader(const doctor_view& view, finding_sink& out) {
     if (view.leader == 0) return out.problem("primary", "no node holds the lease", see_explain);
-    out.ok("primary", fmt::format("{} holds the lease", member_name(*view.state, view.leader)));
+    out.ok("primary", fmt::format("{} holds the lease", api::name_or_id(*view.state, view.leader)));
 }
 
 void check_failover_limit(const doctor_view& view, finding_sink& out) {
@@ -158,9 +153,10 @@ void check_connections(const examined_node& n, finding_sink& out) {
             }
             failed = true;
             const member* to = n.state().find(row.to);
-            out.problem(check,
-                        fmt::format("to {}: {}", member_name(n.state(), row.to), outcome.failure),
-                        to != nullptr ? connection_hint(probe, n.node, *to, outcome) : "");
+            out.problem(
+                check,
+                fmt::format("to {}: {}", api::name_or_id(n.state(), row.to), outcome.failure),
+                to != nullptr ? connection_hint(probe, n.node, *to, outcome) : "");
         }
         if (!failed && working > 0) out.ok(check, fmt::format("to {} tried, all work", working));
     }
@@ -455,18 +451,6 @@ void finding_sink::add(doctor_verdict is, std::string check, std::string text, s
     if (node_ == nullptr) return;
     all_.back().node = node_->id;
     all_.back().node_name = node_->name;
-}
-
-void finding_sink::ok(std::string check, std::string text) {
-    add(doctor_verdict::ok, std::move(check), std::move(text));
-}
-
-void finding_sink::warning(std::string check, std::string text, std::string hint) {
-    add(doctor_verdict::warning, std::move(check), std::move(text), std::move(hint));
-}
-
-void finding_sink::problem(std::string check, std::string text, std::string hint) {
-    add(doctor_verdict::problem, std::move(check), std::move(text), std::move(hint));
 }
 
 std::optional<clock_rate> rate_between(const clock_sample& first, const clock_sample& second) {

@@ -10,6 +10,7 @@
 #include "api/doctor.hpp"
 #include "api/status.hpp"
 #include "core/cluster_state.hpp"
+#include "services/node_status.hpp"
 
 namespace repld {
 
@@ -49,9 +50,15 @@ public:
         : all_(all), node_(node) {}
 
     void add(api::doctor_verdict is, std::string check, std::string text, std::string hint = {});
-    void ok(std::string check, std::string text);
-    void warning(std::string check, std::string text, std::string hint);
-    void problem(std::string check, std::string text, std::string hint);
+    void ok(std::string check, std::string text) {
+        add(api::doctor_verdict::ok, std::move(check), std::move(text));
+    }
+    void warning(std::string check, std::string text, std::string hint) {
+        add(api::doctor_verdict::warning, std::move(check), std::move(text), std::move(hint));
+    }
+    void problem(std::string check, std::string text, std::string hint) {
+        add(api::doctor_verdict::problem, std::move(check), std::move(text), std::move(hint));
+    }
 
 private:
     std::vector<api::doctor_finding>& all_;
@@ -70,5 +77,21 @@ struct examined_node {
 
 // The checks of a node's PostgreSQL server, in doctor_server.cpp.
 void examine_server(const examined_node& n, finding_sink& out);
+
+struct node_check_view {
+    const cluster_state* state = nullptr;
+    node_id leader = 0;  // 0: no lease is known to be valid
+    bool has_server = true;
+    node_status own{};
+    node_id assigned_upstream = 0;  // 0: not known
+    api::server_facts facts{};
+    std::vector<api::cluster_warning> warnings{};
+    api::node_check_request thresholds{};
+
+    [[nodiscard]] bool leads() const { return leader == own.id; }
+};
+
+// The checks of `node check`, in node_checks.cpp.
+[[nodiscard]] std::vector<api::node_check> check_node(const node_check_view& view);
 
 }  // namespace repld

@@ -1,11 +1,11 @@
-#include "doctor/node_checks.hpp"
-
+// The checks of `node check`, modelled on repmgr's.
 #include <spdlog/fmt/fmt.h>
 
 #include <set>
 
 #include "checks/server_checks.hpp"
 #include "core/upstream.hpp"
+#include "doctor/doctor_checks.hpp"
 
 namespace repld {
 
@@ -28,11 +28,6 @@ struct threshold {
     }
 };
 
-std::string quoted_member(const node_check_view& v, node_id id) {
-    const member* m = v.state->find(id);
-    return m != nullptr ? fmt::format(R"("{}")", m->name) : fmt::format("node {}", id);
-}
-
 node_check daemon_check(const node_check_view& v) {
     if (!v.state->paused) return {"daemon", check_level::ok, "repld runs"};
     return {"daemon", check_level::warning, "repld runs and the cluster is paused"};
@@ -43,7 +38,7 @@ node_check quorum_check(const node_check_view& v) {
         return {"quorum", check_level::critical, "this node is not a member any more"};
     if (v.leader == 0) return {"quorum", check_level::critical, "no node holds the lease"};
     return {"quorum", check_level::ok,
-            fmt::format("the lease is held by {}", quoted_member(v, v.leader))};
+            fmt::format("the lease is held by {}", quoted_name(v.state, v.leader))};
 }
 
 // The problems of other nodes are mentioned, but only their own check raises the alarm.
@@ -62,7 +57,7 @@ node_check health_check(const node_check_view& v) {
 }
 
 node_check role_check(const node_check_view& v) {
-    if (v.own.state != "running")
+    if (!v.own.is_running())
         return {"role", check_level::critical, fmt::format("PostgreSQL is {}", v.own.state)};
     if (v.leads() && v.own.leads && v.own.writable)
         return {"role", check_level::ok, "it is the primary"};
@@ -74,7 +69,7 @@ node_check role_check(const node_check_view& v) {
 node_check upstream_check(const node_check_view& v) {
     if (v.leads()) return {"upstream", check_level::ok, "a primary has none"};
     if (!v.own.streaming) return {"upstream", check_level::critical, "does not stream"};
-    const std::string text = fmt::format("streams from {}", quoted_member(v, v.own.upstream));
+    const std::string text = fmt::format("streams from {}", quoted_name(v.state, v.own.upstream));
     if (v.leader != 0 && (v.own.upstream == v.leader || v.own.upstream == v.assigned_upstream))
         return {"upstream", check_level::ok, text};
     return {"upstream", check_level::critical, text + ", which does not lead"};

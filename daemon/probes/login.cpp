@@ -18,7 +18,7 @@ constexpr duration relogin_interval = std::chrono::seconds(20);
 constexpr duration shared_interval = std::chrono::minutes(1);
 constexpr duration recheck_interval = std::chrono::seconds(2);
 constexpr duration freeze_limit = std::chrono::seconds(5);
-constexpr duration relogin_limit = std::chrono::seconds(2);
+constexpr duration passfile_limit = std::chrono::seconds(2);
 constexpr duration password_ask_limit = std::chrono::seconds(3);
 
 }  // namespace
@@ -97,16 +97,6 @@ task<std::string> login_watch::stop_if_replaced() {
         "another installation has taken the place of this one; its PostgreSQL follows nobody");
 }
 
-// With the password of this node, or another.
-task<api::probe_result> login_watch::try_login(node_id to, std::string password) {
-    auto conninfo = postgres::conninfo::parse(host_.conninfo.upstream(to));
-    if (!conninfo) co_return api::probe_result{false, conninfo.error().message};
-    conninfo->set("application_name", probe_application_name);
-    if (!password.empty()) conninfo->set("password", password);
-    co_return co_await probe_server(conninfo->to_string(), sql_kind::query,
-                                    cluster_.state()->data_identifier(), relogin_limit);
-}
-
 // The problem, or nothing. A password that works is kept.
 task<std::string> login_watch::check_login() {
     const auto seen = server_->last().core;
@@ -118,7 +108,7 @@ task<std::string> login_watch::check_login() {
     const node_id to = cluster_.leads() ? cluster_.id()
                        : follows        ? seen.upstream
                                         : cluster_.leader();
-    const auto one = co_await try_login(to, {});
+    const auto one = co_await probe_upstream(host_, cluster_, to, sql_kind::query);
     // The leader does not need this connection, but it shows whether the password is still valid.
     if (one.ok || (cluster_.leads() && !one.wrong_password)) co_return std::string();
     bool works = false;
@@ -146,7 +136,7 @@ task<bool> login_watch::take_operator_password(node_id to) {
     std::function<result<std::string>()> read = [own = *own] {
         return result<std::string>(postgres::read_passfile(own));
     };
-    const auto file = co_await host_.disk.run(std::move(read), relogin_limit);
+    const auto file = co_await host_.disk.run(std::move(read), passfile_limit);
     if (!file || cluster_.state() == nullptr) co_return false;
     std::set<std::string> passwords;
     for (const member& each : cluster_.state()->members)
@@ -163,7 +153,7 @@ task<bool> login_watch::take_operator_password(node_id to) {
 
 // Keeps the password if it works.
 task<bool> login_watch::take_password(node_id to, std::string password) {
-    const auto login = co_await try_login(to, password);
+    const auto login = co_await probe_upstream(host_, cluster_, to, sql_kind::query, password);
     if (!login.ok) co_return false;
     std::function<result<void>(host_secrets&)> exchange = [role = host_.conninfo.remote_role(),
                                                            password](host_secrets& s) {

@@ -35,7 +35,6 @@ private:
     task<void> wait_for_next_check(duration limit);
     task<std::string> check_login();
     task<std::string> stop_if_replaced();
-    task<api::probe_result> try_login(node_id to, std::string password);
     task<bool> take_other_password(node_id to);
     task<bool> take_operator_password(node_id to);
     task<bool> take_password(node_id to, std::string password);

@@ -3,12 +3,34 @@
 // show after a failover.
 #pragma once
 
+#include <map>
 #include <set>
 
-#include "probes/due_trials.hpp"
 #include "services/services.hpp"
 
 namespace repld {
+
+// Soon after the start and after a change by an operator, then rarely, since each refusal is a
+// line in the log of the other server.
+inline constexpr duration trial_interval = std::chrono::minutes(2);
+
+// Which servers this node tries next. Pure.
+class due_trials {
+public:
+    // The next member after this one comes first, so that not all begin with the same server. A
+    // new member is tried by all others, which do not try each other again for it.
+    [[nodiscard]] std::vector<node_id> at(const cluster_state& s, node_id self, boot_time now);
+    void tried(const member& other, boot_time now);
+
+private:
+    struct trial {
+        nonce identity = 0;
+        std::string conninfo;
+        boot_time next{};
+    };
+    std::map<node_id, trial> last_;
+    cluster_settings settings_{};
+};
 
 class follow_trials {
 public:

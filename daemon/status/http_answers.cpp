@@ -23,27 +23,27 @@ constexpr std::array<std::pair<std::string_view, double>, 6> lag_units{
     {{"", 1}, {"B", 1}, {"kB", 0x1p10}, {"MB", 0x1p20}, {"GB", 0x1p30}, {"TB", 0x1p40}}};
 
 // Further conditions that a request has for a standby.
-struct standby_wish {
+struct standby_conditions {
     std::optional<std::uint64_t> lag_bytes_max;
     bool received = false;  // WAL that is received counts, replayed or not
     std::optional<std::string> replication_state;
     bool tagged = false;
 };
 
-result<standby_wish> wish_of(const net::http_request& request) {
-    standby_wish wish;
+result<standby_conditions> conditions_of(const net::http_request& request) {
+    standby_conditions wanted;
     if (const auto lag = request.query.find("lag"); lag != request.query.end()) {
         const auto bytes = read_lag(lag->second);
         if (!bytes) return bytes.error();
-        wish.lag_bytes_max = *bytes;
+        wanted.lag_bytes_max = *bytes;
     }
-    if (const auto wanted = request.query.find("replication_state"); wanted != request.query.end())
-        wish.replication_state = wanted->second;
+    if (const auto state = request.query.find("replication_state"); state != request.query.end())
+        wanted.replication_state = state->second;
     if (const auto mode = request.query.find("mode"); mode != request.query.end())
-        wish.received = mode->second == "write";
-    wish.tagged = std::any_of(request.query.begin(), request.query.end(),
-                              [](const auto& one) { return one.first.starts_with("tag_"); });
-    return wish;
+        wanted.received = mode->second == "write";
+    wanted.tagged = std::any_of(request.query.begin(), request.query.end(),
+                                [](const auto& one) { return one.first.starts_with("tag_"); });
+    return wanted;
 }
 
 refusal behind(std::optional<std::uint64_t> lag, std::optional<std::uint64_t> most) {
@@ -53,74 +53,70 @@ refusal behind(std::optional<std::uint64_t> lag, std::optional<std::uint64_t> mo
     return "it is " + std::to_string(*lag) + " bytes behind, more than " + format_size(*most);
 }
 
-refusal is_up(const health_facts& f) {
+refusal is_up(const health_facts& f, const standby_conditions& = {}) {
     if (f.witness || f.up()) return std::nullopt;
     return "its PostgreSQL is not up" + (f.server_reason.empty() ? "" : ": " + f.server_reason);
 }
 
-refusal is_standby(const health_facts& f, const standby_wish& wish) {
+refusal is_standby(const health_facts& f, const standby_conditions& wanted) {
     if (f.witness) return "it is a witness and has no PostgreSQL";
     if (auto down = is_up(f)) return down;
     if (!f.standby()) return "its PostgreSQL is no standby";
-    if (wish.tagged) return "repld has no tags";
-    if (wish.replication_state && (*wish.replication_state != "streaming" || !f.streaming))
-        return "its replication state is not \"" + *wish.replication_state + "\"";
-    return behind(f.lag_bytes, wish.lag_bytes_max);
+    if (wanted.tagged) return "repld has no tags";
+    if (wanted.replication_state && (*wanted.replication_state != "streaming" || !f.streaming))
+        return "its replication state is not \"" + *wanted.replication_state + "\"";
+    return behind(f.lag_bytes, wanted.lag_bytes_max);
 }
 
-refusal is_synchronous(const health_facts& f, const standby_wish& wish) {
-    if (auto no = is_standby(f, wish)) return no;
+refusal is_synchronous(const health_facts& f, const standby_conditions& wanted) {
+    if (auto no = is_standby(f, wanted)) return no;
     if (f.synchronous != sync_part::none) return std::nullopt;
     return "it is no synchronous standby";
 }
 
-refusal is_asynchronous(const health_facts& f, const standby_wish& wish) {
-    if (auto no = is_standby(f, wish)) return no;
+refusal is_asynchronous(const health_facts& f, const standby_conditions& wanted) {
+    if (auto no = is_standby(f, wanted)) return no;
     if (f.synchronous == sync_part::none) return std::nullopt;
     return "it is a synchronous standby";
 }
 
-refusal is_ready(const health_facts& f, const standby_wish& wish) {
+refusal is_ready(const health_facts& f, const standby_conditions& wanted) {
     if (f.cluster.empty()) return "it is not in a cluster yet";
     if (f.witness) return std::nullopt;
     if (auto down = is_up(f)) return down;
     if (!f.no_leader) return std::nullopt;
     if (!f.streaming)
         return "it does not stream" + (f.server_reason.empty() ? "" : ": " + f.server_reason);
-    return behind(wish.received ? f.missing_bytes : f.lag_bytes,
-                  wish.lag_bytes_max.value_or(f.lag_bytes_ready));
+    return behind(wanted.received ? f.missing_bytes : f.lag_bytes,
+                  wanted.lag_bytes_max.value_or(f.lag_bytes_ready));
 }
 
-refusal is_primary(const health_facts& f, const standby_wish&) {
+refusal is_primary(const health_facts& f, const standby_conditions&) {
     return f.no_primary;
 }
 
-refusal is_leader(const health_facts& f, const standby_wish&) {
+refusal is_leader(const health_facts& f, const standby_conditions&) {
     return f.no_leader;
 }
 
-refusal is_standby_leader(const health_facts&, const standby_wish&) {
+refusal is_standby_leader(const health_facts&, const standby_conditions&) {
     return "repld has no standby clusters";
 }
 
-refusal is_readable(const health_facts& f, const standby_wish& wish) {
-    return f.no_primary ? is_standby(f, wish) : std::nullopt;
+refusal is_readable(const health_facts& f, const standby_conditions& wanted) {
+    return f.no_primary ? is_standby(f, wanted) : std::nullopt;
 }
 
-refusal is_readable_sync(const health_facts& f, const standby_wish& wish) {
-    return f.no_primary ? is_synchronous(f, wish) : std::nullopt;
-}
-
-refusal is_healthy(const health_facts& f, const standby_wish&) {
-    return is_up(f);
+refusal is_readable_sync(const health_facts& f, const standby_conditions& wanted) {
+    return f.no_primary ? is_synchronous(f, wanted) : std::nullopt;
 }
 
 // A daemon whose loop hangs does not answer at all.
-refusal is_alive(const health_facts&, const standby_wish&) {
+refusal is_alive(const health_facts&, const standby_conditions&) {
     return std::nullopt;
 }
 
-using question = refusal (*)(const health_facts&, const standby_wish&);
+using question = refusal (*)(const health_facts&, const standby_conditions&);
 
 // One question may have several paths, because existing configurations use any of them.
 constexpr std::array<std::pair<std::string_view, question>, 21> questions{
@@ -142,7 +138,7 @@ constexpr std::array<std::pair<std::string_view, question>, 21> questions{
      {"/read-only-quorum", is_readable_sync},
      {"/asynchronous", is_asynchronous},
      {"/async", is_asynchronous},
-     {"/health", is_healthy},
+     {"/health", is_up},
      {"/liveness", is_alive},
      {"/readiness", is_ready}}};
 
@@ -226,14 +222,14 @@ std::optional<net::http_answer> answer_health(const net::http_request& request,
                                     [&](const auto& one) { return one.first == request.path; });
     if (asked == questions.end()) return std::nullopt;
     net::http_answer answer;
-    const auto wish = wish_of(request);
-    if (!wish) {
+    const auto wanted = conditions_of(request);
+    if (!wanted) {
         answer.status = 400;
-        answer.body = json_text({{"error", "lag: " + wish.error().message},
+        answer.body = json_text({{"error", "lag: " + wanted.error().message},
                                  {"hint", "Give bytes, or a size such as 16MB."}});
         return answer;
     }
-    const refusal no = asked->second(facts, *wish);
+    const refusal no = asked->second(facts, *wanted);
     answer.status = no ? 503 : 200;
     answer.body = json_text(document(facts, no));
     if (wants_page(request)) put_page(answer);

@@ -32,10 +32,9 @@ std::string second_text(duration since_1970) {
     return text + "+00:00";
 }
 
-const char* state_word(const patroni_facts& f) {
+std::string state_word(const patroni_facts& f) {
     if (f.joins) return "creating replica";
-    if (f.own.server == server_state::orphaned) return "crashed";
-    return nullptr;
+    return f.own.server == server_state::orphaned ? "crashed" : server_word(f.own.server);
 }
 
 json wal_of(const patroni_facts& f) {
@@ -72,10 +71,9 @@ void add_address(json& one, const std::string& conninfo) {
 
 json patroni_document(const patroni_facts& f) {
     const health_facts& own = f.own;
-    const char* word = state_word(f);
     const bool leads = own.up() ? !own.standby() : !own.no_leader;
     json body = {
-        {"state", word != nullptr ? std::string(word) : server_word(own.server)},
+        {"state", state_word(f)},
         {"role", own.witness ? "witness"
                  : leads     ? "primary"
                              : "replica"},

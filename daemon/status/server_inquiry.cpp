@@ -110,11 +110,9 @@ task<void> server_inquiry::inquire() {
         found.archive_fails = flag_in(facts, "fails");
     }
     if (seen.archive_mode != "off") {
-        using names = std::vector<std::string>;
-        std::function<result<names>()> list = [data = host_.config.postgres->data_directory] {
-            return postgres::waiting_for_archiver(data);
-        };
-        const auto waiting = co_await server_->instance().read_disk(std::move(list), inquiry_limit);
+        const auto waiting = co_await server_->instance().read_disk(
+            async::job(postgres::waiting_for_archiver, host_.config.postgres->data_directory),
+            inquiry_limit);
         if (waiting) found.unarchived = waiting->size();
         found.archive_fails = found.archive_fails && waiting && !waiting->empty();
     }

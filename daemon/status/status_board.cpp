@@ -19,10 +19,6 @@ std::string reason_with_problems(const node_status& s) {
 
 }  // namespace
 
-std::string server_word(server_state state, const std::string& doing) {
-    return doing.empty() ? server_word(state) : doing;
-}
-
 duration status_board::silence_limit(const cluster_state& state) {
     return std::max<duration>(3 * state.settings.heartbeat_interval, std::chrono::seconds(2));
 }
@@ -35,6 +31,17 @@ duration status_board::fresh_for(const cluster_state& state) {
 const node_status* status_board::find(node_id id) const {
     const auto it = rows_.find(id);
     return it == rows_.end() ? nullptr : &it->second.status;
+}
+
+const node_status& status_board::last(node_id id) const {
+    static const node_status none;
+    const node_status* known = find(id);
+    return known != nullptr ? *known : none;
+}
+
+duration status_board::silence(node_id id, boot_time now) const {
+    const auto heard = heard_at(id);
+    return heard ? now - *heard : duration::max();
 }
 
 duration status_board::age(node_id id, boot_time now) const {
@@ -55,10 +62,8 @@ std::vector<node_id> status_board::outdated(const cluster_state& state, node_id 
     std::vector<node_id> ids;
     for (const member& m : state.members) {
         if (m.id == self) continue;
-        const auto heard = heard_at(m.id);
-        const bool old =
-            !heard || (m.role == node_role::data ? age(m.id, now) : now - *heard) > fresh;
-        if (old) ids.push_back(m.id);
+        if (silence(m.id, now) > fresh || (m.role == node_role::data && age(m.id, now) > fresh))
+            ids.push_back(m.id);
     }
     return ids;
 }
@@ -103,16 +108,13 @@ schema::snapshot status_board::snapshot(const cluster_state& state, node_id lead
     schema::snapshot all;
     const node_status* primary = find(leader);
     for (const member& m : state.members) {
-        const auto it = rows_.find(m.id);
-        const bool known = it != rows_.end();
-        const duration silence = known ? now - *heard_at(m.id) : duration::max();
-        const node_status blank;
-        const node_status& s = known ? it->second.status : blank;
+        const bool known = find(m.id) != nullptr;
+        const node_status& s = last(m.id);
         // Nobody is asked before this is written, and such a witness gets fewer heartbeats.
         const duration left_out =
             s.few_rounds ? few_rounds_interval(state.settings) - state.settings.heartbeat_interval
                          : duration::zero();
-        const bool reachable = known && silence <= silence_limit(state) + left_out;
+        const bool reachable = silence(m.id, now) <= silence_limit(state) + left_out;
         const std::string role = m.role == node_role::witness ? "witness"
                                  : m.id == leader             ? "primary"
                                                               : "standby";
@@ -142,9 +144,8 @@ schema::snapshot status_board::snapshot(const cluster_state& state, node_id lead
             status.lag_seconds = rounded(s.lag_seconds, 0.001);
         }
         status.term = s.term;
-        if (known) status.last_seen_age = silence;
-        status.reason = s.reason;
-        if (reachable) status.reason = reason_with_problems(s);
+        if (known) status.last_seen_age = silence(m.id, now);
+        status.reason = reachable ? reason_with_problems(s) : s.reason;
         all.nodes.push_back(std::move(n));
         all.status.push_back(std::move(status));
     }
@@ -160,10 +161,9 @@ std::vector<schema::history_row> status_board::history(const cluster_state& stat
         return ahead.value - std::min(ahead.value, position.value);
     };
     for (const member& m : state.members) {
-        const auto it = rows_.find(m.id);
-        if (m.role != node_role::data || m.id == leader || it == rows_.end()) continue;
-        const node_status& s = it->second.status;
-        if (now - *heard_at(m.id) > silence_limit(state) || !s.receive.valid()) continue;
+        if (m.role != node_role::data || m.id == leader) continue;
+        const node_status& s = last(m.id);
+        if (silence(m.id, now) > silence_limit(state) || !s.receive.valid()) continue;
         schema::history_row sample;
         sample.primary = leader;
         sample.standby = m.id;

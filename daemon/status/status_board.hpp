@@ -17,9 +17,6 @@
 
 namespace repld {
 
-// The state of a server for tables: the progress of the current task, if there is one.
-[[nodiscard]] std::string server_word(server_state state, const std::string& doing);
-
 class status_board {
 public:
     // When anything came over the link to a node; nothing: never.
@@ -30,11 +27,14 @@ public:
     [[nodiscard]] const node_status* find(node_id id) const;
     // Of its last status; zero: there is none.
     [[nodiscard]] duration age(node_id id, boot_time now) const;
+    // Its last status, or an empty one.
+    [[nodiscard]] const node_status& last(node_id id) const;
     // Nothing: it has never reported its status.
     [[nodiscard]] std::optional<boot_time> heard_at(node_id id) const;
-    // The members to ask for their status before anybody sees this board. What a
-    // witness reports does not grow old, but its link may be quiet for longer than a living node
-    // is.
+    // Since then; duration::max() if it has never reported its status.
+    [[nodiscard]] duration silence(node_id id, boot_time now) const;
+    // The members to ask for their status before this board is shown. The status of a witness does
+    // not age, but its link may be quiet for longer than silence_limit().
     [[nodiscard]] std::vector<node_id> outdated(const cluster_state& state, node_id self,
                                                 boot_time now) const;
     // When a majority of the voters had been heard of last; nothing: not since this daemon started.

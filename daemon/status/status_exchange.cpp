@@ -87,9 +87,9 @@ node_status status_exchange::own() const {
 void status_exchange::add_server_status(const node_view& v, node_status& s) const {
     const postgres::observation& o = server_->last();
     s.role = s.leads ? "primary" : "standby";
-    s.state = sources_.joining.under_way()
-                  ? sources_.joining.step()
-                  : server_word(server_->last().core.state, server_->doing());
+    s.state = sources_.joining.under_way() ? sources_.joining.step()
+              : server_->busy()            ? server_->doing()
+                                           : server_word(o.core.state);
     s.upstream = o.core.upstream == UINT32_MAX ? 0 : o.core.upstream;
     s.streaming = o.core.streaming;
     s.server_version = o.server_version;

@@ -14,7 +14,7 @@ constexpr std::size_t decisions_shown = 20;
 
 api::postgres_report describe_server(const server_service& server) {
     const postgres::observation& o = server.last();
-    api::postgres_report report{.state = server_word(o.core.state, server.doing()),
+    api::postgres_report report{.state = server.busy() ? server.doing() : server_word(o.core.state),
                                 .version = o.server_version,
                                 .in_recovery = o.in_recovery,
                                 .timeline = o.timeline,

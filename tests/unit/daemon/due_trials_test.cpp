@@ -1,4 +1,4 @@
-#include "probes/due_trials.hpp"
+#include "probes/trials.hpp"
 
 #include "catch.hpp"
 

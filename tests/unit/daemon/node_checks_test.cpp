@@ -1,4 +1,4 @@
-#include "doctor/node_checks.hpp"
+#include "doctor/doctor_checks.hpp"
 
 #include "api/codec.hpp"
 #include "catch.hpp"
