@@ -46,11 +46,12 @@ std::string remarks(const api::matrix_response& matrix, colours use) {
     std::string text;
     for (const api::matrix_node& node : matrix.nodes) {
         if (node.through)
-            text += fmt::format("{} does not answer here; asked through {}\n", printable(node.name),
-                                printable(*node.through));
+            text += fmt::format("{} is not reachable from this node; queried through {}\n",
+                                printable(node.name), printable(*node.through));
         if (!node.answered)
-            text += fmt::format("{} what {} sees: {}\n", tinted("UNKNOWN:", tint::doubtful, use),
-                                printable(node.name), printable(node.failure));
+            text +=
+                fmt::format("{} could not query {}: {}\n", tinted("UNKNOWN:", tint::doubtful, use),
+                            printable(node.name), printable(node.failure));
     }
     for (const api::matrix_cell& pair : matrix.cells)
         for (const std::string& line : failed_probes(pair))
@@ -94,11 +95,11 @@ exit_code run_matrix(session& s) {
 
 void add_cluster_matrix(CLI::App* group, command& chosen) {
     auto* matrix = add_command(
-        group, "matrix", "Show which node reaches which; nodes that do not answer here are \"?\".",
+        group, "matrix", "Test the connections between all nodes; \"?\" marks an unreachable node.",
         "replctl cluster matrix");
     matrix->callback([&chosen] { chosen = run_matrix<api::matrix_request>; });
     auto* crosscheck = add_command(
-        group, "crosscheck", "The same; nodes that do not answer here are asked through others.",
+        group, "crosscheck", "Like matrix, but query unreachable nodes through the other nodes.",
         "replctl cluster crosscheck --format csv");
     crosscheck->callback([&chosen] { chosen = run_matrix<api::crosscheck_request>; });
 }

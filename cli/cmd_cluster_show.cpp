@@ -88,18 +88,18 @@ std::string quorum_line(const api::cluster_report& report, colours use) {
     // of the lease is just ending or beginning its term.
     const bool lost = !q.has_quorum && (2 * q.reached <= q.voters || (q.holder && left_ms <= 0));
     const std::string lease =
-        !q.holder ? "no lease known"
+        !q.holder ? "no lease holder"
         : left_ms > 0
             ? fmt::format("lease held by {}, {} left", *q.holder,
                           seconds_text(static_cast<double>(left_ms) / 1000))
-            : fmt::format("lease of {}{}", *q.holder, q.lease_left_ms ? " has run out" : "");
+            : fmt::format("lease of {}{}", *q.holder, q.lease_left_ms ? " has expired" : "");
     std::string line = fmt::format("Quorum: {}{} of {} voters reached; {}; term {}",
                                    lost ? tinted("lost", tint::bad, use) + ", " : "", q.reached,
                                    q.voters, lease, report.term.value_or(0));
     std::vector<std::string> spares;
     for (const member_report& node : report.nodes)
         if (!node.voter) spares.push_back(node.name);
-    if (!spares.empty()) line += fmt::format("; without a vote: {}", fmt::join(spares, ", "));
+    if (!spares.empty()) line += fmt::format("; non-voting: {}", fmt::join(spares, ", "));
     return line + "\n";
 }
 
@@ -112,7 +112,7 @@ std::string age_line(const api::cluster_report& report) {
                     ? fmt::format("{} {} ago", node.name, seconds_text(*node.last_seen_seconds))
                     : node.name + " never");
     if (ages.empty()) return {};
-    return fmt::format("Seen by {}: {}\n", report.source.empty() ? "this node" : report.source,
+    return fmt::format("Last seen by {}: {}\n", report.source.empty() ? "this node" : report.source,
                        fmt::join(ages, ", "));
 }
 
@@ -120,7 +120,7 @@ std::string age_line(const api::cluster_report& report) {
 std::string pause_text(const std::optional<api::pause_report>& pause) {
     if (!pause || pause->text.empty()) return {};
     if (!pause->since_seconds) return pause->text + ";";
-    return fmt::format("{}, since {};", pause->text, seconds_text(*pause->since_seconds));
+    return fmt::format("{}, for the last {};", pause->text, seconds_text(*pause->since_seconds));
 }
 
 void show_table(const session& s, const api::cluster_report& report) {
@@ -138,8 +138,9 @@ void show_table(const session& s, const api::cluster_report& report) {
     for (const std::string& operation : operation_texts(report))
         s.out.print(fmt::format("Operation: {}\n", operation));
     if (report.paused)
-        s.out.print(fmt::format("{}{} no automatic failover until `replctl cluster resume`\n",
-                                tinted("Paused:", tint::doubtful, use), pause_text(report.pause)));
+        s.out.print(
+            fmt::format("{}{} automatic failover is disabled until \"replctl cluster resume\"\n",
+                        tinted("Paused:", tint::doubtful, use), pause_text(report.pause)));
 }
 
 void show_csv(const session& s, const api::cluster_report& report) {
@@ -151,11 +152,11 @@ result<response> ask_others(const session& s, const host_settings& host, const r
                             const error& local) {
     s.out.warning(local.message);
     if (!local.detail.empty()) s.out.remark("DETAIL: " + local.detail);
-    s.out.explain("asking the other members named in " + host.members_file);
+    s.out.explain(fmt::format("querying the other members listed in {}", host.members_file));
     auto answer = ask_members(host, question, members_limit);
     if (!answer) return answer;
     if (!local.hint.empty()) s.out.remark("HINT: " + local.hint);
-    s.out.notice("the answer is that of node \"" + answer->answered_by + "\"");
+    s.out.notice(fmt::format("showing the cluster as seen by node \"{}\"", answer->answered_by));
     if (answer->code == exit_code::done) answer->code = exit_code::problems;
     return answer;
 }
@@ -188,7 +189,7 @@ exit_code run_cluster_show(session& s) {
         s.out.fail(host.error());
         return exit_code::usage;
     }
-    s.out.explain("asking the daemon at " + host->control_socket);
+    s.out.explain(fmt::format("asking the daemon at {}", host->control_socket));
     auto answer = ask_local(*host, question, {local_limit}, {});
     if (!answer) answer = ask_others(s, *host, question, answer.error());
     if (!answer) {

@@ -41,7 +41,7 @@ void show_findings(const session& s, const api::doctor_response& answer, bool al
     if (has_rows) s.out.print(rows);
     if (!hints.empty()) s.out.print("\n" + hints);
     if (!all)
-        s.out.print(fmt::format("{}{} checks found nothing wrong; --all shows them.\n",
+        s.out.print(fmt::format("{}{} checks passed; use --all to list them.\n",
                                 has_rows ? "\n" : "", passed));
 }
 
@@ -67,12 +67,12 @@ exit_code run_doctor(session& s, const doctor_options& options) {
 }  // namespace
 
 void add_doctor(CLI::App& root, command& chosen) {
-    auto* app = add_command(&root, "doctor",
-                            "Check all nodes for problems that would hurt later: connections, "
-                            "roles, settings, disks, units.",
-                            "replctl doctor --all");
+    auto* app =
+        add_command(&root, "doctor",
+                    "Check connections, roles, parameters, disks and systemd units on all nodes.",
+                    "replctl doctor --all");
     auto options = std::make_shared<doctor_options>();
-    app->add_flag("--all", options->all, "list passed checks, too");
+    app->add_flag("--all", options->all, "also list the checks that passed");
     app->callback(
         [options, &chosen] { chosen = [options](session& s) { return run_doctor(s, *options); }; });
 }

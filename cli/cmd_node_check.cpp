@@ -101,7 +101,7 @@ exit_code run_node_status(session& s) {
     }
     const json& server = member(r, "server");
     const std::vector<std::pair<std::string, std::string>> all = {
-        {"Node", text_of(r, "name") + " (id " + text_of(r, "id") + ")"},
+        {"Node", fmt::format("{} (id {})", text_of(r, "name"), text_of(r, "id"))},
         {"Cluster", text_of(r, "cluster")},
         {"Role", text_of(r, "role")},
         {"State", text_of(r, "state")},
@@ -122,8 +122,8 @@ exit_code run_node_status(session& s) {
         {"Archiving", text_of(server, "archive_mode")},
         {"WAL to archive", text_of(server, "archive_ready")},
         {"Sessions", text_of(server, "sessions")},
-        {"Slots", std::to_string(array_of(server, "slots").size())},
-        {"Standbys", std::to_string(array_of(server, "senders").size())},
+        {"Slots", fmt::to_string(array_of(server, "slots").size())},
+        {"Standbys", fmt::to_string(array_of(server, "senders").size())},
         {"Not known", text_of(server, "failure")}};
     table rows({"key", "value"});
     for (const auto& [name, value] : all) {
@@ -131,7 +131,7 @@ exit_code run_node_status(session& s) {
         if (s.out.format == output_format::as_csv)
             rows.add({name, value});
         else
-            s.out.print(name + ":" + std::string(16 - name.size(), ' ') + value + "\n");
+            s.out.print(fmt::format("{:<17}{}\n", name + ":", value));
     }
     if (s.out.format == output_format::as_csv) s.out.print(rows);
     return code;
@@ -140,17 +140,19 @@ exit_code run_node_status(session& s) {
 }  // namespace
 
 void add_node_check(CLI::App* group, command& chosen) {
-    auto* status = add_command(group, "status", "Show this node: server, WAL, slots, vote.",
-                               "replctl node status --format json");
+    auto* status =
+        add_command(group, "status", "Show this node's role, WAL position, slots and vote.",
+                    "replctl node status --format json");
     status->callback([&chosen] { chosen = run_node_status; });
 
-    auto* check = add_command(group, "check", "Check this node, for people and for monitoring.",
+    auto* check = add_command(group, "check",
+                              "Run health checks on this node, optionally as a Nagios plugin.",
                               "replctl node check --replication-lag --nagios");
     auto options = std::make_shared<check_options>();
     for (const char* name : check_names)
         check->add_flag(
             std::string("--") + name + (name == std::string("daemon") ? ",--repmgrd" : ""),
-            options->only[name], "only this one");
+            options->only[name], "run only this check");
     check->add_flag("--nagios", options->nagios,
                     "one line per check; exit code 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN");
     check->callback(

@@ -223,7 +223,7 @@ task<std::vector<api::service_command_facts>> test_service_commands(host_questio
         api::service_command_facts one{verb, command, true};
         const auto words = words_of(command);
         if (command.find_first_of("|&;<>()$`\\\"'*?{}") != std::string::npos || words.empty()) {
-            one.finding = "is a shell command and was not tried";
+            one.finding = "shell command, not tested";
         } else if (fs::path(words.front()).filename() == "sudo") {
             std::vector<std::string> ask{words.front(), "-n", "-l"};
             for (std::size_t i = 1; i < words.size(); ++i)
@@ -233,11 +233,11 @@ task<std::vector<api::service_command_facts>> test_service_commands(host_questio
             one.ok = ran && ran->succeeded();
             one.finding = one.ok ? "sudo allows it"
                           : ran  ? "sudo does not allow it without a password"
-                                 : fmt::format("sudo could not be run: {}", ran.error().message);
+                                 : fmt::format("could not run sudo: {}", ran.error().message);
         } else {
             one.ok = found_in_path(words.front());
-            one.finding = one.ok ? "its program is there"
-                                 : fmt::format(R"(there is no program "{}")", words.front());
+            one.finding =
+                one.ok ? "program found" : fmt::format(R"(program "{}" not found)", words.front());
         }
         all.push_back(std::move(one));
     }

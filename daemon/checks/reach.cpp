@@ -50,11 +50,14 @@ task<result<server_identity>> identify_server(std::string conninfo) {
 }
 
 address_check leads_elsewhere(const server_identity& found, bool server_runs) {
-    return {error{errc::refused, "postgres.conninfo does not lead to the PostgreSQL of this host",
-                  fmt::format("A server at {} answers there{}.", found.address,
-                              server_runs ? "" : ", and none runs here"),
-                  "It must name this host's own address: no proxy, no virtual address, no other "
-                  "node."}};
+    return {error{
+        errc::refused, "postgres.conninfo does not point to this host's PostgreSQL",
+        server_runs
+            ? fmt::format("It connects to a different server, at {}.", found.address)
+            : fmt::format(
+                  "It connects to a server at {}, but PostgreSQL is not running on this host.",
+                  found.address),
+        "Use this host's own address, not that of a proxy, a virtual IP or another node."}};
 }
 
 }  // namespace
@@ -78,8 +81,9 @@ task<api::probe_result> probe_server(std::string conninfo, sql_kind kind,
     const std::string theirs = rows->empty() ? std::string() : rows->text(0, "systemid");
     if (theirs == fmt::to_string(system_identifier)) co_return api::probe_result{true};
     co_return api::probe_result{
-        false, fmt::format("a server of another cluster answers there, with system identifier {}",
-                           theirs)};
+        false,
+        fmt::format("the server at that address belongs to another cluster (system identifier {})",
+                    theirs)};
 }
 
 task<api::probe_result> probe_upstream(const host_service& host, const cluster_service& cluster,

@@ -45,16 +45,18 @@ bool is_minimal(std::string_view value) {
 
 constexpr setting_rule setting_rules[] = {
     {"hot_standby", false, true, true, is_off,
-     "hot_standby is off, so that as a standby it lets nobody in, repld included",
+     "hot_standby is off, so as a standby this server would reject all connections, including "
+     "repld's",
      "Set hot_standby = on in the file or with ALTER SYSTEM; no restart is needed on a primary."},
     {"wal_level", true, false, true, is_minimal,
-     "wal_level is minimal, so that as a primary it can have no standbys",
+     "wal_level is minimal, so as a primary this server could not have standbys",
      "Set wal_level = replica and restart PostgreSQL."},
     {"full_page_writes", true, true, false, is_off,
-     "full_page_writes is off, so that a power cut may damage its data, and it cannot be rewound",
+     "full_page_writes is off, so a power failure can corrupt data and this server cannot be "
+     "rewound",
      "Set full_page_writes = on and reload the configuration."},
     {"fsync", true, true, false, is_off,
-     "fsync is off, so that a power cut loses confirmed commits, and damages its data",
+     "fsync is off, so a power failure can lose acknowledged commits and corrupt data",
      "Set fsync = on and reload the configuration."},
 };
 
@@ -90,8 +92,10 @@ std::optional<server_remark> check_rewind(const api::server_facts& facts,
                                           const api::setting_values& values) {
     if (!facts.wal_log_hints && !facts.data_checksums)
         return server_remark{
-            "neither wal_log_hints nor data checksums are on: this server cannot be rewound",
-            "Set wal_log_hints = on (a restart), or use pg_checksums."};
+            "this server cannot be rewound because neither wal_log_hints nor data checksums are "
+            "enabled",
+            "Set wal_log_hints = on and restart PostgreSQL, or enable checksums with "
+            "pg_checksums."};
     for (const setting_finding& f : check_settings(values, server_role::primary))
         if (f.setting == "full_page_writes") return server_remark{f.text, f.hint};
     return std::nullopt;
@@ -100,18 +104,18 @@ std::optional<server_remark> check_rewind(const api::server_facts& facts,
 std::optional<server_remark> check_directories(const api::server_facts& facts) {
     const std::string& data = facts.data_directory;
     if (const std::string paths = paths_in(data, facts.unreadable_directories); !paths.empty())
-        return server_remark{
-            fmt::format("PostgreSQL's user may not read {}: this server cannot be rewound, and no "
-                        "other can be cloned or rewound from it",
-                        paths),
-            fmt::format("Type \"chown --reference={} {}\" as root, or use a subfolder as the data "
-                        "directory.",
-                        data, paths)};
-    if (const std::string paths = paths_in(data, facts.exposed_directories); !paths.empty())
-        return server_remark{fmt::format("a clone has set aside {}, which pg_rewind would delete: "
-                                         "this server is not rewound",
+        return server_remark{fmt::format("the PostgreSQL user cannot read {}, so this server "
+                                         "cannot be rewound or be the source of a clone or rewind",
                                          paths),
-                             "Delete it if nobody needs it, or move it out of the data directory."};
+                             fmt::format("Run \"chown --reference={} {}\" as root, or use a "
+                                         "subdirectory as the data directory.",
+                                         data, paths)};
+    if (const std::string paths = paths_in(data, facts.exposed_directories); !paths.empty())
+        return server_remark{
+            fmt::format("this server will not be rewound because pg_rewind would delete {}, which "
+                        "an earlier clone set aside",
+                        paths),
+            "Delete it if it is no longer needed, or move it out of the data directory."};
     return std::nullopt;
 }
 
@@ -128,7 +132,8 @@ std::vector<server_remark> check_config_files(const api::config_file_errors& err
     const auto report = [&found](const char* where, const std::vector<std::string>& all) {
         if (!all.empty())
             found.push_back({fmt::format("errors in {}: {}", where, fmt::join(all, ", ")),
-                             "With them PostgreSQL will not start again: correct them."});
+                             "Fix the file, then run \"replctl node service --action reload\" on "
+                             "that node. Until then PostgreSQL cannot restart."});
     };
     report("the configuration", errors.settings);
     report("pg_hba.conf", errors.hba);
@@ -137,17 +142,20 @@ std::vector<server_remark> check_config_files(const api::config_file_errors& err
 
 archiver_remark check_archiver(const api::server_facts& facts) {
     using state = archiver_remark::state;
-    if (facts.archive_mode == "off") return {{"WAL is not archived", {}}, state::off};
-    const std::string backlog = fmt::format("{} segments wait to be archived", facts.archive_ready);
+    if (facts.archive_mode == "off") return {{"archiving is off", {}}, state::off};
+    const std::string backlog =
+        fmt::format("{} WAL files are waiting to be archived", facts.archive_ready);
     if (facts.archive_failing && facts.archive_ready > 0)
-        return {{fmt::format("archiving fails ({}); {}", facts.archive_failed_wal.value_or(""),
-                             backlog),
-                 "Mend archive_command: a planned stop waits for it, and the disk fills."},
+        return {{fmt::format(
+                     "archive_command is failing on {}; {} WAL files are waiting to be archived",
+                     facts.archive_failed_wal.value_or(""), facts.archive_ready),
+                 "Fix archive_command; its error is in the PostgreSQL log. Until then pg_wal grows "
+                 "and a clean shutdown is delayed."},
                 state::fails};
     if (static_cast<double>(facts.archive_ready) > ready_segments_max)
-        return {
-            {backlog, "archive_command is slower than WAL is made: a planned stop waits for it."},
-            state::slow};
+        return {{backlog,
+                 "Speed up archive_command. It is falling behind, which delays a clean shutdown."},
+                state::slow};
     return {{backlog, {}}, state::keeps_up};
 }
 

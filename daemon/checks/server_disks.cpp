@@ -37,7 +37,7 @@ void add_tablespaces(const fs::path& data_directory, std::vector<placed_disk>& p
 }  // namespace
 
 std::vector<server_disk> measure_server_disks(const fs::path& data_directory) {
-    std::vector<placed_disk> places = {{data_directory, {"its data directory"}},
+    std::vector<placed_disk> places = {{data_directory, {"the data directory"}},
                                        {data_directory / "pg_wal", {"pg_wal", "", true}}};
     add_tablespaces(data_directory, places);
     std::map<dev_t, std::size_t> seen;
@@ -78,21 +78,22 @@ api::tablespace_facts tablespaces_of(const result<std::vector<server_disk>>& dis
 std::vector<std::string> explain_full_disks(const result<std::vector<server_disk>>& disks,
                                             bool leads) {
     if (!disks)
-        return {fmt::format("The room on its disks is not known: {}.", disks.error().message)};
+        return {fmt::format("Could not determine free disk space: {}.", disks.error().message)};
     std::vector<std::string> lines;
     for (const server_disk& disk : *disks) {
         if (disk.free >= server_disk_bytes_least) continue;
-        const char* consequence = leads && !disk.has_wal
-                                      ? "refuses writes there and goes on: no reason for a failover"
-                                      : "stops";
-        lines.push_back(fmt::format("Only {} on the disk of {}. When it is full, PostgreSQL {}.",
-                                    describe_free_space(disk.free), disk.holds, consequence));
+        const char* consequence =
+            leads && !disk.has_wal
+                ? "rejects writes to it but keeps running, so there is no failover"
+                : "stops";
+        lines.push_back(fmt::format("The disk of {} has only {}. When it is full, PostgreSQL {}.",
+                                    disk.holds, describe_free_space(disk.free), consequence));
     }
     return lines;
 }
 
 std::string describe_free_space(std::uint64_t bytes) {
-    return fmt::format("{}MB are free", bytes / 1024 / 1024);
+    return fmt::format("{} MB free", bytes / 1024 / 1024);
 }
 
 }  // namespace repld

@@ -18,7 +18,7 @@ namespace repld {
 inline constexpr std::uint64_t server_disk_bytes_least = 1024ULL * 1024 * 1024;
 
 struct server_disk {
-    std::string holds{};       // "its data directory", "pg_wal", "tablespace /mnt/fast"
+    std::string holds{};       // "the data directory", "pg_wal", "tablespace /mnt/fast"
     std::string tablespace{};  // its location, if the disk has neither data directory nor pg_wal
     bool has_wal = false;
     std::uint64_t free = 0;
@@ -38,7 +38,7 @@ struct server_disk {
 [[nodiscard]] std::vector<std::string> explain_full_disks(
     const result<std::vector<server_disk>>& disks, bool leads);
 
-// "12MB are free".
+// "12 MB free".
 [[nodiscard]] std::string describe_free_space(std::uint64_t bytes);
 
 }  // namespace repld

@@ -126,7 +126,7 @@ std::string array_literal(const std::vector<std::string>& values) {
 template <class Facts>
 result<Facts> parse_facts(const std::string& text) {
     auto facts = api::decode<Facts>(json::parse(text, nullptr, false));
-    if (!facts) return error{errc::protocol, "could not read what PostgreSQL says of itself"};
+    if (!facts) return error{errc::protocol, "could not parse the result of the status query"};
     return facts;
 }
 
@@ -172,7 +172,7 @@ task<api::server_facts> collect_poolers(const host_service& host) {
 std::string file_errors_sql() {
     return R"(
   'hba_errors', CASE WHEN (pg_stat_file(current_setting('hba_file'), true)).size IS NULL
-     THEN '["the file is not there"]' ELSE
+     THEN '["file does not exist"]' ELSE
      (SELECT coalesce(json_agg('line ' || line_number || ': ' || error), '[]')
      FROM pg_catalog.pg_hba_file_rules() WHERE error IS NOT NULL) END,
   'file_errors', (SELECT coalesce(json_agg(concat_ws(': ',

@@ -23,7 +23,7 @@ namespace {
 constexpr std::uint64_t state_bytes_least = 16ULL * 1024 * 1024;
 // A shorter time cannot reveal a drift of 1 %.
 constexpr duration rate_span_least = std::chrono::milliseconds(500);
-constexpr const char* see_explain = R"(See "replctl cluster explain".)";
+constexpr const char* see_explain = R"(Run "replctl cluster explain" for the next step.)";
 
 // --- the cluster --------------------------------------------------------------------------------
 
@@ -49,16 +49,23 @@ void check_voters(const doctor_view& view, finding_sink& out) {
     const auto data_nodes =
         std::count_if(state.members.begin(), state.members.end(),
                       [](const member& m) { return m.role == node_role::data; });
-    const std::string text = fmt::format("{} of {} voters answer", answering, all);
+    const std::string text = fmt::format("{} of {} voters are reachable", answering, all);
     if (2 * answering <= all)
         out.problem("voters", text, "Without a majority no node can lead: bring hosts back.");
     else if (all < 3)
-        out.warning("voters", text + "; the cluster does not survive the loss of a host",
-                    data_nodes < 2 ? R"(Add a standby: "replctl node join".)"
-                                   : R"(Add a witness: "replctl witness join".)");
+        out.warning(
+            "voters",
+            fmt::format(
+                "with fewer than 3 voters the cluster cannot survive the loss of a host; it has {}",
+                all),
+            data_nodes < 2 ? R"(Add a standby with "replctl node join".)"
+                           : R"(Add a witness with "replctl witness join".)");
     else if (2 * (answering - 1) <= all)
-        out.warning("voters", text + "; one more loss ends the majority",
-                    "Bring the silent ones back.");
+        out.warning(
+            "voters",
+            fmt::format("only {} of {} voters are reachable; losing one more stops the primary",
+                        answering, all),
+            "Start repld on the unreachable hosts.");
     else
         out.ok("voters", text);
 }
@@ -68,7 +75,9 @@ void check_repld_versions(const doctor_view& view, finding_sink& out) {
     for (const auto& [id, report] : view.reports)
         if (!report.program_version.empty()) versions.insert(report.program_version);
     const std::string text = fmt::to_string(fmt::join(versions, ", "));
-    if (versions.size() > 1) return out.warning("repld versions", text, "Upgrade the older ones.");
+    if (versions.size() > 1)
+        return out.warning("repld versions", text,
+                           "Upgrade repld on the hosts that run an older version.");
     out.ok("repld versions", text);
 }
 
@@ -83,11 +92,11 @@ void check_server_versions(const doctor_view& view, finding_sink& out) {
     }
     const std::string text = fmt::to_string(fmt::join(minors, ", "));
     if (majors.size() > 1)
-        out.problem(
-            check, fmt::format("different major versions: {}", fmt::join(majors, ", ")),
-            "A standby needs the primary's major version: clone it with the right programs.");
+        out.problem(check, fmt::format("different major versions: {}", fmt::join(majors, ", ")),
+                    "Install the primary's major version on the standby, then run \"replctl "
+                    "standby clone\" there.");
     else if (minors.size() > 1)
-        out.warning(check, text, "Upgrade the older ones, standbys first.");
+        out.warning(check, text, "Install the latest minor release on all hosts, standbys first.");
     else
         out.ok(check, text);
 }
@@ -105,7 +114,7 @@ void check_host_problems(const examined_node& n, finding_sink& out) {
         if (p.check.empty()) configuration_ok = false;
     }
     if (configuration_ok)
-        out.ok("configuration", "repld.yaml, the cluster key and the addresses are right");
+        out.ok("configuration", "repld.yaml, the cluster key and the addresses are valid");
 }
 
 // What has to change on host `to`.
@@ -158,26 +167,28 @@ void check_connections(const examined_node& n, finding_sink& out) {
                 fmt::format("to {}: {}", api::name_or_id(n.state(), row.to), outcome.failure),
                 to != nullptr ? connection_hint(probe, n.node, *to, outcome) : "");
         }
-        if (!failed && working > 0) out.ok(check, fmt::format("to {} tried, all work", working));
+        if (!failed && working > 0) out.ok(check, fmt::format("{} tested, all succeeded", working));
     }
 }
 
 void check_guard(const examined_node& n, finding_sink& out) {
     if (n.report.guard == "off")
-        out.warning("guard", "is switched off",
-                    "If the daemon hangs, nothing stops its PostgreSQL. Set guard: {enabled: on}.");
+        out.warning("guard", "the guard is disabled, so nothing fences PostgreSQL if repld hangs",
+                    "Set guard.enabled to on in repld.yaml and restart repld.");
     else if (!n.report.guard.empty())
-        out.problem("guard", n.report.guard, "Without it this node never becomes the primary.");
+        out.problem("guard", n.report.guard,
+                    "Run \"systemctl status repld-guard\" on that host. A node without a guard "
+                    "cannot be promoted.");
     else
-        out.ok("guard", "is attached");
+        out.ok("guard", "attached");
 }
 
 void check_clock_jumps(const examined_node& n, finding_sink& out) {
     if (n.report.clock_jumps == 0)
-        return out.ok("clock jumps", "none seen since the daemon's start");
-    out.warning("clock jumps",
-                fmt::format("{} seen since the daemon's start", n.report.clock_jumps),
-                "Let NTP slew, not step, and do not pause this machine.");
+        return out.ok("clock jumps", "none detected since repld started");
+    out.warning(
+        "clock jumps", fmt::format("{} detected since repld started", n.report.clock_jumps),
+        "Configure NTP to slew the clock instead of stepping it, and do not suspend this machine.");
 }
 
 // R8 allows each clock to drift by clock_drift_max, so two clocks may differ by twice that.
@@ -187,26 +198,29 @@ void check_clock_rate(const examined_node& n, finding_sink& out) {
     const double drift = static_cast<double>(n.state().settings.clock_drift_max_ppm) / 1e6;
     const double most = (1 + drift) / (1 - drift);
     const std::string text =
-        fmt::format("runs {:+.2f} % beside the asking host's (within {:.2f} %)",
+        fmt::format("differs from this host's by {:+.2f}% (margin of error {:.2f}%)",
                     ((slowest + fastest) / 2 - 1) * 100, (fastest - slowest) / 2 * 100);
     if (slowest <= most && fastest >= 1 / most) return out.ok("clock rate", text);
-    out.problem("clock rate", text,
-                "That is more than clock_drift_max: correct the clock, or leases may overlap.");
+    out.problem(
+        "clock rate", text,
+        "Fix the clock source. With more drift than clock_drift_max, two leases can overlap.");
 }
 
 void check_disks(const examined_node& n, finding_sink& out) {
     if (!n.report.host)
-        out.add(doctor_verdict::unknown, "host", "its disks and units could not be checked",
-                "Its disk may hang; see the log of the daemon there.");
+        out.add(doctor_verdict::unknown, "host", "could not check disks and systemd units",
+                "A disk may be hung. Run \"journalctl -u repld\" and \"dmesg\" on that host.");
     if (!n.report.state_writable)
-        out.problem("state directory", "cannot be written",
-                    "This node does not vote until it can.");
+        out.problem("state directory",
+                    "the state directory is not writable, so this node cannot vote",
+                    "Check the free space and permissions of paths.state.");
     if (!n.report.host) return;
     const auto check_free = [&out](const char* check, std::optional<std::uint64_t> bytes,
                                    std::uint64_t least, doctor_verdict below) {
         if (!bytes) return;
         if (*bytes >= least) return out.ok(check, describe_free_space(*bytes));
-        out.add(below, check, describe_free_space(*bytes), "Make room.");
+        out.add(below, check, describe_free_space(*bytes),
+                "Free up space or enlarge the file system.");
     };
     const api::free_space& free = n.report.host->free;
     check_free("disk of the state directory", free.state, state_bytes_least,
@@ -219,18 +233,20 @@ void check_disks(const examined_node& n, finding_sink& out) {
 void check_units(const examined_node& n, finding_sink& out) {
     if (!n.report.host) return;
     const api::unit_facts& units = n.report.host->units;
-    if (!units.systemd) return out.ok("units", "systemd does not run on this host");
+    if (!units.systemd) return out.ok("units", "this host does not use systemd");
     if (!units.repld)
-        out.warning("units", "there is no unit that starts repld at boot",
-                    "Install those of the folder systemd.");
+        out.warning(
+            "units", "no systemd unit starts repld at boot",
+            "Install the repld package or its unit files, then run \"replctl setup\" as root.");
     if (units.server.empty())
-        out.ok("units", "no unit of systemd starts this PostgreSQL");
+        out.ok("units", "no systemd unit starts this PostgreSQL");
     else if (units.start_check)
-        out.ok("units", fmt::format("{} asks repld before it starts", units.server));
+        out.ok("units",
+               fmt::format("{} checks with repld before it starts PostgreSQL", units.server));
     else
         out.problem("units", fmt::format("{} starts PostgreSQL without asking repld", units.server),
-                    "After a power cut it would come up as a primary: install the drop-in "
-                    "(systemd/README.md).");
+                    "Run \"replctl setup\" as root to install the drop-in. Without it, a former "
+                    "primary starts writable after a power failure.");
     if (units.stop_hook_removed)
         out.warning("units", fmt::format("{} stops PostgreSQL without a switchover", units.server),
                     "A drop-in resets ExecStop=. Copy the prepare-stop line of 10-repld-stop.conf "
@@ -240,10 +256,9 @@ void check_units(const examined_node& n, finding_sink& out) {
 void check_other_managers(const examined_node& n, finding_sink& out) {
     if (!n.report.host || n.report.host->managers.empty()) return;
     out.problem("other managers",
-                fmt::format("{} runs on this host and may promote or start servers too",
+                fmt::format("{} is running on this host and may also promote or start PostgreSQL",
                             fmt::join(n.report.host->managers, ", ")),
-                "Stop it and keep it from starting: \"systemctl disable --now\" and the name of "
-                "its unit.");
+                "Stop and disable it with \"systemctl disable --now UNIT\".");
 }
 
 void check_repmgr_leftovers(const examined_node& n, finding_sink& out) {
@@ -254,14 +269,15 @@ void check_repmgr_leftovers(const examined_node& n, finding_sink& out) {
     std::vector<std::string> left;
     if (config && !config->repmgr_roles.empty())
         left.push_back(
-            fmt::format("a superuser that may log in ({})", fmt::join(config->repmgr_roles, ", ")));
+            fmt::format("a superuser login role ({})", fmt::join(config->repmgr_roles, ", ")));
     if (!slots.empty())
-        left.push_back(fmt::format("slots that keep WAL ({})", fmt::join(slots, ", ")));
+        left.push_back(fmt::format("inactive slots that retain WAL ({})", fmt::join(slots, ", ")));
     if (config && config->repmgr_preloaded)
         left.emplace_back("its library in shared_preload_libraries");
     if (!left.empty())
-        out.warning("other managers", fmt::format("left of repmgr: {}", fmt::join(left, "; ")),
-                    R"(The last steps of "replctl import repmgr" remove it.)");
+        out.warning("other managers",
+                    fmt::format("left over from repmgr: {}", fmt::join(left, "; ")),
+                    R"(Follow the cleanup steps that "replctl import repmgr" prints.)");
 }
 
 void check_tablespace_disks(const examined_node& n, finding_sink& out) {
@@ -269,36 +285,39 @@ void check_tablespace_disks(const examined_node& n, finding_sink& out) {
     if (!n.report.tablespaces) return;
     if (const auto& failure = n.report.tablespaces->failure)
         out.add(doctor_verdict::unknown, check, *failure,
-                "One of the disks of this host may hang.");
+                "A disk may be hung. Run \"dmesg\" on that host.");
     for (const auto& [location, bytes] : n.report.tablespaces->free) {
         const std::string text = fmt::format("{}: {}", location, describe_free_space(bytes));
         if (bytes >= server_disk_bytes_least)
             out.ok(check, text);
         else
-            out.warning(check, text, "Make room.");
+            out.warning(check, text, "Free up space or enlarge the file system.");
     }
 }
 
 void check_service_commands(const examined_node& n, finding_sink& out) {
     constexpr const char* check = "service commands";
     if (!n.report.service_commands) return;
-    if (n.report.service_commands->empty()) out.ok(check, "none: pg_ctl and signals are used");
+    if (n.report.service_commands->empty())
+        out.ok(check, "none configured; repld uses pg_ctl and signals");
     for (const api::service_command_facts& one : *n.report.service_commands) {
         const std::string text = fmt::format("{}: {}", one.action, one.finding);
         if (one.ok)
             out.ok(check, text);
         else
             out.problem(check, text,
-                        fmt::format("postgres.service.{}: {}", one.action, one.command));
+                        fmt::format("Check postgres.service.{} in repld.yaml: {}", one.action,
+                                    one.command));
     }
 }
 
 void check_programs(const examined_node& n, finding_sink& out) {
     if (!n.report.host || !n.report.host->missing_programs) return;
     const std::vector<std::string>& missing = *n.report.host->missing_programs;
-    if (missing.empty()) return out.ok("programs", "all programs of PostgreSQL are there");
+    if (missing.empty())
+        return out.ok("programs", "all required PostgreSQL programs are installed");
     out.problem("programs", fmt::format("missing: {}", fmt::join(missing, ", ")),
-                "Install them, or set postgres.bin_directory.");
+                "Install them, or set postgres.bin_directory in repld.yaml.");
 }
 
 // A console that does not answer is reported by the health monitor.
@@ -319,7 +338,7 @@ void check_pooler_settings(const examined_node& n, finding_sink& out) {
                         "Give each process its own Unix socket, and list those under poolers in "
                         "repld.yaml.");
         if (!pooler.failure && pooler.missing_limits.empty() && !pooler.may_have_siblings)
-            out.ok("pooler", fmt::format("{} answers and has TCP timeouts", pooler.name));
+            out.ok("pooler", fmt::format("{} is responding and has TCP timeouts set", pooler.name));
     }
 }
 
@@ -334,18 +353,18 @@ std::string describe_time_left(std::int64_t seconds) {
 }
 
 void check_expiry(const api::credential_facts& own, finding_sink& out) {
-    const std::string renew =
-        fmt::format("Renew {}, or the authority's. repld takes the new one by itself", own.file);
+    const std::string renew = fmt::format(
+        "Renew {} or its CA certificate; repld reloads it automatically. An expired certificate is "
+        "accepted only by members that already know it.",
+        own.file);
     if (own.has_expired())
-        return out.problem("certificate", fmt::format("has ended on {}", own.expires),
-                           renew + ". Until then only members that know this one accept it.");
+        return out.problem("certificate", fmt::format("expired on {}", own.expires), renew);
     const std::string text =
-        fmt::format("ends in {}, on {}", describe_time_left(own.seconds_left), own.expires);
+        fmt::format("expires in {}, on {}", describe_time_left(own.seconds_left), own.expires);
     if (static_cast<double>(own.seconds_left) >
         renewal_notice(static_cast<double>(own.lifetime_seconds)))
         return out.ok("certificate", text);
-    out.warning("certificate", text,
-                renew + "; after its end only members that know this one accept it.");
+    out.warning("certificate", text, renew);
 }
 
 // Says nothing in a cluster that uses only the cluster key.
@@ -372,19 +391,21 @@ void check_certificates(const doctor_view& view, std::vector<api::doctor_finding
         if (own.has_certificate())
             check_expiry(own, out);
         else
-            out.warning("certificate", "there is none, and its links need the cluster key",
-                        "Set peer.ca_file, peer.cert_file and peer.private_key_file there.");
+            out.warning(
+                "certificate",
+                "none is configured, so this node authenticates with the cluster key",
+                "Set peer.ca_file, peer.cert_file and peer.private_key_file in its repld.yaml.");
         if (!linked_by_key.empty() && certified == std::ssize(view.reports))
             out.warning("certificate",
-                        fmt::format("links to {} were made with the cluster key",
+                        fmt::format("connections to {} were authenticated with the cluster key",
                                     fmt::join(linked_by_key, ", ")),
-                        "The log of either side says which certificate was refused; after that "
-                        "was mended, restart one of the two daemons.");
+                        "The log on either node names the rejected certificate. Fix it, then "
+                        "restart repld on one of the two.");
     }
     if (key_needed || key_holders.empty()) return;
     finding_sink(found, nullptr)
         .ok("cluster key",
-            fmt::format("not needed any more, and still accepted by {}: remove the file there",
+            fmt::format("not needed any more but still accepted by {}; remove the key file there",
                         fmt::join(key_holders, ", ")));
 }
 
@@ -424,7 +445,7 @@ void examine_node(const doctor_view& view, const member& m, finding_sink out) {
                 R"(Nothing else could be checked there. "systemctl status {}" on that host.)",
                 m.role == node_role::witness ? "repld-witness" : "repld"));
     }
-    out.ok("daemon", "answers");
+    out.ok("daemon", "responding");
     const examined_node n{view, m, view.reports.at(m.id)};
     for (const host_check& check : host_checks)
         if (m.role == node_role::data || !check.data_nodes_only) check.run(n, out);

@@ -31,8 +31,11 @@ void check_rewindable(const examined_node& n, finding_sink& out) {
     // check_harmful_settings() reports full_page_writes.
     const auto why = check_rewind(n.report.server, {});
     if (why && n.state().settings.rejoin == rejoin_policy::rewind)
-        out.problem("rewind", why->text,
-                    why->hint + R"( Or "replctl cluster settings rejoin clone".)");
+        out.problem(
+            "rewind", why->text,
+            fmt::format(
+                R"({} To re-clone instead of rewinding, run "replctl cluster settings rejoin clone".)",
+                why->hint));
     else if (why)
         out.warning("rewind", why->text, why->hint);
     else if (!directories && !check_rewind(n.report.server, settings_after_restart(n.report)))
@@ -53,27 +56,33 @@ void check_replication_slots(const examined_node& n, finding_sink& out) {
     const server_role role = n.leads() ? server_role::primary : server_role::standby;
     const slot_findings found = check_slots(n.state(), n.node.id, role, n.report.server);
     if (!found.lost.empty())
-        out.problem("slots", fmt::format("have lost their WAL: {}", fmt::join(found.lost, ", ")),
-                    "The standbys that used them must be cloned again.");
+        out.problem(
+            "slots",
+            fmt::format("required WAL has been removed for: {}", fmt::join(found.lost, ", ")),
+            "Run \"replctl standby clone\" on the standbys that used these slots.");
     if (!found.missing.empty())
-        out.problem("slots", fmt::format("missing: {}", fmt::join(found.missing, ", ")),
-                    R"(repld makes them; "replctl daemon status" says why it could not.)");
+        out.problem(
+            "slots", fmt::format("missing: {}", fmt::join(found.missing, ", ")),
+            R"(repld creates them automatically. Run "replctl daemon status" on that node to see why it could not.)");
     std::vector<std::string> idle;
     idle.reserve(found.idle.size());
     for (const api::slot_facts& slot : found.idle)
         idle.push_back(
             fmt::format("{} ({} MB)", slot.name, slot.retained_bytes.value_or(0) / 1024 / 1024));
     if (!idle.empty() && n.leads())
-        out.warning("slots", fmt::format("keep WAL and are not used: {}", fmt::join(idle, ", ")),
-                    "Bring their consumers back, or drop those that are not repld's.");
-    else if (!idle.empty())
         out.warning("slots",
-                    fmt::format("of other tools keep WAL on this standby and are not used: {}",
-                                fmt::join(idle, ", ")),
-                    "They follow the primary's slot of the same name while that is in use. Where "
-                    "nobody needs one: SELECT pg_drop_replication_slot('NAME').");
+                    fmt::format("inactive slots are retaining WAL: {}", fmt::join(idle, ", ")),
+                    "Restart their consumers, or drop unused slots that repld does not manage: "
+                    "SELECT pg_drop_replication_slot('NAME').");
+    else if (!idle.empty())
+        out.warning(
+            "slots",
+            fmt::format("inactive slots of other tools are retaining WAL on this standby: {}",
+                        fmt::join(idle, ", ")),
+            "They advance with the primary's slot of the same name while that is active. To drop "
+            "an unused one: SELECT pg_drop_replication_slot('NAME').");
     if (found.lost.empty() && found.missing.empty() && idle.empty())
-        out.ok("slots", "every other data node has its slot");
+        out.ok("slots", "every other data node has a slot");
 }
 
 bool is_synced_everywhere(const examined_node& n, const std::string& slot) {
@@ -100,17 +109,18 @@ void check_logical_slots(const examined_node& n, finding_sink& out) {
             (is_synced_everywhere(n, slot.name) ? synced : at_risk).push_back(slot.name);
     }
     if (!at_risk.empty())
-        out.warning(check, fmt::format("do not survive a failover: {}", fmt::join(at_risk, ", ")),
-                    "Their consumers must start anew afterwards. PostgreSQL 17 and later keeps "
-                    "slots with failover = true where sync_replication_slots and "
-                    "hot_standby_feedback are on.");
+        out.warning(check,
+                    fmt::format("would not survive a failover: {}", fmt::join(at_risk, ", ")),
+                    "Their consumers would have to resynchronize. On PostgreSQL 17 or later, "
+                    "create the slots with failover = true and enable sync_replication_slots and "
+                    "hot_standby_feedback.");
     if (!left_over.empty())
         out.warning(check,
-                    fmt::format("are left from the time as primary: they keep WAL, and copies of "
-                                "the present primary's slots out: {}",
+                    fmt::format("slots left from this node's time as primary retain WAL and block "
+                                "slot synchronization: {}",
                                 fmt::join(left_over, ", ")),
-                    "repld drops them when their consumers read from the primary. Where there is "
-                    "no consumer any more: SELECT pg_drop_replication_slot('NAME').");
+                    "repld drops them once their consumers read from the primary. If a consumer is "
+                    "gone for good: SELECT pg_drop_replication_slot('NAME').");
     if (!synced.empty() && at_risk.empty())
         out.ok(check, fmt::format("every other data node has a copy: {}", fmt::join(synced, ", ")));
 }
@@ -119,9 +129,10 @@ void check_standby_limits(const examined_node& n, finding_sink& out) {
     if (n.leads() || !n.view.reports.contains(n.view.leader)) return;
     const std::string lower =
         limits_below(n.report.server, n.view.reports.at(n.view.leader).server);
-    if (lower.empty()) return out.ok("limits", "no setting is below the primary's");
-    out.problem("limits", fmt::format("below the primary's: {}", lower),
-                "Raise them here: this server would not start as a standby.");
+    if (lower.empty()) return out.ok("limits", "no limit is lower than on the primary");
+    out.problem(
+        "limits", fmt::format("lower than on the primary: {}", lower),
+        "Raise these parameters on this node; otherwise PostgreSQL cannot start as a standby.");
 }
 
 void check_standby_capacity(const examined_node& n, finding_sink& out) {
@@ -130,8 +141,9 @@ void check_standby_capacity(const examined_node& n, finding_sink& out) {
         [&](const member& m) { return m.role == node_role::data && m.id != n.node.id; });
     const std::int64_t senders = n.report.server.limit("max_wal_senders");
     const std::int64_t slots = n.report.server.limit("max_replication_slots");
-    const std::string text = fmt::format(
-        "as a primary it has {} walsenders and {} slots for {} standbys", senders, slots, standbys);
+    const std::string text =
+        fmt::format("as primary it would have {} walsenders and {} slots for {} standbys", senders,
+                    slots, standbys);
     // A clone takes two more walsenders, and the WAL for a rewind one more slot.
     if (senders >= standbys + 2 && slots >= standbys + 1) return out.ok("standbys", text);
     const bool enough = senders >= standbys && slots >= standbys;
@@ -143,28 +155,30 @@ void check_standby_capacity(const examined_node& n, finding_sink& out) {
 
 void check_remote_role(const examined_node& n, const api::config_facts& config, finding_sink& out) {
     if (!config.role)
-        return out.problem("role", "the remote role is not there",
-                           "See postgres.conninfo; \"replctl cluster create --dry-run\" shows the "
-                           "statements that make it.");
+        return out.problem("role", "the role named in postgres.conninfo does not exist",
+                           "Check postgres.conninfo in repld.yaml. \"replctl cluster create "
+                           "--dry-run\" prints the statements that create the role.");
     const api::role_facts& role = *config.role;
     std::vector<std::string> faults;
-    if (!role.login) faults.emplace_back("may not log in");
-    if (!role.replication && !role.superuser) faults.emplace_back("has no REPLICATION");
-    if (!role.monitors) faults.emplace_back("is no member of pg_monitor");
-    if (role.expired) faults.emplace_back("its password has expired");
+    if (!role.login) faults.emplace_back("lacks LOGIN");
+    if (!role.replication && !role.superuser) faults.emplace_back("lacks REPLICATION");
+    if (!role.monitors) faults.emplace_back("is not a member of pg_monitor");
+    if (role.expired) faults.emplace_back("has an expired password");
     if (!role.missing_grants.empty() && n.state().settings.rejoin != rejoin_policy::follow)
-        faults.push_back(fmt::format("may not execute {} (for pg_rewind)",
+        faults.push_back(fmt::format("lacks EXECUTE on {} (needed by pg_rewind)",
                                      fmt::join(role.missing_grants, ", ")));
     const std::string excess =
         role.superuser ? "SUPERUSER" : fmt::to_string(fmt::join(role.excess_privileges, ", "));
     if (!faults.empty())
-        out.problem("role", fmt::format("the remote role {}", fmt::join(faults, ", ")),
-                    "ALTER ROLE or GRANT on the primary, the functions in the metadata database.");
+        out.problem(
+            "role", fmt::format("repld's role {}", fmt::join(faults, ", ")),
+            "Run ALTER ROLE or GRANT on the primary. Grant the functions in repld's database.");
     else if (!excess.empty())
-        out.warning("role", fmt::format("the remote role has more than it needs: {}", excess),
-                    "It needs LOGIN, REPLICATION, pg_monitor and four functions only.");
+        out.warning("role", fmt::format("repld's role has unnecessary privileges: {}", excess),
+                    "Revoke them. It needs only LOGIN, REPLICATION, pg_monitor and EXECUTE on four "
+                    "functions.");
     else
-        out.ok("role", "the remote role has all rights that it needs, and no others");
+        out.ok("role", "repld's role has exactly the required privileges");
 }
 
 void check_harmful_settings(const examined_node& n, const api::config_facts& config,
@@ -176,18 +190,19 @@ void check_harmful_settings(const examined_node& n, const api::config_facts& con
             if (reported.insert(f.setting).second) out.problem("settings", f.text, f.hint);
     if (!config.pending_restart.empty())
         out.warning("settings",
-                    fmt::format("wait for a restart: {}", fmt::join(config.pending_restart, ", ")),
-                    "The next restart, planned or not, brings them.");
+                    fmt::format("pending restart: {}", fmt::join(config.pending_restart, ", ")),
+                    "They take effect at the next restart, planned or not. Run \"replctl node "
+                    "service --action restart\" on that node.");
     else if (reported.empty())
-        out.ok("settings", "nothing waits for a restart");
+        out.ok("settings", "no parameter is pending a restart");
 }
 
 // See docs/footprint.md.
 void list_held_settings(const examined_node&, const api::config_facts& config, finding_sink& out) {
     if (!config.held_settings) return;
     out.ok("held settings", config.held_settings->empty()
-                                ? "repld has changed none for a while"
-                                : fmt::format("changed by repld until it can give them back: {}",
+                                ? "none is overridden by repld"
+                                : fmt::format("temporarily overridden by repld: {}",
                                               fmt::join(*config.held_settings, ", ")));
 }
 
@@ -223,9 +238,11 @@ void check_durability(const examined_node& n, const api::config_facts& config, f
 
 void check_tablespaces(const examined_node& n, const api::config_facts& config, finding_sink& out) {
     if (!n.leads() || config.tablespaces.empty()) return;
-    out.warning("clone",
-                fmt::format("there are tablespaces: {}", fmt::join(config.tablespaces, ", ")),
-                "A new standby needs the same folders, or --tablespace-mapping OLD=NEW.");
+    out.warning(
+        "clone",
+        fmt::format("the cluster uses tablespaces: {}", fmt::join(config.tablespaces, ", ")),
+        "Create the same directories on a new standby, or clone it with --tablespace-mapping "
+        "OLD=NEW.");
 }
 
 // --- the lists of checks, in the order of their findings ----------------------------------------
@@ -244,14 +261,13 @@ void examine_server(const examined_node& n, finding_sink& out) {
     if (!server.answered())
         return out.problem(
             "server",
-            server.failure ? fmt::format("PostgreSQL could not be asked: {}", *server.failure)
-                           : "PostgreSQL could not be asked",
-            server.hint.empty() ? R"(See "replctl node status" on that host.)" : server.hint);
-    out.ok("server", server.in_recovery ? "answers as a standby" : "answers as a primary");
+            server.failure ? fmt::format("could not query PostgreSQL: {}", *server.failure)
+                           : "could not query PostgreSQL",
+            server.hint.empty() ? R"(Run "replctl node status" on that host.)" : server.hint);
+    out.ok("server", server.in_recovery ? "running as a standby" : "running as a primary");
     for (const auto check : server_checks) check(n, out);
     if (!n.report.configuration)
-        return out.add(doctor_verdict::unknown, "settings",
-                       "the configuration could not be checked");
+        return out.add(doctor_verdict::unknown, "settings", "could not check the configuration");
     for (const auto check : config_checks) check(n, *n.report.configuration, out);
 }
 

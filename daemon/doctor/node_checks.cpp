@@ -29,13 +29,13 @@ struct threshold {
 };
 
 node_check daemon_check(const node_check_view& v) {
-    if (!v.state->paused) return {"daemon", check_level::ok, "repld runs"};
-    return {"daemon", check_level::warning, "repld runs and the cluster is paused"};
+    if (!v.state->paused) return {"daemon", check_level::ok, "repld is running"};
+    return {"daemon", check_level::warning, "repld is running, but the cluster is paused"};
 }
 
 node_check quorum_check(const node_check_view& v) {
     if (v.state->find(v.own.id) == nullptr)
-        return {"quorum", check_level::critical, "this node is not a member any more"};
+        return {"quorum", check_level::critical, "this node is no longer a member of the cluster"};
     if (v.leader == 0) return {"quorum", check_level::critical, "no node holds the lease"};
     return {"quorum", check_level::ok,
             fmt::format("the lease is held by {}", quoted_name(v.state, v.leader))};
@@ -60,26 +60,29 @@ node_check role_check(const node_check_view& v) {
     if (!v.own.is_running())
         return {"role", check_level::critical, fmt::format("PostgreSQL is {}", v.own.state)};
     if (v.leads() && v.own.leads && v.own.writable)
-        return {"role", check_level::ok, "it is the primary"};
-    if (v.leads()) return {"role", check_level::critical, "it leads and is not writable"};
-    if (v.facts.in_recovery) return {"role", check_level::ok, "it is a standby"};
-    return {"role", check_level::critical, "it is not in recovery and does not lead"};
+        return {"role", check_level::ok, "node is the primary"};
+    if (v.leads())
+        return {"role", check_level::critical, "node holds the lease but is not writable"};
+    if (v.facts.in_recovery) return {"role", check_level::ok, "node is a standby"};
+    return {"role", check_level::critical, "node is not in recovery but does not hold the lease"};
 }
 
 node_check upstream_check(const node_check_view& v) {
-    if (v.leads()) return {"upstream", check_level::ok, "a primary has none"};
-    if (!v.own.streaming) return {"upstream", check_level::critical, "does not stream"};
-    const std::string text = fmt::format("streams from {}", quoted_name(v.state, v.own.upstream));
+    if (v.leads()) return {"upstream", check_level::ok, "not applicable to a primary"};
+    if (!v.own.streaming) return {"upstream", check_level::critical, "not streaming"};
+    const std::string upstream = quoted_name(v.state, v.own.upstream);
     if (v.leader != 0 && (v.own.upstream == v.leader || v.own.upstream == v.assigned_upstream))
-        return {"upstream", check_level::ok, text};
-    return {"upstream", check_level::critical, text + ", which does not lead"};
+        return {"upstream", check_level::ok, fmt::format("streaming from {}", upstream)};
+    return {"upstream", check_level::critical,
+            fmt::format("streaming from {}, which is not the primary", upstream)};
 }
 
 node_check lag_check(const node_check_view& v) {
     constexpr const char* name = "replication-lag";
-    if (v.leads()) return {name, check_level::ok, "a primary has none", "lag=0s"};
+    if (v.leads()) return {name, check_level::ok, "not applicable to a primary", "lag=0s"};
     // The time of its last replayed transaction does not show how much it has missed since.
-    if (!v.own.streaming) return {name, check_level::critical, "not known: it does not stream"};
+    if (!v.own.streaming)
+        return {name, check_level::critical, "unknown, because the standby is not streaming"};
     const threshold limits{v.thresholds.lag_warning.value_or(300),
                            v.thresholds.lag_critical.value_or(600)};
     const auto lag = static_cast<long long>(v.own.lag_seconds);
@@ -91,10 +94,10 @@ node_check archive_check(const node_check_view& v) {
     const threshold limits{v.thresholds.archive_ready_warning.value_or(16),
                            v.thresholds.archive_ready_critical.value_or(128)};
     const std::int64_t ready = v.facts.archive_ready;
-    return {
-        "archive-ready", limits.level_of(static_cast<double>(ready)),
-        v.facts.archive_mode == "off" ? "WAL is not archived" : fmt::format("{} files wait", ready),
-        limits.perfdata("files", ready, "")};
+    return {"archive-ready", limits.level_of(static_cast<double>(ready)),
+            v.facts.archive_mode == "off" ? "archiving is off"
+                                          : fmt::format("{} files waiting to be archived", ready),
+            limits.perfdata("files", ready, "")};
 }
 
 // Every other data node streams from the primary, except for cascaded standbys.
@@ -104,8 +107,8 @@ node_check downstream_check(const node_check_view& v) {
         for (const member& m : v.state->members)
             if (wished_upstream(*v.state, m.id) == v.own.id) names.push_back(m.name);
         return {"downstream", check_level::ok,
-                names.empty() ? "nobody is to stream from here"
-                              : fmt::format("for {}", fmt::join(names, ", "))};
+                names.empty() ? "no cascaded standbys"
+                              : fmt::format("upstream of {}", fmt::join(names, ", "))};
     }
     std::set<std::string> streaming;
     for (const api::walsender_facts& sender : v.facts.senders)
@@ -114,25 +117,25 @@ node_check downstream_check(const node_check_view& v) {
         if (m.role == node_role::data && m.id != v.own.id && !streaming.contains(m.name) &&
             wished_upstream(*v.state, m.id) == 0)
             names.push_back(m.name);
-    if (names.empty()) return {"downstream", check_level::ok, "every standby streams"};
+    if (names.empty()) return {"downstream", check_level::ok, "all standbys are streaming"};
     return {"downstream", check_level::critical,
-            fmt::format("do not stream: {}", fmt::join(names, ", "))};
+            fmt::format("not streaming: {}", fmt::join(names, ", "))};
 }
 
 node_check slots_check(const slot_findings& found) {
     if (!found.lost.empty())
         return {"slots", check_level::critical,
-                fmt::format("have lost their WAL: {}", fmt::join(found.lost, ", "))};
+                fmt::format("required WAL has been removed for: {}", fmt::join(found.lost, ", "))};
     std::vector<std::string> idle;
     for (const auto* list : {&found.idle, &found.idle_logical})
         for (const api::slot_facts& slot : *list) idle.push_back(slot.name);
-    if (idle.empty()) return {"slots", check_level::ok, "no slot is idle that should not be"};
-    return {"slots", check_level::critical, fmt::format("idle: {}", fmt::join(idle, ", "))};
+    if (idle.empty()) return {"slots", check_level::ok, "no unexpected inactive slots"};
+    return {"slots", check_level::critical, fmt::format("inactive: {}", fmt::join(idle, ", "))};
 }
 
 node_check missing_slots_check(const slot_findings& found) {
     if (found.missing.empty())
-        return {"missing-slots", check_level::ok, "every other data node has its slot"};
+        return {"missing-slots", check_level::ok, "every other data node has a slot"};
     return {"missing-slots", check_level::critical,
             fmt::format("missing: {}", fmt::join(found.missing, ", "))};
 }
@@ -140,11 +143,14 @@ node_check missing_slots_check(const slot_findings& found) {
 node_check data_directory_check(const api::server_facts& facts) {
     constexpr const char* name = "data-directory-config";
     if (!facts.serves_configured_directory)
-        return {name, check_level::unknown, "the data directory could not be checked"};
-    const std::string text = fmt::format(R"(PostgreSQL serves "{}")", facts.data_directory);
-    if (*facts.serves_configured_directory) return {name, check_level::ok, text};
+        return {name, check_level::unknown, "could not check the data directory"};
+    if (*facts.serves_configured_directory)
+        return {name, check_level::ok,
+                fmt::format(R"(PostgreSQL uses "{}")", facts.data_directory)};
     return {name, check_level::critical,
-            text + ", which is not postgres.data_directory of repld.yaml"};
+            fmt::format(
+                R"(PostgreSQL uses "{}", which differs from postgres.data_directory in repld.yaml)",
+                facts.data_directory)};
 }
 
 }  // namespace
@@ -156,7 +162,7 @@ std::vector<node_check> check_node(const node_check_view& view) {
     if (!view.facts.answered()) {
         for (const char* name :
              {"archive-ready", "downstream", "slots", "missing-slots", "data-directory-config"})
-            all.push_back({name, check_level::unknown, "PostgreSQL could not be asked"});
+            all.push_back({name, check_level::unknown, "could not query PostgreSQL"});
         return all;
     }
     const server_role role = view.leads() ? server_role::primary : server_role::standby;

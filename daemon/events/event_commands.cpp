@@ -57,7 +57,7 @@ task<unwritten_events> collect_unwritten(const node_services& s) {
     for (std::size_t i = 0; i < asked.size(); ++i) {
         if (!replies[i] || !replies[i]->events) {
             all.notices.push_back(fmt::format(
-                "\"{}\" cannot be asked now; its newest events may be missing", asked[i].name));
+                "node \"{}\" did not respond; its latest events may be missing", asked[i].name));
             continue;
         }
         for (const json& e : *replies[i]->events)
@@ -77,9 +77,9 @@ error refusal_of_witness(const cluster_service& cluster, const peer_service& pee
         if (!link.up || m == nullptr || m->role != node_role::data) continue;
         if (best == nullptr || m->id == cluster.leader()) best = m;
     }
-    if (best == nullptr) return {errc::unreachable, "no data node can be reached"};
-    return {errc::refused, "a witness has no metadata schema",
-            fmt::format("Ask on \"{}\" ({}).", best->name, best->address)};
+    if (best == nullptr) return {errc::unreachable, "no data node is reachable"};
+    return {errc::refused, "a witness does not store events", "",
+            fmt::format("Run the command on \"{}\" ({}).", best->name, best->address)};
 }
 
 api::event_entry entry_of(const schema::event_row& e) {
@@ -116,7 +116,7 @@ task<api::reply<api::events_response>> list_events(const node_services& s,
         response.events.push_back(entry_of(e));
     if (response.more && !request.pages)
         more.notices.push_back(
-            fmt::format("these are only the newest {} events", schema::events_page));
+            fmt::format("showing only the latest {} events", schema::events_page));
     co_return api::reply<api::events_response>(std::move(response), std::move(more.notices));
 }
 
@@ -133,7 +133,7 @@ task<result<api::cleanup_response>> remove_old_rows(const node_services& s,
     what.dry_run = request.dry_run;
     if (const auto days = request.keep_days) {
         if (!(*days >= 0) || *days > days_max)
-            co_return error{errc::usage, "--keep-history lies between 0 and 36500 days"};
+            co_return error{errc::usage, "--keep-history must be between 0 and 36500 days"};
         what.keep = std::chrono::duration_cast<duration>(
             std::chrono::duration<double, std::ratio<86400>>(*days));
     }

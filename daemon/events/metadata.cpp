@@ -89,7 +89,7 @@ task<result<void>> metadata_keeper::recreate_database() {
         events_.record({severity::warning,
                         "",
                         fmt::format("repld's schema in database \"{}\" was missing and has been "
-                                    "created again; earlier events and history are lost",
+                                    "recreated; earlier events and history are lost",
                                     objects.database),
                         {}});
     co_return result<void>{};

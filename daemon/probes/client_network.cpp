@@ -202,8 +202,8 @@ task<void> client_network_watch::switch_over(interface_address lost) {
         static_cast<void>(co_await peers_.call_leader(request, peer_service::forward_limit));
         if (cluster_.leads())
             events_.log.warning(
-                fmt::format("could not switch over to \"{}\"; \"replctl standby switchover "
-                            "--dry-run\" there shows why",
+                fmt::format("could not switch over to \"{0}\"; run \"replctl standby switchover "
+                            "--to {0} --dry-run\" to see why",
                             name));
     }
 }

@@ -91,10 +91,13 @@ task<std::string> login_watch::stop_if_replaced() {
     if (server_ && server_->last().core.state == server_state::standby &&
         !server_->last().primary_conninfo.empty()) {
         const auto frozen = co_await server_->instance().freeze(freeze_limit);
-        if (!frozen) co_return "could not end its streaming: " + frozen.error().message;
+        if (!frozen)
+            co_return fmt::format("could not stop streaming on this replaced node: {}",
+                                  frozen.error().message);
     }
     co_return std::string(
-        "another installation has taken the place of this one; its PostgreSQL follows nobody");
+        "this node has been replaced by another installation, so its PostgreSQL no longer "
+        "replicates");
 }
 
 // The problem, or nothing. A password that works is kept.
@@ -119,7 +122,7 @@ task<std::string> login_watch::check_login() {
     if (another) works = co_await take_other_password(to);
     // A server that is down has a more important problem, which is reported elsewhere.
     if (works || (!up && !one.wrong_password)) co_return std::string();
-    co_return fmt::format("could not log in to {} anew: {}", cluster_.quoted_name(to), one.failure);
+    co_return fmt::format("could not log in to {}: {}", cluster_.quoted_name(to), one.failure);
 }
 
 task<bool> login_watch::take_other_password(node_id to) {
@@ -162,11 +165,12 @@ task<bool> login_watch::take_password(node_id to, std::string password) {
     };
     const auto taken = co_await secrets_.make(std::move(exchange));
     if (!taken) {
-        events_.log.warning("could not keep the password that works: " + taken.error().message);
+        events_.log.warning(
+            fmt::format("could not store the new password: {}", taken.error().message));
         co_return false;
     }
-    events_.log.info(fmt::format("the password of role \"{}\" was changed; this node has it now",
-                                 host_.conninfo.remote_role()));
+    events_.log.info(
+        fmt::format("picked up the changed password of role \"{}\"", host_.conninfo.remote_role()));
     co_await secrets_.name_passfile();
     co_return true;
 }

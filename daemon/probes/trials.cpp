@@ -69,18 +69,18 @@ task<void> follow_trials::try_to_follow(node_id id) {
         if (refusing_.erase(id) > 0)
             events_.record({severity::notice,
                             "",
-                            fmt::format("could stream from {} again", cluster_.quoted_name(id)),
+                            fmt::format("{} accepts replication connections from this node again",
+                                        cluster_.quoted_name(id)),
                             {}});
         co_return;
     }
     if (!runs() || one.transient || !refusing_.insert(id).second) co_return;
-    events_.record(
-        {severity::warning,
-         "could_not_follow",
-         fmt::format("could not stream from {} if that became the primary: {}; an election prefers "
-                     "others, and \"replctl doctor\" says what is missing",
-                     cluster_.quoted_name(id), one.failure),
-         {}});
+    events_.record({severity::warning,
+                    "could_not_follow",
+                    fmt::format("this node could not stream from {} after a failover: {}; other "
+                                "candidates will be preferred; run \"replctl doctor\" for the fix",
+                                cluster_.quoted_name(id), one.failure),
+                    {}});
 }
 
 }  // namespace repld

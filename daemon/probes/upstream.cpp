@@ -7,8 +7,9 @@ namespace repld {
 namespace {
 
 constexpr duration upstream_limit = std::chrono::seconds(2);
-const activity upstream_queries{"upstream", "query the upstream server",
-                                "See \"replctl doctor\" for the connections between the nodes."};
+const activity upstream_queries{
+    "upstream", "query the upstream server",
+    "Run \"replctl doctor\" to test the connections between the nodes."};
 
 }  // namespace
 

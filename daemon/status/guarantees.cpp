@@ -26,12 +26,14 @@ result<void> judge_synchronous(const cluster_state& state, const server_observat
             fmt::format("commits are blocked, because strict is on and {} of the {} required "
                         "standbys are streaming",
                         streaming, wanted),
-            "", "Join or start a standby, or run \"replctl cluster settings strict off\"."};
+            "",
+            "Start or join a standby. To let commits proceed without one, run \"replctl cluster "
+            "settings strict off\"."};
     if (state.settings.strict && seen.longest_commit_wait >= blocked_commit)
         return error{
             errc::refused,
             "commits are blocked, because strict is on and the standbys do not confirm them", "",
-            "See their lag in \"replctl cluster show\"."};
+            "Check the standbys' disks and network; \"replctl doctor\" tests both."};
     const unsigned guaranteed = state.sync ? state.sync->slack() : 0;
     if (guaranteed >= wanted) return {};
     if (streaming > guaranteed)
@@ -39,8 +41,10 @@ result<void> judge_synchronous(const cluster_state& state, const server_observat
                      fmt::format("{} of the {} required standbys are streaming, but only {} are "
                                  "known to have every acknowledged commit",
                                  std::min(streaming, wanted), wanted, guaranteed),
-                     "", "They may still be catching up; see the lag in \"replctl cluster show\"."};
-    const char* hint = "Join or start a standby, or lower the setting \"synchronous\".";
+                     "", "Wait for them to catch up; \"replctl cluster watch\" shows their lag."};
+    const char* hint =
+        "Start or join a standby; synchronous replication then resumes automatically. To require "
+        "fewer, run \"replctl cluster settings synchronous N\".";
     if (guaranteed == 0)
         return error{errc::refused,
                      "no synchronous standby is available; acknowledged commits may exist only on "
@@ -84,15 +88,17 @@ std::vector<host_trouble> judge_configuration(const nlohmann::json& facts,
     const auto blocks = [](const postgres::config_error& e) { return e.blocks_reload; };
     if (!found.empty() && std::any_of(errors.begin(), errors.end(), blocks))
         found.front().hint =
-            "PostgreSQL ignores every reload and will not start again until you fix this. If "
-            "repld needs a reload first, it will try to comment the line out.";
+            "Fix the file, then run \"replctl node service --action reload\" on that node. Until "
+            "then PostgreSQL ignores every reload and cannot restart; if repld needs a reload "
+            "first, it will try to comment the line out.";
     if (!disabled.empty())
-        found.push_back({"repld has commented out invalid configuration to reload PostgreSQL: " +
-                             describe(disabled),
-                         fmt::format("Fix or delete the lines that begin with \"{}\", and review "
-                                     "any that repld has added at the top of the file.",
-                                     postgres::disabled_mark),
-                         "files"});
+        found.push_back(
+            {fmt::format("repld has commented out invalid configuration to reload PostgreSQL: {}",
+                         describe(disabled)),
+             fmt::format("Fix or delete the lines that begin with \"{}\", and review "
+                         "any that repld has added at the top of the file.",
+                         postgres::disabled_mark),
+             "files"});
     const std::string place = text_in(facts, "local_commits");
     if (settings.synchronous > 0 && !place.empty())
         found.push_back({fmt::format("synchronous_commit is off or local ({}), so commits on this "

@@ -36,12 +36,13 @@ health_facts own_health(const http_context& c) {
     f.paused = s != nullptr && s->paused;
     if (const member* m = s != nullptr ? s->find(v.leader) : nullptr) f.leader = m->name;
     if (!c.cluster.leads()) {
-        f.no_leader = f.no_primary = f.witness ? "it is a witness" : "it does not hold the lease";
+        f.no_leader = f.no_primary =
+            f.witness ? "this node is a witness" : "this node does not hold the lease";
     } else {
         // A server that may start as a primary without a lease may do so because of a pause.
         const start_verdict start = c.cluster.core().may_start(now);
         const bool unenforced = start.as_it_is && start.lease_left == duration::zero();
-        if (v.lease_left <= duration::zero() && !unenforced) f.no_leader = "its lease has run out";
+        if (v.lease_left <= duration::zero() && !unenforced) f.no_leader = "the lease has expired";
         f.no_primary = why_not_writable(v, c.server->last().core.state, unenforced);
     }
     if (f.witness) return f;
@@ -49,7 +50,8 @@ health_facts own_health(const http_context& c) {
     // The last member of a cluster counts as joining while it leaves, and its server goes on.
     const bool joins = c.joining.under_way() && !c.cluster.leads();
     f.server = joins ? server_state::unknown : seen.core.state;
-    f.server_reason = joins ? "joins: " + c.joining.step() : seen.core.reason;
+    f.server_reason =
+        joins ? fmt::format("joining the cluster: {}", c.joining.step()) : seen.core.reason;
     f.streaming = seen.core.streaming;
     f.timeline = seen.timeline;
     f.server_version = seen.server_version;
@@ -204,12 +206,11 @@ net::http_answer answer_now(const http_context& c, const net::http_request& requ
         answer.body = metrics_text(own_metrics(c, own));
     } else {
         answer.status = 404;
-        answer.body =
-            json_text({{"error", fmt::format("nothing is at \"{}\"", request.path)},
-                       {"hint",
-                        "There are /primary, /replica, /read-only, /health, /liveness, /readiness, "
-                        "/cluster, /events, /metrics, and Patroni's /patroni, /config and "
-                        "/history."}});
+        answer.body = json_text(
+            {{"error", fmt::format("path \"{}\" not found", request.path)},
+             {"hint",
+              "Valid paths are /primary, /replica, /read-only, /health, /liveness, /readiness, "
+              "/cluster, /events, /metrics, and Patroni's /patroni, /config and /history."}});
     }
     return answer;
 }

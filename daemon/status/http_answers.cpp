@@ -1,5 +1,7 @@
 #include "status/http_answers.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -48,45 +50,48 @@ result<standby_conditions> conditions_of(const net::http_request& request) {
 
 refusal behind(std::optional<std::uint64_t> lag, std::optional<std::uint64_t> most) {
     if (!most) return std::nullopt;
-    if (!lag) return "its lag is not known: no recent word of a primary";
+    if (!lag) return "replication lag is unknown: no recent status from a primary";
     if (*lag <= *most) return std::nullopt;
-    return "it is " + std::to_string(*lag) + " bytes behind, more than " + format_size(*most);
+    return fmt::format("replication lag of {} bytes exceeds {}", *lag, format_size(*most));
 }
 
 refusal is_up(const health_facts& f, const standby_conditions& = {}) {
     if (f.witness || f.up()) return std::nullopt;
-    return "its PostgreSQL is not up" + (f.server_reason.empty() ? "" : ": " + f.server_reason);
+    if (f.server_reason.empty()) return "PostgreSQL is not accepting connections";
+    return fmt::format("PostgreSQL is not accepting connections: {}", f.server_reason);
 }
 
 refusal is_standby(const health_facts& f, const standby_conditions& wanted) {
-    if (f.witness) return "it is a witness and has no PostgreSQL";
+    if (f.witness) return "this node is a witness and has no PostgreSQL";
     if (auto down = is_up(f)) return down;
-    if (!f.standby()) return "its PostgreSQL is no standby";
-    if (wanted.tagged) return "repld has no tags";
+    if (!f.standby()) return "PostgreSQL is not a standby";
+    if (wanted.tagged) return "repld does not support tags";
     if (wanted.replication_state && (*wanted.replication_state != "streaming" || !f.streaming))
-        return "its replication state is not \"" + *wanted.replication_state + "\"";
+        return fmt::format("replication state is not \"{}\"", *wanted.replication_state);
     return behind(f.lag_bytes, wanted.lag_bytes_max);
 }
 
 refusal is_synchronous(const health_facts& f, const standby_conditions& wanted) {
     if (auto no = is_standby(f, wanted)) return no;
     if (f.synchronous != sync_part::none) return std::nullopt;
-    return "it is no synchronous standby";
+    return "this node is not a synchronous standby";
 }
 
 refusal is_asynchronous(const health_facts& f, const standby_conditions& wanted) {
     if (auto no = is_standby(f, wanted)) return no;
     if (f.synchronous == sync_part::none) return std::nullopt;
-    return "it is a synchronous standby";
+    return "this node is a synchronous standby";
 }
 
 refusal is_ready(const health_facts& f, const standby_conditions& wanted) {
-    if (f.cluster.empty()) return "it is not in a cluster yet";
+    if (f.cluster.empty()) return "this node is not in a cluster yet";
     if (f.witness) return std::nullopt;
     if (auto down = is_up(f)) return down;
     if (!f.no_leader) return std::nullopt;
     if (!f.streaming)
-        return "it does not stream" + (f.server_reason.empty() ? "" : ": " + f.server_reason);
+        return f.server_reason.empty()
+                   ? "standby is not streaming"
+                   : fmt::format("standby is not streaming: {}", f.server_reason);
     return behind(wanted.received ? f.missing_bytes : f.lag_bytes,
                   wanted.lag_bytes_max.value_or(f.lag_bytes_ready));
 }
@@ -100,7 +105,7 @@ refusal is_leader(const health_facts& f, const standby_conditions&) {
 }
 
 refusal is_standby_leader(const health_facts&, const standby_conditions&) {
-    return "repld has no standby clusters";
+    return "repld does not support standby clusters";
 }
 
 refusal is_readable(const health_facts& f, const standby_conditions& wanted) {
@@ -185,7 +190,7 @@ result<std::uint64_t> read_lag(std::string_view text) {
         return part;
     };
     const auto refused = [&] {
-        return error{errc::usage, "\"" + std::string(text) + "\" is no size"};
+        return error{errc::usage, fmt::format("invalid value for parameter \"lag\": \"{}\"", text)};
     };
     const std::string_view all = trimmed(text);
     // from_chars() would accept a sign and "inf".
@@ -211,8 +216,8 @@ result<std::uint64_t> read_lag(std::string_view text) {
 std::optional<std::string> why_not_writable(const node_view& view, server_state server,
                                             bool unenforced) {
     if (!view.writable) return view.state;
-    if (server != server_state::primary) return "its PostgreSQL is not up as a primary";
-    if (view.lease_left <= duration::zero() && !unenforced) return "its lease has run out";
+    if (server != server_state::primary) return "PostgreSQL is not running as a primary";
+    if (view.lease_left <= duration::zero() && !unenforced) return "the lease has expired";
     return std::nullopt;
 }
 
@@ -225,8 +230,8 @@ std::optional<net::http_answer> answer_health(const net::http_request& request,
     const auto wanted = conditions_of(request);
     if (!wanted) {
         answer.status = 400;
-        answer.body = json_text({{"error", "lag: " + wanted.error().message},
-                                 {"hint", "Give bytes, or a size such as 16MB."}});
+        answer.body = json_text({{"error", wanted.error().message},
+                                 {"hint", "Specify a number of bytes, or a size such as 16MB."}});
         return answer;
     }
     const refusal no = asked->second(facts, *wanted);

@@ -1,5 +1,7 @@
 #include "status/http_host.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <utility>
 
 #include "config/endpoint.hpp"
@@ -44,10 +46,10 @@ void http_host::try_to_listen() {
     const auto taken = server_->listen(wanted_->listen.host, wanted_->listen.port);
     const std::string now_wrong = taken ? "" : net::one_line(taken.error());
     if (taken)
-        log_.info("answers HTTP on " + at);
+        log_.info(fmt::format("listening for HTTP on {}", at));
     else if (now_wrong != trouble_)
-        log_.error("http.listen: " + now_wrong +
-                   "; there are no health checks and no metrics, it is tried again");
+        log_.error(fmt::format(
+            "http.listen: {}; health checks and metrics are unavailable, retrying", now_wrong));
     trouble_ = now_wrong;
     health_.report(http_listening, taken);
     if (taken) return;

@@ -72,37 +72,36 @@ private:
 
 void add_register(exposition& to, const metrics_facts& f) {
     const node_view& v = f.view;
-    to.gauge("repld_primary", "1 while clients may write here; as GET /primary.",
+    to.gauge("repld_primary", "1 if this node is the writable primary, as in GET /primary.",
              f.own.no_primary ? 0 : 1);
-    to.gauge("repld_leader_known", "1 while this node knows the holder of the lease.",
+    to.gauge("repld_leader_known", "1 if this node knows which node holds the lease.",
              v.leader != 0 ? 1 : 0);
     to.gauge("repld_lease_remaining_seconds",
-             "How much longer the lease that this node holds, or has granted, lasts.",
-             seconds(v.lease_left));
-    to.gauge("repld_term", "Term of the newest ballot that this node has promised.",
-             v.promised.term);
-    to.gauge("repld_paused", "1 while the cluster is paused: no automatic failover.",
+             "Time left on the lease that this node holds or has granted.", seconds(v.lease_left));
+    to.gauge("repld_term", "Latest election term that this node has voted in.", v.promised.term);
+    to.gauge("repld_paused", "1 if the cluster is paused, which disables automatic failover.",
              f.own.paused ? 1 : 0);
     to.gauge("repld_recent_failovers",
              "Automatic failovers within the window of the setting failover_limit.",
              v.failovers_lately);
     to.gauge("repld_failover_limit_seconds",
-             "For so long failover_limit allows no automatic failover; 0: it does.",
+             "Time until failover_limit allows automatic failover again; 0 if it does now.",
              seconds(v.failovers_rest));
-    to.gauge("repld_troubles", "Problems on this host that need a person; cluster show names them.",
+    to.gauge("repld_troubles", "Problems on this host that need an operator; see cluster show.",
              f.troubles);
     if (f.certificate) {
         to.gauge("repld_certificate_end_timestamp_seconds",
-                 "When the certificate that this node shows ends, or its authority's.",
+                 "Expiry time of this node's certificate or its CA's, whichever is earlier.",
                  f.certificate->end);
         to.gauge("repld_certificate_renewal_timestamp_seconds",
-                 "From when on doctor warns of that end.", f.certificate->renewal);
+                 "Time from which doctor warns about the certificate's expiry.",
+                 f.certificate->renewal);
     }
-    to.gauge("repld_voters", "Voters of the cluster.", v.voters);
+    to.gauge("repld_voters", "Number of voters in the cluster.", v.voters);
     if (f.shown && f.shown->quorum) {
-        to.gauge("repld_voters_reached", "Voters that this node has heard of lately.",
+        to.gauge("repld_voters_reached", "Number of voters that this node can reach.",
                  f.shown->quorum->reached);
-        to.gauge("repld_quorum", "1 while a majority holds up a lease.",
+        to.gauge("repld_quorum", "1 if a majority of voters is renewing the lease.",
                  f.shown->quorum->has_quorum ? 1 : 0);
     }
 }
@@ -126,46 +125,47 @@ void add_health(exposition& to, const metrics_facts& f) {
 // WAL that may fill the disk unnoticed.
 void add_kept_wal(exposition& to, const metrics_facts& f) {
     if (f.unarchived) {
-        to.gauge("repld_archive_waiting_files", "Files that wait for archive_command.",
-                 *f.unarchived);
-        to.gauge("repld_archive_failing", "1 while archive_command refuses a file.",
+        to.gauge("repld_archive_waiting_files", "WAL files waiting to be archived.", *f.unarchived);
+        to.gauge("repld_archive_failing", "1 if archive_command is failing.",
                  f.archive_fails ? 1 : 0);
     }
     if (f.slots.empty()) return;
-    to.family("repld_slot_kept_bytes", "gauge", "WAL that a replication slot keeps.");
+    to.family("repld_slot_kept_bytes", "gauge", "WAL retained by a replication slot.");
     for (const postgres::slot_facts& slot : f.slots)
         if (slot.restart.valid())
             to.sample(f.wal_end.value - std::min(f.wal_end.value, slot.restart.value),
                       {{"slot", slot.name}});
-    to.family("repld_slot_lost", "gauge",
-              "1 for a slot whose consumer has lost WAL that it needs.");
+    to.family("repld_slot_lost", "gauge", "1 if WAL required by the slot has been removed.");
     for (const postgres::slot_facts& slot : f.slots)
         to.sample(slot.wal_status == "lost" ? 1 : 0, {{"slot", slot.name}});
 }
 
 void add_primary(exposition& to, const metrics_facts& f) {
-    to.gauge("repld_waiting_commits", "Commits that wait for synchronous standbys.",
+    to.gauge("repld_waiting_commits", "Commits waiting for synchronous standbys.",
              f.waiting_commits);
     if (!f.synchronous) return;
-    to.gauge("repld_synchronous_wanted", "The setting synchronous.", f.synchronous->wanted);
-    to.gauge("repld_synchronous_required", "So many standbys must confirm a commit now.",
+    to.gauge("repld_synchronous_wanted", "Value of the cluster setting synchronous.",
+             f.synchronous->wanted);
+    to.gauge("repld_synchronous_required", "Standbys that must currently confirm each commit.",
              f.synchronous->required);
-    to.gauge("repld_synchronous_standbys", "Standbys that stream and can confirm commits.",
+    to.gauge("repld_synchronous_standbys", "Standbys that are streaming and can confirm commits.",
              f.synchronous->present);
 }
 
 void add_standby(exposition& to, const metrics_facts& f) {
-    to.gauge("repld_streaming", "1 while WAL streams in.", f.own.streaming ? 1 : 0);
+    to.gauge("repld_streaming", "1 if this standby is streaming.", f.own.streaming ? 1 : 0);
     to.gauge("repld_synchronous", "1 for a synchronous standby.",
              f.own.synchronous != sync_part::none ? 1 : 0);
     to.gauge("repld_replay_paused", "1 while replay is paused.", f.replay_paused ? 1 : 0);
     if (f.obstacle) {
         to.family("repld_candidate", "gauge",
-                  "1 while it could be promoted by itself; else the label says why not.");
+                  "1 if this standby is eligible for automatic failover; otherwise the label gives "
+                  "the reason.");
         to.sample(f.obstacle->empty() ? 1 : 0, {{"reason", std::string(*f.obstacle)}});
     }
     if (f.own.lag_bytes)
-        to.gauge("repld_replication_lag_bytes", "WAL of the primary not replayed here yet.",
+        to.gauge("repld_replication_lag_bytes",
+                 "WAL written by the primary that this standby has not replayed.",
                  *f.own.lag_bytes);
     if (f.lag_seconds)
         to.gauge("repld_replication_lag_seconds",
@@ -175,26 +175,29 @@ void add_standby(exposition& to, const metrics_facts& f) {
 
 void add_server(exposition& to, const metrics_facts& f) {
     if (f.own.witness) return;
-    to.gauge("repld_postgres_up", "1 while PostgreSQL here answers.", f.own.up() ? 1 : 0);
+    to.gauge("repld_postgres_up", "1 if the local PostgreSQL is accepting connections.",
+             f.own.up() ? 1 : 0);
     if (f.guard_works)
-        to.gauge("repld_guard_up", "1 while the guard of this host answers.", *f.guard_works);
+        to.gauge("repld_guard_up", "1 if the local guard is responding.", *f.guard_works);
     if (f.gave_up) {
         to.gauge("repld_given_up_transactions",
-                 "Transactions that PostgreSQL here lost when it was rewound or cloned last.",
+                 "Transactions discarded by the last rewind or re-clone of this node.",
                  f.gave_up->first);
-        to.gauge("repld_given_up_timestamp_seconds", "When that was.", seconds(f.gave_up->second));
+        to.gauge("repld_given_up_timestamp_seconds",
+                 "Time of the last rewind or re-clone that discarded transactions.",
+                 seconds(f.gave_up->second));
     }
     if (!f.own.up()) return;
-    to.gauge("repld_postgres_version_number", "server_version_num of PostgreSQL here.",
+    to.gauge("repld_postgres_version_number", "server_version_num of the local PostgreSQL.",
              f.own.server_version);
-    to.gauge("repld_timeline", "Timeline of PostgreSQL here.", f.own.timeline);
+    to.gauge("repld_timeline", "Timeline of the local PostgreSQL.", f.own.timeline);
     if (f.received.valid())
-        to.gauge("repld_wal_received_bytes",
-                 "Position up to which the WAL is here; of a primary: written.", f.received.value);
+        to.gauge("repld_wal_received_bytes", "Last WAL location received; on a primary, written.",
+                 f.received.value);
     if (f.replayed.valid())
-        to.gauge("repld_wal_replayed_bytes",
-                 "Position up to which it is replayed; of a primary: written.", f.replayed.value);
-    to.gauge("repld_pending_restart", "1 while changed settings wait for a restart.",
+        to.gauge("repld_wal_replayed_bytes", "Last WAL location replayed; on a primary, written.",
+                 f.replayed.value);
+    to.gauge("repld_pending_restart", "1 if changed parameters require a restart.",
              f.pending_restart ? 1 : 0);
     add_kept_wal(to, f);
     if (f.own.standby())
@@ -212,11 +215,12 @@ void add_members(exposition& to, const std::vector<api::member_report>& nodes) {
             if (const std::optional value = node.*field) to.sample(*value, {{"member", node.name}});
     };
     using report = api::member_report;
-    each("repld_member_reachable", "1 while this node hears of the member.", &report::reachable);
-    each("repld_member_last_seen_seconds", "How long ago it was last heard of.",
+    each("repld_member_reachable", "1 if this node can reach the member.", &report::reachable);
+    each("repld_member_last_seen_seconds", "Time since the last message from the member.",
          &report::last_seen_seconds);
-    each("repld_member_streaming", "1 while WAL streams to it.", &report::streaming);
-    each("repld_member_lag_bytes", "How far it is behind the primary.", &report::lag_bytes);
+    each("repld_member_streaming", "1 if the member is streaming.", &report::streaming);
+    each("repld_member_lag_bytes", "WAL written by the primary that the member has not replayed.",
+         &report::lag_bytes);
 }
 
 }  // namespace
@@ -252,9 +256,10 @@ std::string metrics_text(const metrics_facts& facts) {
     exposition text({{"cluster", facts.own.cluster}, {"node", facts.own.node}});
     text.family("repld_build_info", "gauge", "Always 1; the version is a label.");
     text.sample(1, {{"version", facts.program_version}});
-    text.gauge("repld_uptime_seconds", "Since the start of this daemon.", seconds(facts.uptime));
-    text.family("repld_clock_jumps_total", "counter",
-                "Jumps of this host's clock, each of which voids the lease for a round.");
+    text.gauge("repld_uptime_seconds", "Time since this daemon started.", seconds(facts.uptime));
+    text.family(
+        "repld_clock_jumps_total", "counter",
+        "Clock jumps detected on this host; each invalidates the lease until the next heartbeat.");
     text.sample(facts.clock_jumps);
     add_register(text, facts);
     add_health(text, facts);
@@ -262,7 +267,7 @@ std::string metrics_text(const metrics_facts& facts) {
     if (facts.shown) add_members(text, facts.shown->nodes);
     if (!facts.left_behind.empty()) {
         text.family("repld_member_lost_bytes", "gauge",
-                    "WAL that only this member has; the cluster went on without it.");
+                    "WAL that only this member has, because it diverged in a failover.");
         for (const auto& [name, bytes] : facts.left_behind) text.sample(bytes, {{"member", name}});
     }
     return text.take();

@@ -110,9 +110,8 @@ void status_exchange::add_server_status(const node_view& v, node_status& s) cons
     if (s.leads && !s.writable) s.reason = v.state;
     if (!s.leads && !s.streaming) {
         const node_id from = v.upstream != 0 ? v.upstream : v.leader;
-        s.reason = v.follows
-                       ? fmt::format("does not stream from {} yet", cluster_.quoted_name(from))
-                       : v.state;
+        s.reason = v.follows ? fmt::format("waiting to stream from {}", cluster_.quoted_name(from))
+                             : v.state;
         if (!v.upstream_reason.empty()) s.reason += "; " + v.upstream_reason;
         if (!o.core.reason.empty()) s.reason += (s.reason.empty() ? "" : "; ") + o.core.reason;
         if (!sources_.server->waits_for().empty())
@@ -120,7 +119,7 @@ void status_exchange::add_server_status(const node_view& v, node_status& s) cons
         if (v.leader == 0 && s.is_running()) s.state = "fenced";
         if (v.leader == 0 && !v.why_not_candidate.empty() &&
             s.reason.find(v.why_not_candidate) == std::string::npos)
-            s.reason += "; no candidate: " + v.why_not_candidate;
+            s.reason += "; cannot be promoted: " + v.why_not_candidate;
     }
 }
 

@@ -66,7 +66,7 @@ task<api::reply<api::cluster_report>> status_reporter::refresh_and_show() {
 api::reply<api::cluster_report> status_reporter::show() const {
     if (cluster_.state() == nullptr) {
         if (!cluster_.durable().in_cluster()) return cluster_.not_in_a_cluster();
-        return error{errc::refused, "this node has not heard of the cluster's state yet"};
+        return error{errc::refused, "this node has not received the cluster state yet"};
     }
     const status_board board = current_board();
     api::cluster_report report = describe_cluster(board, *cluster_.state(), cluster_.view(),
@@ -75,10 +75,10 @@ api::reply<api::cluster_report> status_reporter::show() const {
     // A removed node has lost its links, and that says nothing about the other nodes.
     if (!cluster_.is_member())
         report.warnings = {
-            {.text = "this node is not a member of the cluster any more",
-             .hint = fmt::format(
-                 "Its answer may be old; ask another node. \"replctl {} join\" brings it back.",
-                 server_ ? "node" : "witness")}};
+            {.text = "this node is no longer a member of the cluster",
+             .hint = fmt::format("This output may be out of date; run the command on another node. "
+                                 "To add this node again, run \"replctl {} join\".",
+                                 server_ ? "node" : "witness")}};
     return {std::move(report), {}, exit_code};
 }
 
@@ -105,7 +105,7 @@ api::daemon_report status_reporter::daemon() const {
     report.pid = getpid();
     report.version = host_.process.program_version;
     report.uptime_seconds = seconds(now - host_.process.started);
-    report.state = joining_.under_way() ? "joining: " + joining_.step() : v.role;
+    report.state = joining_.under_way() ? fmt::format("joining: {}", joining_.step()) : v.role;
     report.reason = v.state;
     report.promised = to_string(cluster_.durable().promise.to);
     report.lease = {report.leader, v.lease_left / std::chrono::milliseconds(1)};

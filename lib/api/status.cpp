@@ -29,8 +29,8 @@ pause_report describe_pause(const pause_note& pause, duration since) {
     if (since <= duration::zero()) return report;
     const duration left = std::max(pause.for_at_most - since, duration::zero());
     report.left_seconds = rounded_seconds(left, 0.1);
-    report.text += fmt::format(" of which {} are left",
-                               format_duration(std::chrono::floor<std::chrono::seconds>(left)));
+    report.text +=
+        fmt::format(" ({} left)", format_duration(std::chrono::floor<std::chrono::seconds>(left)));
     return report;
 }
 
