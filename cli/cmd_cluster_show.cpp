@@ -42,7 +42,7 @@ cell upstream_of(const member_report& node) {
 }
 
 std::string lag_of(const member_report& node) {
-    if (node.role != member_role::standby) return {};
+    if (node.role != member_role::standby || node.former_primary) return {};
     if (!node.lag_bytes) return "?";
     std::string text = bytes_text(static_cast<double>(*node.lag_bytes));
     if (node.lag_seconds >= 1) text += ", " + seconds_text(*node.lag_seconds);
@@ -54,10 +54,10 @@ table node_table(const api::cluster_report& report) {
                 "Lag", "Connection string"});
     for (const member_report& node : report.nodes) {
         rows.add({node.id != 0 ? fmt::to_string(node.id) : "", node.name,
-                  text_of(api::encode(node.role)), status_of(node, report.leader),
-                  upstream_of(node), node.location, text_of(api::encode(node.priority)),
-                  text_of(api::encode(node.timeline)), lag_of(node),
-                  logging::redact(node.conninfo.value_or(""))});
+                  node.former_primary ? "former primary" : text_of(api::encode(node.role)),
+                  status_of(node, report.leader), upstream_of(node), node.location,
+                  text_of(api::encode(node.priority)), text_of(api::encode(node.timeline)),
+                  lag_of(node), logging::redact(node.conninfo.value_or(""))});
     }
     return rows;
 }
@@ -116,31 +116,34 @@ std::string age_line(const api::cluster_report& report) {
                        fmt::join(ages, ", "));
 }
 
-// " by ann@n1 5 min ago, ..." as the daemon puts it.
+// " by ann@n1 (reason), 5 min ago"
 std::string pause_text(const std::optional<api::pause_report>& pause) {
-    if (!pause || pause->text.empty()) return {};
-    if (!pause->since_seconds) return pause->text + ";";
-    return fmt::format("{}, for the last {};", pause->text, seconds_text(*pause->since_seconds));
+    if (!pause || pause->text.empty()) return " yes";
+    if (!pause->since_seconds) return pause->text;
+    return fmt::format("{}, {} ago", pause->text, seconds_text(*pause->since_seconds));
 }
 
 void show_table(const session& s, const api::cluster_report& report) {
     const colours use = s.out.stdout_colours;
     s.out.print(node_table(report));
     s.out.print("\n");
+    // The warnings give the reason of a node that is not streaming, or the cause behind it.
     for (const member_report& node : report.nodes)
-        if (!node.reason.empty()) s.out.print(fmt::format("{}: {}\n", node.name, node.reason));
+        if (!node.reason.empty() && (node.streaming == true || report.warnings.empty()))
+            s.out.print(fmt::format("{}: {}\n", node.name, node.reason));
     for (const api::cluster_warning& warning : report.warnings) {
         s.out.print(fmt::format("{} {}\n", tinted("WARNING:", tint::doubtful, use), warning.text));
+        if (!warning.detail.empty()) s.out.print(fmt::format("  DETAIL: {}\n", warning.detail));
         if (!warning.hint.empty()) s.out.print(fmt::format("  HINT: {}\n", warning.hint));
     }
+    if (!report.warnings.empty()) s.out.print("\n");
     s.out.print(quorum_line(report, use));
     s.out.print(age_line(report));
     for (const std::string& operation : operation_texts(report))
         s.out.print(fmt::format("Operation: {}\n", operation));
     if (report.paused)
-        s.out.print(
-            fmt::format("{}{} automatic failover is disabled until \"replctl cluster resume\"\n",
-                        tinted("Paused:", tint::doubtful, use), pause_text(report.pause)));
+        s.out.print(fmt::format("{}{}\n", tinted("Paused:", tint::doubtful, use),
+                                pause_text(report.pause)));
 }
 
 void show_csv(const session& s, const api::cluster_report& report) {

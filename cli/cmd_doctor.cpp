@@ -34,6 +34,8 @@ void show_findings(const session& s, const api::doctor_response& answer, bool al
         const std::string node = printable(f.node_name.value_or("cluster"));
         const std::string check = printable(f.check);
         rows.add({node, check, {api::name_of(f.is), verdict_tint(f.is)}, printable(f.text)});
+        if (!f.detail.empty())
+            hints += fmt::format("DETAIL: {}, {}: {}\n", node, check, printable(f.detail));
         if (!f.hint.empty())
             hints += fmt::format("HINT: {}, {}: {}\n", node, check, printable(f.hint));
     }

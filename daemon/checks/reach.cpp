@@ -2,10 +2,12 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "config/endpoint.hpp"
 #include "logging/redact.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
+#include "schema/hba_lines.hpp"
 #include "services/cluster.hpp"
 #include "services/host.hpp"
 #include "services/peers.hpp"
@@ -21,6 +23,7 @@ api::probe_result failed_probe(const error& e) {
     const std::string text =
         e.detail.empty() ? e.message : fmt::format("{}: {}", e.message, e.detail);
     api::probe_result failed{false, logging::redact(text)};
+    failed.refused_by_server = !postgres::sqlstate_of(e).empty();
     failed.wrong_password = postgres::is_wrong_password(e);
     failed.transient = postgres::is_not_up(e) || postgres::sqlstate_of(e) == too_many_connections;
     // A role that does not exist or may not log in gets the same SQLSTATE. Only a rejection by
@@ -93,6 +96,37 @@ task<api::probe_result> probe_upstream(const host_service& host, const cluster_s
     if (!password.empty()) conninfo->set("password", std::string(password));
     co_return co_await probe_server(conninfo->to_string(), kind,
                                     cluster.state()->data_identifier());
+}
+
+std::string login_hint(const member& from, const member& to, const api::probe_result& failed) {
+    // An older daemon sends only the server's message, without the two flags.
+    const auto mentions = [&](const char* text) {
+        return failed.failure.find(text) != std::string::npos;
+    };
+    if (failed.wrong_password || mentions("password authentication"))
+        return "The password of repld's role was changed or never reached this node. Run \"replctl "
+               "cluster password --generate\" to set a new one on all nodes.";
+    const auto parsed = postgres::conninfo::parse(to.conninfo);
+    if (parsed && (failed.rejected_by_hba || mentions("pg_hba.conf"))) {
+        const auto at = config::parse_endpoint(from.address);
+        const std::string host =
+            schema::refused_host(failed.failure, at ? at->host : std::string());
+        const auto lines = schema::hba_lines(parsed->get("user").value_or("repld"),
+                                             parsed->get("dbname").value_or("repld"), {host});
+        return fmt::format(
+            "Add to pg_hba.conf of {}, above any line that rejects the connection, and reload "
+            "PostgreSQL: {}",
+            to.name, fmt::join(lines, "; "));
+    }
+    if (failed.refused_by_server)
+        return fmt::format(
+            "PostgreSQL on {0} rejected the connection. Fix the quoted error there; \"replctl "
+            "doctor\" checks the role and its privileges.",
+            to.name);
+    return fmt::format(
+        "Check that PostgreSQL is running on {} and that listen_addresses and the firewall allow "
+        "connections to \"{}\".",
+        to.name, logging::redact(to.conninfo));
 }
 
 api::probe_result link_state(const peer_service& peers, node_id id) {

@@ -15,6 +15,7 @@ namespace repld {
 class cluster_service;
 class host_service;
 class peer_service;
+struct member;
 
 // The application_name of a probe. No member can have this name, so a probe never counts as a
 // synchronous standby (R21).
@@ -33,6 +34,10 @@ enum class sql_kind { query, replication };
                                                      const cluster_service& cluster, node_id id,
                                                      sql_kind kind = sql_kind::replication,
                                                      std::string_view password = {});
+
+// What to do about a connection from `from` to the server of `to` that has failed.
+[[nodiscard]] std::string login_hint(const member& from, const member& to,
+                                     const api::probe_result& failed);
 
 // The state of the link between the two daemons.
 [[nodiscard]] api::probe_result link_state(const peer_service& peers, node_id id);

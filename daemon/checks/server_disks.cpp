@@ -14,8 +14,6 @@ namespace fs = std::filesystem;
 
 namespace {
 
-using placed_disk = std::pair<fs::path, server_disk>;
-
 std::optional<dev_t> device_of(const fs::path& directory) {
     struct stat info {};
     if (::stat(directory.c_str(), &info) != 0) return std::nullopt;
@@ -23,29 +21,31 @@ std::optional<dev_t> device_of(const fs::path& directory) {
 }
 
 // Not every tablespace is behind a link: some lie in the data directory, perhaps as a mount point.
-void add_tablespaces(const fs::path& data_directory, std::vector<placed_disk>& places) {
+void add_tablespaces(const fs::path& data_directory, std::vector<server_disk>& places) {
     std::error_code failed;
     for (fs::directory_iterator it(data_directory / "pg_tblspc", failed), end; !failed && it != end;
          it.increment(failed)) {
         std::error_code no_link;
         const fs::path target = fs::read_symlink(it->path(), no_link);
         const std::string directory = no_link ? it->path().string() : target.string();
-        places.push_back({it->path(), {"tablespace " + directory, directory}});
+        places.push_back(
+            {.holds = "tablespace " + directory, .tablespace = directory, .directory = it->path()});
     }
 }
 
 }  // namespace
 
 std::vector<server_disk> measure_server_disks(const fs::path& data_directory) {
-    std::vector<placed_disk> places = {{data_directory, {"the data directory"}},
-                                       {data_directory / "pg_wal", {"pg_wal", "", true}}};
+    std::vector<server_disk> places = {
+        {.holds = "the data directory", .directory = data_directory},
+        {.holds = "pg_wal", .has_wal = true, .directory = data_directory / "pg_wal"}};
     add_tablespaces(data_directory, places);
     std::map<dev_t, std::size_t> seen;
     std::vector<server_disk> disks;
-    for (auto& [directory, disk] : places) {
+    for (server_disk& disk : places) {
         std::error_code failed;
-        const auto device = device_of(directory);
-        const auto space = fs::space(directory, failed);
+        const auto device = device_of(disk.directory);
+        const auto space = fs::space(disk.directory, failed);
         if (!device || failed) continue;
         const auto [at, is_new] = seen.emplace(*device, disks.size());
         if (!is_new) {

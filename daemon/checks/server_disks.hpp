@@ -22,6 +22,7 @@ struct server_disk {
     std::string tablespace{};  // its location, if the disk has neither data directory nor pg_wal
     bool has_wal = false;
     std::uint64_t free = 0;
+    std::filesystem::path directory{};  // one that is on it
 };
 
 // Lists each disk once, and omits one that cannot be examined. Blocks on the disks.

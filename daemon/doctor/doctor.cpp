@@ -115,7 +115,7 @@ task<std::vector<std::optional<clock_sample>>> sample_clocks(peer_service& peers
 }
 
 std::vector<api::cluster_warning> cluster_warnings(const doctor_context& c) {
-    auto shown = c.status.show();
+    auto shown = c.status.show_all();
     return shown ? std::move(shown->warnings) : std::vector<api::cluster_warning>();
 }
 
@@ -175,7 +175,6 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
         if (const auto& before = clocks_before[i], &after = clocks_after[i]; before && after)
             if (const auto rate = rate_between(*before, *after)) view.clocks[others[i]] = *rate;
     view.leader = c.cluster.leader();
-    view.failovers_suspended_for = c.cluster.view().failovers_rest;
     co_await c.peers.refresh_statuses();
     view.warnings = cluster_warnings(c);
 

@@ -7,12 +7,10 @@
 #include <algorithm>
 #include <set>
 
+#include "checks/reach.hpp"
 #include "checks/server_disks.hpp"
-#include "config/endpoint.hpp"
-#include "core/units.hpp"
-#include "postgres/client/conninfo.hpp"
-#include "schema/hba_lines.hpp"
 #include "security/certificates.hpp"
+#include "status/root_causes.hpp"
 
 namespace repld {
 
@@ -27,18 +25,10 @@ constexpr const char* see_explain = R"(Run "replctl cluster explain" for the nex
 
 // --- the cluster --------------------------------------------------------------------------------
 
+// A missing primary and a lost majority are among the warnings of `cluster show`.
 void check_leader(const doctor_view& view, finding_sink& out) {
-    if (view.leader == 0) return out.problem("primary", "no node holds the lease", see_explain);
+    if (view.leader == 0) return;
     out.ok("primary", fmt::format("{} holds the lease", api::name_or_id(*view.state, view.leader)));
-}
-
-void check_failover_limit(const doctor_view& view, finding_sink& out) {
-    if (view.failovers_suspended_for <= duration::zero()) return;
-    const auto left = std::chrono::ceil<std::chrono::seconds>(view.failovers_suspended_for);
-    out.problem("failover",
-                fmt::format("none happens by itself for the next {}: failover_limit is reached",
-                            format_duration(left)),
-                R"("replctl cluster resume --acknowledge" allows it at once.)");
 }
 
 void check_voters(const doctor_view& view, finding_sink& out) {
@@ -49,10 +39,8 @@ void check_voters(const doctor_view& view, finding_sink& out) {
     const auto data_nodes =
         std::count_if(state.members.begin(), state.members.end(),
                       [](const member& m) { return m.role == node_role::data; });
-    const std::string text = fmt::format("{} of {} voters are reachable", answering, all);
-    if (2 * answering <= all)
-        out.problem("voters", text, "Without a majority no node can lead: bring hosts back.");
-    else if (all < 3)
+    if (2 * answering <= all) return;
+    if (all < 3)
         out.warning(
             "voters",
             fmt::format(
@@ -60,14 +48,8 @@ void check_voters(const doctor_view& view, finding_sink& out) {
                 all),
             data_nodes < 2 ? R"(Add a standby with "replctl node join".)"
                            : R"(Add a witness with "replctl witness join".)");
-    else if (2 * (answering - 1) <= all)
-        out.warning(
-            "voters",
-            fmt::format("only {} of {} voters are reachable; losing one more stops the primary",
-                        answering, all),
-            "Start repld on the unreachable hosts.");
-    else
-        out.ok("voters", text);
+    else if (2 * (answering - 1) > all)
+        out.ok("voters", fmt::format("{} of {} voters are reachable", answering, all));
 }
 
 void check_repld_versions(const doctor_view& view, finding_sink& out) {
@@ -103,6 +85,13 @@ void check_server_versions(const doctor_view& view, finding_sink& out) {
 
 // --- each host ----------------------------------------------------------------------------------
 
+// The report does not name the other node that a problem concerns, but `cluster show` does.
+const member* upstream_of(const examined_node& n, const api::host_problem& problem) {
+    for (const api::cluster_warning& w : n.view.warnings)
+        if (w.node == n.node.name && w.check == problem.check) return n.state().find(w.peer);
+    return n.state().find(n.view.leader);
+}
+
 void check_host_problems(const examined_node& n, finding_sink& out) {
     if (!n.report.problems) return;
     bool configuration_ok = true;
@@ -110,38 +99,13 @@ void check_host_problems(const examined_node& n, finding_sink& out) {
         // check_certificates() and check_disks() report these two.
         if (n.report.credentials.has_expired() && p.check == "certificate") continue;
         if (!n.report.state_writable && p.check == "state directory") continue;
-        out.problem(p.check.empty() ? "configuration" : p.check, p.text, p.hint);
+        const member* peer = upstream_of(n, p);
+        (peer != nullptr ? out.concerning(*peer) : out)
+            .problem(p.check.empty() ? "configuration" : p.check, p.text, p.hint);
         if (p.check.empty()) configuration_ok = false;
     }
     if (configuration_ok)
         out.ok("configuration", "repld.yaml, the cluster key and the addresses are valid");
-}
-
-// What has to change on host `to`.
-std::string connection_hint(std::string_view probe, const member& from, const member& to,
-                            const api::probe_result& failed) {
-    if (probe == api::probe::link || probe == api::probe::peer_port)
-        return fmt::format(
-            "Open {} for this host (firewall, peer.listen). If something answers there: does that "
-            "repld have this cluster's configuration and key?",
-            to.address);
-    // An older daemon sends only the server's message, without the two flags.
-    const auto mentions = [&](const char* text) {
-        return failed.failure.find(text) != std::string::npos;
-    };
-    if (failed.wrong_password || mentions("password authentication"))
-        return "The password was changed, or never reached this node: \"replctl cluster "
-               "password\" sets it everywhere.";
-    const auto parsed = postgres::conninfo::parse(to.conninfo);
-    if (!(failed.rejected_by_hba || mentions("pg_hba.conf")) || !parsed)
-        return fmt::format(
-            "The conninfo of {} must lead to its server, with a password in the passfile here: {}",
-            to.name, to.conninfo);
-    const auto at = config::parse_endpoint(from.address);
-    const std::string host = schema::refused_host(failed.failure, at ? at->host : std::string());
-    const auto lines = schema::hba_lines(parsed->get("user").value_or("repld"),
-                                         parsed->get("dbname").value_or("repld"), {host});
-    return fmt::format("pg_hba.conf of {} needs: {}", to.name, fmt::join(lines, "; "));
 }
 
 void check_connections(const examined_node& n, finding_sink& out) {
@@ -162,10 +126,16 @@ void check_connections(const examined_node& n, finding_sink& out) {
             }
             failed = true;
             const member* to = n.state().find(row.to);
-            out.problem(
-                check,
-                fmt::format("to {}: {}", api::name_or_id(n.state(), row.to), outcome.failure),
-                to != nullptr ? connection_hint(probe, n.node, *to, outcome) : "");
+            if (to == nullptr) continue;
+            const bool daemons = probe == std::string_view(api::probe::link) ||
+                                 probe == std::string_view(api::probe::peer_port);
+            out.concerning(*to).problem(
+                check, fmt::format("to {}: {}", to->name, outcome.failure),
+                daemons
+                    ? fmt::format("Check peer.listen on {} and the firewall for {}. If the port is "
+                                  "open, check that both hosts have the same cluster key.",
+                                  to->name, to->address)
+                    : login_hint(n.node, *to, outcome));
         }
         if (!failed && working > 0) out.ok(check, fmt::format("{} tested, all succeeded", working));
     }
@@ -247,10 +217,13 @@ void check_units(const examined_node& n, finding_sink& out) {
         out.problem("units", fmt::format("{} starts PostgreSQL without asking repld", units.server),
                     "Run \"replctl setup\" as root to install the drop-in. Without it, a former "
                     "primary starts writable after a power failure.");
-    if (units.stop_hook_removed)
-        out.warning("units", fmt::format("{} stops PostgreSQL without a switchover", units.server),
-                    "A drop-in resets ExecStop=. Copy the prepare-stop line of 10-repld-stop.conf "
-                    "into it, before the other stop commands.");
+    if (units.stop_hook_removed && units.start_check)
+        out.warning(
+            "units", fmt::format("{} stops PostgreSQL without a switchover", units.server),
+            fmt::format("Run \"systemctl cat {}\". If 10-repld-stop.conf is missing or masked, "
+                        "restore it with \"replctl setup\". If a later drop-in resets ExecStop=, "
+                        "copy the prepare-stop line into it, before the other stop commands.",
+                        units.server));
 }
 
 void check_other_managers(const examined_node& n, finding_sink& out) {
@@ -411,8 +384,8 @@ void check_certificates(const doctor_view& view, std::vector<api::doctor_finding
 
 // --- the lists of checks, in the order of their findings ----------------------------------------
 
-constexpr std::array cluster_checks{check_leader, check_failover_limit, check_voters,
-                                    check_repld_versions, check_server_versions};
+constexpr std::array cluster_checks{check_leader, check_voters, check_repld_versions,
+                                    check_server_versions};
 
 struct host_check {
     void (*run)(const examined_node&, finding_sink&);
@@ -437,12 +410,15 @@ constexpr host_check host_checks[] = {
 
 void examine_node(const doctor_view& view, const member& m, finding_sink out) {
     if (!view.reports.contains(m.id)) {
+        for (const api::cluster_warning& w : view.warnings)
+            if (w.node == m.name && w.check == "daemon") return;
         const auto why = view.failures.find(m.id);
         return out.problem(
             "daemon",
-            why == view.failures.end() ? "does not answer" : "does not answer: " + why->second,
+            fmt::format("repld did not respond: {}",
+                        why != view.failures.end() ? why->second : "no report"),
             fmt::format(
-                R"(Nothing else could be checked there. "systemctl status {}" on that host.)",
+                R"(Nothing else could be checked on that host. Run "systemctl status {}" there.)",
                 m.role == node_role::witness ? "repld-witness" : "repld"));
     }
     out.ok("daemon", "responding");
@@ -460,15 +436,18 @@ void add_remaining_warnings(const doctor_view& view, std::vector<api::doctor_fin
             return f.node.value_or(0) == (m != nullptr ? m->id : 0) && f.check == check &&
                    f.is != doctor_verdict::ok;
         });
-        if (!reported)
-            finding_sink(found, m).problem(check, w.text, w.hint.empty() ? see_explain : w.hint);
+        if (reported) continue;
+        finding_sink(found, m).add(w.advisory ? doctor_verdict::warning : doctor_verdict::problem,
+                                   check, w.text, w.hint.empty() ? see_explain : w.hint);
+        found.back().detail = w.detail;
+        found.back().peer = w.peer;
     }
 }
 
 }  // namespace
 
 void finding_sink::add(doctor_verdict is, std::string check, std::string text, std::string hint) {
-    all_.push_back({{}, {}, std::move(check), is, std::move(text), std::move(hint)});
+    all_.push_back({{}, {}, std::move(check), is, std::move(text), std::move(hint), {}, peer_});
     if (node_ == nullptr) return;
     all_.back().node = node_->id;
     all_.back().node_name = node_->name;
@@ -489,6 +468,7 @@ std::vector<api::doctor_finding> run_doctor_checks(const doctor_view& view) {
     for (const member& m : view.state->members) examine_node(view, m, finding_sink(found, &m));
     check_certificates(view, found);
     add_remaining_warnings(view, found);
+    keep_root_causes(found);
     return found;
 }
 

@@ -37,8 +37,7 @@ struct doctor_view {
     std::map<node_id, api::node_report> reports;
     std::map<node_id, std::string> failures;  // why a node has no report
     std::map<node_id, clock_rate> clocks;
-    duration failovers_suspended_for{};
-    std::vector<api::cluster_warning> warnings;
+    std::vector<api::cluster_warning> warnings;  // of `cluster show`, with their consequences
 };
 
 [[nodiscard]] std::vector<api::doctor_finding> run_doctor_checks(const doctor_view& view);
@@ -48,6 +47,13 @@ class finding_sink {
 public:
     finding_sink(std::vector<api::doctor_finding>& all, const member* node)
         : all_(all), node_(node) {}
+
+    // For findings that concern another node too; see status/root_causes.hpp.
+    [[nodiscard]] finding_sink concerning(const member& peer) const {
+        finding_sink sink = *this;
+        sink.peer_ = peer.name;
+        return sink;
+    }
 
     void add(api::doctor_verdict is, std::string check, std::string text, std::string hint = {});
     void ok(std::string check, std::string text) {
@@ -63,6 +69,7 @@ public:
 private:
     std::vector<api::doctor_finding>& all_;
     const member* node_;
+    std::string peer_;
 };
 
 // What a check of one node sees.

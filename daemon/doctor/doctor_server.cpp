@@ -7,6 +7,7 @@
 
 #include "checks/server_checks.hpp"
 #include "doctor/doctor_checks.hpp"
+#include "postgres/server/server.hpp"
 
 namespace repld {
 
@@ -66,14 +67,24 @@ void check_replication_slots(const examined_node& n, finding_sink& out) {
             R"(repld creates them automatically. Run "replctl daemon status" on that node to see why it could not.)");
     std::vector<std::string> idle;
     idle.reserve(found.idle.size());
-    for (const api::slot_facts& slot : found.idle)
-        idle.push_back(
-            fmt::format("{} ({} MB)", slot.name, slot.retained_bytes.value_or(0) / 1024 / 1024));
+    for (const api::slot_facts& slot : found.idle) {
+        std::string text =
+            fmt::format("{} ({} MB)", slot.name, slot.retained_bytes.value_or(0) / 1024 / 1024);
+        const auto owner =
+            std::find_if(n.state().members.begin(), n.state().members.end(),
+                         [&](const member& m) { return postgres::slot_name(m.id) == slot.name; });
+        if (owner == n.state().members.end())
+            idle.push_back(std::move(text));
+        else
+            out.concerning(*owner).warning(
+                "slots",
+                fmt::format("the slot of {} is inactive and retaining WAL: {}", owner->name, text),
+                "Run \"replctl node status\" on that node to see why it is not streaming.");
+    }
     if (!idle.empty() && n.leads())
-        out.warning("slots",
-                    fmt::format("inactive slots are retaining WAL: {}", fmt::join(idle, ", ")),
-                    "Restart their consumers, or drop unused slots that repld does not manage: "
-                    "SELECT pg_drop_replication_slot('NAME').");
+        out.warning(
+            "slots", fmt::format("inactive slots are retaining WAL: {}", fmt::join(idle, ", ")),
+            "Restart their consumers, or drop the slots: SELECT pg_drop_replication_slot('NAME').");
     else if (!idle.empty())
         out.warning(
             "slots",
@@ -81,7 +92,7 @@ void check_replication_slots(const examined_node& n, finding_sink& out) {
                         fmt::join(idle, ", ")),
             "They advance with the primary's slot of the same name while that is active. To drop "
             "an unused one: SELECT pg_drop_replication_slot('NAME').");
-    if (found.lost.empty() && found.missing.empty() && idle.empty())
+    if (found.lost.empty() && found.missing.empty() && found.idle.empty())
         out.ok("slots", "every other data node has a slot");
 }
 

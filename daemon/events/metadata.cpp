@@ -4,6 +4,7 @@
 
 #include "postgres/client/conninfo.hpp"
 #include "schema/cluster_objects.hpp"
+#include "schema/event_reader.hpp"
 #include "services/event_message.hpp"
 
 namespace repld {
@@ -15,6 +16,8 @@ namespace {
 constexpr duration history_interval_least = std::chrono::seconds(1);
 // After a promotion: clients connect again at that moment.
 constexpr duration clients_first = std::chrono::milliseconds(300);
+// By then the previous primary has handed over its last events, and clients have reconnected.
+constexpr duration reachability_after = std::chrono::seconds(2);
 const activity metadata_writing{"metadata", "write the metadata schema",
                                 "Dashboards and \"replctl cluster event\" are stale until this is "
                                 "fixed. Rewinds and clones also need its database."};
@@ -61,6 +64,7 @@ task<void> metadata_keeper::run() {
             writer_.reach(host_.conninfo.metadata(), cluster_.state()->data_identifier());
         led = leads_writable;
         if (!leads_writable) events_.health.clear(metadata_writing);
+        if (!cluster_.leads()) reachability_.reset();
         const duration delay = writes_from - platform::boot_now();
         if (leads_writable && delay > duration::zero()) {
             timer_.expires_after(delay);
@@ -95,19 +99,51 @@ task<result<void>> metadata_keeper::recreate_database() {
     co_return result<void>{};
 }
 
+// The table shows which losses have been reported already. If it cannot be read, a loss is reported
+// twice rather than not at all.
+task<void> metadata_keeper::resume_reachability() {
+    std::vector<schema::event_row> earlier;
+    auto opened =
+        co_await postgres::connection::open(host_.conninfo.metadata(), database_check_limit);
+    const std::array names{reachability_tracker::unreachable_event,
+                           reachability_tracker::reachable_event};
+    for (const char* name : names) {
+        if (!opened) break;
+        schema::event_filter filter;
+        filter.event = name;
+        filter.all = true;
+        const auto rows =
+            co_await schema::read_events(**opened, std::move(filter), database_check_limit);
+        if (rows) earlier.insert(earlier.end(), rows->begin(), rows->end());
+    }
+    reachability_.emplace(std::move(earlier));
+}
+
+void metadata_keeper::report_reachability(const std::vector<schema::node_row>& nodes,
+                                          boot_time now) {
+    if (!reachability_) return;
+    node_set rebooting;
+    for (const schema::node_row& n : nodes)
+        if (board_.last(n.id).shutting_down) rebooting.insert(n.id);
+    for (const note& event : reachability_->update(nodes, rebooting, now)) events_.record(event);
+}
+
 task<void> metadata_keeper::write() {
+    if (!reachability_ && cluster_.view().leading_for >= reachability_after)
+        co_await resume_reachability();
     // Before the writer connects, which would create the schema without pg_rewind's grants.
     result<void> recreated;
     if (!writer_.is_connected() && !server_->last().by_files)
         recreated = co_await recreate_database();
     if (cluster_.state() == nullptr) co_return;
+    const boot_time now = platform::boot_now();
+    auto rows = board_.snapshot(*cluster_.state(), cluster_.id(), now);
+    report_reachability(rows.nodes, now);
     auto& events = events_.history.pending();
     while (!events.empty()) {
         writer_.add_event(std::move(events.front()));
         events.pop_front();
     }
-    const boot_time now = platform::boot_now();
-    auto rows = board_.snapshot(*cluster_.state(), cluster_.id(), now);
     const cluster_settings& settings = cluster_.state()->settings;
     if (settings.history) rows.history_kept = settings.history_retention;
     // A write that a change has caused adds no row to the series.

@@ -1,6 +1,9 @@
 // Writes the metadata schema where this node leads; elsewhere hands its events to the leader.
 #pragma once
 
+#include <optional>
+
+#include "events/reachability.hpp"
 #include "schema/metadata_writer.hpp"
 #include "services/services.hpp"
 #include "status/status_board.hpp"
@@ -19,6 +22,8 @@ public:
 
 private:
     task<void> write();
+    task<void> resume_reachability();
+    void report_reachability(const std::vector<schema::node_row>& nodes, boot_time now);
     task<result<void>> recreate_database();
 
     cluster_service& cluster_;
@@ -31,6 +36,7 @@ private:
     asio::steady_timer timer_;
     bool failed_ = false;  // the last write
     boot_time next_history_{};
+    std::optional<reachability_tracker> reachability_;  // while this node is the primary
 };
 
 }  // namespace repld

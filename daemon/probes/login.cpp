@@ -37,11 +37,11 @@ login_watch::login_watch(const node_services& services, secrets_writer& secrets,
 task<void> login_watch::run() {
     unsigned failures = 0;
     while (!host_.stopped()) {
-        std::string login;
+        host_trouble login;
         if (server_) login = co_await check_login();
-        failures = login.empty() ? 0 : failures + 1;
+        failures = login.text.empty() ? 0 : failures + 1;
         // A single refusal may come from a server that was going down.
-        if (failures == 1) login.clear();
+        if (failures == 1) login = {};
         std::string entry = co_await stop_if_replaced();
         if (entry.empty()) entry = co_await update_entry_();
         if (login != trouble_ || entry != entry_trouble_) {
@@ -101,19 +101,19 @@ task<std::string> login_watch::stop_if_replaced() {
 }
 
 // The problem, or nothing. A password that works is kept.
-task<std::string> login_watch::check_login() {
+task<host_trouble> login_watch::check_login() {
     const auto seen = server_->last().core;
     const bool up = seen.state == server_state::primary || seen.state == server_state::standby;
     if (!cluster_.is_member() || host_.joining() || (!up && cluster_.leads()) ||
         cluster_.state()->switchover || cluster_.leader() == 0)
-        co_return std::string();
+        co_return host_trouble();
     const bool follows = seen.streaming && seen.upstream != 0 && seen.upstream != UINT32_MAX;
     const node_id to = cluster_.leads() ? cluster_.id()
                        : follows        ? seen.upstream
                                         : cluster_.leader();
     const auto one = co_await probe_upstream(host_, cluster_, to, sql_kind::query);
     // The leader does not need this connection, but it shows whether the password is still valid.
-    if (one.ok || (cluster_.leads() && !one.wrong_password)) co_return std::string();
+    if (one.ok || (cluster_.leads() && !one.wrong_password)) co_return host_trouble();
     bool works = false;
     if (one.wrong_password) works = co_await take_operator_password(to);
     if (!works) works = co_await take_other_password(to);
@@ -121,8 +121,10 @@ task<std::string> login_watch::check_login() {
     if (!works && !cluster_.leads()) another = co_await ask_for_password();
     if (another) works = co_await take_other_password(to);
     // A server that is down has a more important problem, which is reported elsewhere.
-    if (works || (!up && !one.wrong_password)) co_return std::string();
-    co_return fmt::format("could not log in to {}: {}", cluster_.quoted_name(to), one.failure);
+    const member* target = cluster_.find(to);
+    if (works || (!up && !one.wrong_password) || target == nullptr) co_return host_trouble();
+    co_return host_trouble{fmt::format("could not log in to \"{}\": {}", target->name, one.failure),
+                           login_hint(cluster_.own_member(), *target, one), "connections"};
 }
 
 task<bool> login_watch::take_other_password(node_id to) {

@@ -2,6 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "api/doctor.hpp"
 #include "core/units.hpp"
 #include "core/upstream.hpp"
 #include "logging/redact.hpp"
@@ -11,114 +12,290 @@ namespace repld {
 
 namespace {
 
-using warning_list = std::vector<api::cluster_warning>;
+constexpr const char* explain_hint = "Run \"replctl cluster explain\" for the next step.";
 
 std::optional<std::string> member_name(const cluster_state& state, node_id id) {
     const member* m = state.find(id);
     return m != nullptr ? std::optional(m->name) : std::nullopt;
 }
 
-api::member_report describe_member(const status_board& board, const cluster_state& state,
-                                   const member& m, node_id leader, boot_time now) {
-    const node_status* known = board.find(m.id);
-    const node_status blank;
-    const node_status& s = known != nullptr ? *known : blank;
-    const duration age = known != nullptr ? now - *board.heard_at(m.id) : duration::max();
-    api::member_report line{m.id, m.name};
-    line.reachable = age <= status_board::silence_limit(state);
-    line.role = m.role == node_role::witness                       ? api::member_role::witness
-                : m.id == leader || (s.writable && line.reachable) ? api::member_role::primary
-                                                                   : api::member_role::standby;
+// What the answering node knows.
+struct cluster_picture {
+    const status_board& board;
+    const cluster_state& state;
+    const node_view& view;
+    node_id self;
+    boot_time now;
+    const std::vector<net::link_status>& links;
+
+    [[nodiscard]] bool reaches(node_id id) const {
+        return board.silence(id, now) <= status_board::silence_limit(state);
+    }
+    [[nodiscard]] std::string name(node_id id) const { return quoted_name(&state, id); }
+    // The first reachable member whose status satisfies `wanted`; 0: none.
+    [[nodiscard]] node_id find_reachable(const auto& wanted) const {
+        for (const member& m : state.members)
+            if (reaches(m.id) && wanted(board.last(m.id))) return m.id;
+        return 0;
+    }
+};
+
+// It was the primary when it was last seen. After a restart of this daemon only the cluster state
+// shows that: the node began the current timeline or the one before.
+bool was_lost_as_primary(const cluster_picture& c, node_id id) {
+    if (c.reaches(id)) return false;
+    if (const node_status* last = c.board.find(id)) return last->leads;
+    const auto& timelines = c.state.timelines;
+    return id == c.state.leader ||
+           (timelines.size() > 1 && timelines[timelines.size() - 2].by.node == id);
+}
+
+// A lost primary keeps its role until it has a successor.
+api::member_role role_of(const cluster_picture& c, const member& m) {
+    if (m.role == node_role::witness) return api::member_role::witness;
+    const bool has_successor = c.view.leader != 0 || m.id != c.state.leader ||
+                               c.find_reachable([](const node_status& s) { return s.leads; }) != 0;
+    const bool primary = m.id == c.view.leader ||
+                         (c.reaches(m.id) && c.board.last(m.id).writable) ||
+                         (was_lost_as_primary(c, m.id) && !has_successor);
+    return primary ? api::member_role::primary : api::member_role::standby;
+}
+
+api::member_report describe_member(const cluster_picture& c, const member& m) {
+    const bool known = c.board.find(m.id) != nullptr;
+    const node_status& s = c.board.last(m.id);
+    const duration age = c.board.silence(m.id, c.now);
+    api::member_report line{m.id, m.name, role_of(c, m)};
+    line.reachable = c.reaches(m.id);
+    line.former_primary = line.role == api::member_role::standby && was_lost_as_primary(c, m.id);
     line.state = line.reachable ? s.state : api::member_report::unreachable;
     line.reason = line.reachable ? s.reason
-                  : known != nullptr
-                      ? fmt::format("last heard of {} s ago", age / std::chrono::seconds(1))
-                      : "never heard of";
-    if (m.id != leader) line.upstream = member_name(state, s.upstream);
-    line.upstream_wished = member_name(state, wished_upstream(state, m.id));
+                  : known        ? fmt::format("last seen {} s ago", age / std::chrono::seconds(1))
+                                 : "not seen since this daemon started";
+    if (m.id != c.view.leader) line.upstream = member_name(c.state, s.upstream);
+    line.upstream_wished = member_name(c.state, wished_upstream(c.state, m.id));
     line.streaming = line.reachable && s.streaming;
     if (s.timeline != 0) line.timeline = s.timeline;
     line.receive_lsn = s.receive;
     line.replay_lsn = s.replay;
     if (m.role == node_role::data && s.replay.valid()) {
-        line.lag_bytes = lag_of(s, board.find(leader));
-        line.lag_seconds = rounded(s.lag_seconds, 0.001);
+        line.lag_bytes = lag_of(s, c.board.find(c.view.leader));
+        line.lag_seconds = c.board.lag_seconds(m.id, line.reachable, c.now);
     }
     line.location = m.location;
     line.priority = m.priority;
-    line.voter = state.is_voter(m.id);
-    if (known != nullptr) line.last_seen_seconds = rounded(seconds(age), 0.001);
+    line.voter = c.state.is_voter(m.id);
+    if (known) line.last_seen_seconds = rounded(seconds(age), 0.001);
     // Earlier versions put the password of a client key into the agreed value.
     if (!m.conninfo.empty()) line.conninfo = logging::redact(m.conninfo);
     line.address = m.address;
+    line.repld_version = s.program_version;
+    line.postgres_version = s.server_version;
     return line;
 }
 
-// `s`: its status, or null if it is not reachable.
-void warn_of_member(const member& m, const node_status* s, node_id leader, warning_list& warnings) {
-    const auto warn = [&](std::string check, std::string text, std::string hint) {
-        warnings.push_back({m.name, std::move(check), std::move(text), std::move(hint)});
-    };
-    if (s == nullptr)
-        return warn(
-            "daemon", fmt::format("node \"{}\" (id {}) is not reachable", m.name, m.id),
-            fmt::format("Check that its host and its repld are up and that {} can be reached.",
-                        m.address));
-    if (m.role == node_role::data && m.id != leader) {
-        const std::string why = s->reason.empty() ? "" : ": " + s->reason;
-        if (!s->is_running())
-            warn("streaming", fmt::format("node \"{}\" is {}{}", m.name, s->state, why), "");
-        else if (leader != 0 && !s->streaming)
-            warn("streaming", fmt::format("node \"{}\" does not stream{}", m.name, why), "");
-    }
-    for (const host_trouble& t : s->troubles)
-        warn(t.check.empty() ? "configuration" : t.check,
-             fmt::format("node \"{}\": {}", m.name, t.text), t.hint);
-    if (s->guard_failed())
-        warn(
-            "guard",
-            fmt::format("node \"{}\" has no guard, and no lease without one: {}", m.name, s->guard),
-            "See \"replctl daemon status\" and the log of repld there.");
-    if (s->guard_disabled()) {
-        warn("guard",
-             fmt::format(
-                 "the guard of node \"{}\" is switched off: when its repld hangs or is killed, "
-                 "nothing keeps its PostgreSQL from accepting writes after its lease",
-                 m.name),
-             "Set guard.enabled to on in repld.yaml and restart repld there.");
-        warnings.back().advisory = true;  // an operator has chosen that
-    }
+// --- the warnings; root_causes.cpp removes those that others explain ----------------------------
+
+using warning_list = std::vector<api::cluster_warning>;
+
+// A member that still has contact with the primary `id`, which this node has not heard from for so
+// long that its lease would have expired everywhere if it were down. 0: none.
+node_id still_in_contact_with(const cluster_picture& c, node_id id) {
+    const duration expired = c.state.settings.lease_duration + status_board::silence_limit(c.state);
+    if (id == 0 || c.board.silence(id, c.now) <= expired) return 0;
+    return c.find_reachable([&](const node_status& s) { return s.id != c.self && s.leader == id; });
 }
 
-void warn_of_cluster(const cluster_state& state, const node_view& view, const node_status* primary,
-                     api::cluster_report& report) {
-    const auto warn = [&](const char* check, std::string text, std::string hint) {
-        report.warnings.push_back({std::nullopt, check, std::move(text), std::move(hint)});
-    };
-    const char* const next = "Run \"replctl cluster explain\" for the next step.";
-    if (!report.leader)
-        warn("primary",
-             fmt::format("no node holds the lease{}{}", view.state.empty() ? "" : ": ", view.state),
-             view.why_not_candidate.empty()
-                 ? next
-                 : fmt::format("This node is no candidate: {}. {}", view.why_not_candidate, next));
-    else if (primary == nullptr || !primary->writable)
+std::string describe_link_failure(const cluster_picture& c, const member& m) {
+    for (const net::link_status& link : c.links)
+        if (link.peer == m.id && !link.up && !link.last_failure.empty())
+            return fmt::format("Last error for \"{}\": {}.", m.name, link.last_failure);
+    return fmt::format("No response from \"{}\" at {}.", m.name, m.address);
+}
+
+api::cluster_warning warn_unreachable(const cluster_picture& c, const member& m,
+                                      const api::member_report& line) {
+    api::cluster_warning w{m.name, "daemon"};
+    w.detail = describe_link_failure(c, m);
+    if (const node_id other = still_in_contact_with(c, m.id)) {
+        w.text =
+            fmt::format("this node, {}, is cut off from primary \"{}\"", c.name(c.self), m.name);
+        w.detail +=
+            fmt::format(" {} still reaches the primary, so there is no failover.", c.name(other));
+        w.hint = "Run \"replctl cluster crosscheck\" to find the broken connections.";
+        return w;
+    }
+    const std::string role = line.former_primary ? "former primary" : api::name_of(line.role);
+    w.text = fmt::format("{} \"{}\" is not reachable", role, m.name);
+    if (c.board.last(m.id).shutting_down) w.detail = "Its host announced a planned shutdown.";
+    if (line.former_primary && c.view.leader != 0)
+        w.detail += fmt::format(" The cluster has failed over to {}.", c.name(c.view.leader));
+    if (m.id == c.view.leader && !c.state.paused)
+        w.detail += " No other node can be promoted until its lease expires.";
+    const bool witness = m.role == node_role::witness;
+    w.hint = fmt::format(
+        "Check the host and its network, then run \"systemctl status {}\" there. If it is gone for "
+        "good, run \"replctl {} unregister --node {}\".",
+        witness ? "repld-witness" : "repld", witness ? "witness" : "standby", m.name);
+    if (line.role == api::member_role::primary)
+        w.hint =
+            "Check the host and its network, then run \"systemctl status repld\" there. "
+            "\"replctl cluster explain\" shows whether a failover will follow.";
+    return w;
+}
+
+void warn_of_replication(const cluster_picture& c, const member& m, const node_status& s,
+                         warning_list& warnings) {
+    const node_id upstream = c.state.find(s.upstream) != nullptr ? s.upstream : c.view.leader;
+    const std::string why = s.reason.empty() ? "" : ": " + s.reason;
+    api::cluster_warning w{m.name, "streaming"};
+    if (s.state == node_status::fenced) {
+        w.check = "lease";
+        w.text = fmt::format("former primary \"{}\" is fenced and read-only{}", m.name, why);
+        w.hint = explain_hint;
+    } else if (!s.is_running()) {
+        w.text = fmt::format("PostgreSQL on \"{}\" is not available ({}){}", m.name, s.state, why);
+        w.hint = fmt::format(
+            "Run \"replctl daemon status\" on \"{}\" to see what repld is doing about it.", m.name);
+    } else if (c.view.leader != 0 && !s.streaming) {
+        w.text =
+            fmt::format("standby \"{}\" is not streaming from {}{}", m.name, c.name(upstream), why);
+        w.hint = fmt::format(
+            "Run \"replctl node rejoin --dry-run\" on \"{}\" to see what it needs.", m.name);
+        w.peer = member_name(c.state, upstream).value_or("");
+    } else if (s.replay_paused) {
+        w.check = "replay";
+        w.text = fmt::format("WAL replay on standby \"{}\" is paused", m.name);
+        w.hint = fmt::format("Run \"replctl standby replay resume\" on \"{}\".", m.name);
+        w.advisory = true;  // an operator's choice
+    } else {
+        return;
+    }
+    warnings.push_back(std::move(w));
+}
+
+void warn_of_member(const cluster_picture& c, const member& m, warning_list& warnings) {
+    const node_status& s = c.board.last(m.id);
+    if (m.role == node_role::data && m.id != c.view.leader) warn_of_replication(c, m, s, warnings);
+    const std::string upstream =
+        member_name(c.state, s.upstream != 0 ? s.upstream : c.view.leader).value_or("");
+    for (const host_trouble& t : s.troubles)
+        warnings.push_back({.node = m.name,
+                            .check = t.check.empty() ? "configuration" : t.check,
+                            .text = fmt::format("node \"{}\": {}", m.name, t.text),
+                            .hint = t.hint,
+                            .peer = upstream});
+    if (s.guard_failed())
+        warnings.push_back(
+            {m.name, "guard",
+             fmt::format("node \"{}\" cannot be primary because its guard is not working: {}",
+                         m.name, s.guard),
+             "Run \"systemctl status repld-guard\" and \"replctl daemon status\" on that node."});
+    if (s.guard_disabled())
+        warnings.push_back(
+            {.node = m.name,
+             .check = "guard",
+             .text =
+                 fmt::format("the guard on node \"{}\" is disabled: if repld hangs or is "
+                             "killed, PostgreSQL keeps accepting writes after its lease expires",
+                             m.name),
+             .hint = "Set guard.enabled to on in repld.yaml and restart repld on that node.",
+             .advisory = true});  // an operator's choice
+}
+
+// From one side, a partition looks the same as the loss of all hosts on the other side.
+api::cluster_warning warn_no_majority(const cluster_picture& c, std::size_t reached) {
+    std::vector<std::string> lost;
+    std::vector<std::string> details;
+    for (const member& m : c.state.members) {
+        if (c.reaches(m.id)) continue;
+        lost.push_back(c.name(m.id));
+        details.push_back(describe_link_failure(c, m));
+    }
+    api::cluster_warning w{std::nullopt, "voters"};
+    w.text = fmt::format(
+        "no quorum: this node, {}, is cut off from the majority and reaches only {} of {} voters",
+        c.name(c.self), reached, c.state.voters.size());
+    w.detail = fmt::format(
+        "Either {0} {1} down and the cluster has no primary, or the network is split and this "
+        "output is out of date. {2}",
+        fmt::join(lost, ", "), lost.size() == 1 ? "is" : "are", fmt::join(details, " "));
+    w.hint =
+        "Run \"replctl cluster show\" on one of those hosts. If they are up, fix the network; if "
+        "not, start them. If they are gone for good, run \"replctl cluster explain\" for the "
+        "force-quorum command.";
+    return w;
+}
+
+void warn_of_primary(const cluster_picture& c, api::cluster_report& report) {
+    const node_status& primary = c.board.last(c.view.leader);
+    if (report.leader) {
+        if (primary.writable) return;
         report.warnings.push_back(
             {report.leader, "lease",
-             fmt::format("node \"{}\" holds the lease and is not writable yet", *report.leader)});
-    if (report.pause)
-        warn("pause",
-             fmt::format("the cluster is paused{}: no automatic failover, and no lease is enforced",
-                         report.pause->text),
-             "End it with \"replctl cluster resume\".");
-    if (view.failovers_rest > duration::zero())
-        warn("failover",
-             fmt::format(
-                 "no automatic failover for the next {}: there were {} within {} (failover_limit)",
-                 format_duration(std::chrono::ceil<std::chrono::seconds>(view.failovers_rest)),
-                 state.settings.failover_limit.count,
-                 format_duration(state.settings.failover_limit.window)),
-             "\"replctl cluster resume --acknowledge\" allows it at once.");
+             fmt::format("node \"{}\" holds the lease but is not accepting writes", *report.leader),
+             explain_hint});
+        if (!primary.reason.empty())
+            report.warnings.back().detail = fmt::format("State: {}.", primary.reason);
+        return;
+    }
+    for (const member& m : c.state.members)
+        if (still_in_contact_with(c, m.id) != 0) return;
+    api::cluster_warning w{std::nullopt, "primary", "there is no primary: no node holds the lease",
+                           explain_hint};
+    std::vector<std::string> states{fmt::format("{}: {}.", c.name(c.self), c.view.state)};
+    for (const api::member_report& node : report.nodes) {
+        if (!node.reachable || node.role == api::member_role::witness || node.reason.empty())
+            continue;
+        (node.id == c.self ? states.front() : states.emplace_back()) =
+            fmt::format("\"{}\": {}.", node.name, node.reason);
+    }
+    w.detail = fmt::to_string(fmt::join(states, " "));
+    report.warnings.push_back(std::move(w));
+}
+
+void warn_of_redundancy(const cluster_picture& c, api::cluster_report& report) {
+    if (!c.reaches(c.view.leader) || !c.board.last(c.view.leader).writable) return;
+    api::cluster_warning w{
+        .check = "redundancy",
+        .text = fmt::format("no standby is available, so there can be no failover if {} fails",
+                            c.name(c.view.leader)),
+        .hint = "Add a standby with \"replctl cluster token\" and \"replctl node join\".",
+        .advisory = true};  // a standby that is down has a warning of its own
+    for (const api::member_report& node : report.nodes) {
+        if (node.role != api::member_role::standby) continue;
+        if (node.streaming == true) return;
+        w.peer = node.name;
+    }
+    report.warnings.push_back(std::move(w));
+}
+
+void warn_of_failover_suspended(const cluster_picture& c, api::cluster_report& report) {
+    if (c.state.paused && c.state.paused->work != 0) {
+        report.warnings.push_back(
+            {.check = "operation",
+             .text = fmt::format("repld has paused the cluster for an operation: {}",
+                                 c.state.paused->reason),
+             .hint =
+                 "Run \"replctl cluster status --operation\" to see its progress. The cluster "
+                 "resumes automatically when it completes; \"replctl cluster abort\" cancels it.",
+             .detail =
+                 "Until it ends, the servers may be stopped and automatic failover is disabled."});
+    } else if (report.pause) {
+        report.warnings.push_back(
+            {std::nullopt, "pause",
+             "the cluster is paused: automatic failover and fencing are disabled",
+             "Run \"replctl cluster resume\" when the maintenance is done."});
+    }
+    if (c.view.failovers_rest <= duration::zero()) return;
+    const auto& limit = c.state.settings.failover_limit;
+    report.warnings.push_back(
+        {std::nullopt, "failover",
+         fmt::format(
+             "no automatic failover for the next {}: failover_limit ({} within {}) was reached",
+             format_duration(std::chrono::ceil<std::chrono::seconds>(c.view.failovers_rest)),
+             limit.count, format_duration(limit.window)),
+         "Run \"replctl cluster resume --acknowledge\" to allow failovers again now."});
 }
 
 }  // namespace
@@ -146,39 +323,43 @@ api::cluster_summary summarize(const status_board& board, const cluster_state& s
             {.from = api::name_or_id(state, primary->id),
              .to = api::name_or_id(state, one.to),
              .by = one.by,
-             .waits_until = one.until.empty() ? "the checks have been made" : one.until});
+             .waits_until = one.until.empty() ? "its checks are complete" : one.until});
     return summary;
 }
 
 api::cluster_report describe_cluster(const status_board& board, const cluster_state& state,
-                                     const node_view& view, node_id self, boot_time now) {
+                                     const node_view& view, node_id self, boot_time now,
+                                     const std::vector<net::link_status>& links) {
+    const cluster_picture c{board, state, view, self, now, links};
     api::cluster_report report{summarize(board, state, view, self, now)};
     report.source = member_name(state, self).value_or("");
     report.version = state.version;
     std::size_t reached = 0;
     for (const member& m : state.members) {
-        const api::member_report& line =
-            report.nodes.emplace_back(describe_member(board, state, m, view.leader, now));
+        const api::member_report& line = report.nodes.emplace_back(describe_member(c, m));
         if (line.voter && line.reachable) ++reached;
-        warn_of_member(m, line.reachable ? board.find(m.id) : nullptr, view.leader,
-                       report.warnings);
+        if (line.reachable)
+            warn_of_member(c, m, report.warnings);
+        else
+            report.warnings.push_back(warn_unreachable(c, m, line));
         if (!line.voter)
             report.notes.push_back(fmt::format(
-                "node \"{}\" is a spare: it does not vote, so that the number of voters stays odd",
+                "node \"{}\" is a spare: it does not vote, which keeps the number of voters odd",
                 m.name));
     }
-    const node_status* primary = board.find(view.leader);
-    warn_of_cluster(state, view, primary, report);
+    warn_of_primary(c, report);
+    warn_of_redundancy(c, report);
+    warn_of_failover_suspended(c, report);
     const std::size_t voters = state.voters.size();
-    if (2 * reached <= voters)
-        report.warnings.push_back({std::nullopt, "voters",
-                                   fmt::format("only {} of {} voters can be reached: there is no "
-                                               "majority, so no node may be writable",
-                                               reached, voters),
-                                   "Bring back one of the nodes that are not reachable."});
-    else if (reached < voters && reached == voters / 2 + 1)
-        report.notes.emplace_back("the loss of one more voter stops the primary");
+    if (2 * reached <= voters) {
+        report.warnings.push_back(warn_no_majority(c, reached));
+    } else if (reached < voters && reached == voters / 2 + 1) {
+        report.notes.emplace_back("losing one more voter would stop the primary");
+        report.warnings.push_back(
+            {.check = "voters", .text = report.notes.back(), .advisory = true});
+    }
 
+    const node_status* primary = board.find(view.leader);
     // The leader's own report counts: a node that has just started knows of no lease.
     const bool is_leader = view.leader == self;
     const bool has_quorum =

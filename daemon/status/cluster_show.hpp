@@ -2,6 +2,7 @@
 #pragma once
 
 #include "api/status.hpp"
+#include "net/peer_mesh.hpp"
 #include "status/status_board.hpp"
 
 namespace repld {
@@ -13,9 +14,11 @@ namespace repld {
 
 [[nodiscard]] api::cluster_summary summarize(const status_board& board, const cluster_state& state,
                                              const node_view& view, node_id self, boot_time now);
+// With all warnings, including those that keep_root_causes() would remove.
 [[nodiscard]] api::cluster_report describe_cluster(const status_board& board,
                                                    const cluster_state& state,
                                                    const node_view& view, node_id self,
-                                                   boot_time now);
+                                                   boot_time now,
+                                                   const std::vector<net::link_status>& links = {});
 
 }  // namespace repld

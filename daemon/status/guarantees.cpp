@@ -127,4 +127,34 @@ std::vector<host_trouble> judge_subscriptions(const nlohmann::json& subscription
     return found;
 }
 
+// Without the age of the query, which would make a new problem of each check.
+std::vector<host_trouble> judge_replay(const nlohmann::json& session) {
+    if (!session.is_object()) return {};
+    const std::string pid = member_of(session, "pid").dump();
+    const std::string address = text_in(session, "address");
+    return {{fmt::format("WAL replay is blocked by a query (pid {}, application \"{}\", client {})",
+                         pid, text_in(session, "application"), address.empty() ? "local" : address),
+             fmt::format("Wait for the query, or run \"SELECT pg_terminate_backend({})\" on that "
+                         "node. max_standby_streaming_delay limits how long replay waits.",
+                         pid),
+             "replay"}};
+}
+
+std::vector<host_trouble> judge_disks(const std::vector<server_disk>& disks,
+                                      std::uint64_t segment_bytes) {
+    constexpr std::uint64_t megabyte = 1024ULL * 1024;
+    // PostgreSQL removes a segment that it could not complete, so that much may be free again.
+    const std::uint64_t wal_room = segment_bytes != 0 ? segment_bytes : 16 * megabyte;
+    std::vector<host_trouble> found;
+    for (const server_disk& disk : disks) {
+        if (disk.free >= (disk.has_wal ? wal_room : megabyte)) continue;
+        found.push_back({fmt::format("the disk of {} is full", disk.holds),
+                         fmt::format("Free up space or enlarge the file system on that node; see "
+                                     "\"df -h {}\". Never delete files in pg_wal.",
+                                     disk.directory.string()),
+                         "disk"});
+    }
+    return found;
+}
+
 }  // namespace repld

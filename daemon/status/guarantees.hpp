@@ -7,6 +7,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "checks/server_disks.hpp"
 #include "core/cluster_state.hpp"
 #include "core/server.hpp"
 #include "postgres/server/server_reload_errors.hpp"
@@ -33,5 +34,12 @@ SELECT json_agg(json_build_object('name', quote_ident(s.subname), 'database', d.
   FROM pg_catalog.pg_subscription s JOIN pg_catalog.pg_database d ON d.oid = s.subdbid
   WHERE s.subenabled AND lower(s.subsynccommit) IN ('off', 'false', 'no', '0', 'local'))";
 [[nodiscard]] std::vector<host_trouble> judge_subscriptions(const nlohmann::json& subscriptions);
+
+// `session`: a row of postgres::replay_conflicts_sql(), if there is one.
+[[nodiscard]] std::vector<host_trouble> judge_replay(const nlohmann::json& session);
+
+// `segment_bytes`: wal_segment_size; 0: not known.
+[[nodiscard]] std::vector<host_trouble> judge_disks(const std::vector<server_disk>& disks,
+                                                    std::uint64_t segment_bytes);
 
 }  // namespace repld

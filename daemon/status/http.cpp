@@ -138,7 +138,7 @@ metrics_facts own_metrics(const http_context& c, const health_facts& own) {
     m.view = c.cluster.view();
     m.troubles = c.events.health.problems().size();
     if (c.proofs.certificate()) m.certificate = times_of(c.proofs.certificate()->first_to_end);
-    if (auto shown = c.reporter.show()) m.shown = std::move(*shown);
+    if (auto shown = c.reporter.show_all()) m.shown = std::move(*shown);
     if (!c.server) return m;
     const node_status status = c.peers.own_status();
     m.received = status.receive;

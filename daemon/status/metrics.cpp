@@ -221,6 +221,9 @@ void add_members(exposition& to, const std::vector<api::member_report>& nodes) {
     each("repld_member_streaming", "1 if the member is streaming.", &report::streaming);
     each("repld_member_lag_bytes", "WAL written by the primary that the member has not replayed.",
          &report::lag_bytes);
+    each("repld_member_lag_seconds",
+         "Replay lag of the member; it grows while the member is unreachable.",
+         &report::lag_seconds);
 }
 
 }  // namespace

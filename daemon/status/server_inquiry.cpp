@@ -1,5 +1,7 @@
 #include "status/server_inquiry.hpp"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <charconv>
 #include <functional>
@@ -11,6 +13,8 @@
 #include "platform/boottime.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/client/connection.hpp"
+#include "postgres/server/replay_conflicts.hpp"
+#include "postgres/server/server_log.hpp"
 #include "postgres/server/server_reload_errors.hpp"
 #include "schema/event_reader.hpp"
 #include "status/guarantees.hpp"
@@ -41,6 +45,16 @@ SELECT pg_catalog.json_build_object(
     FROM pg_catalog.pg_settings s WHERE s.pending_restart),
   'fails', (SELECT a.last_failed_time > coalesce(a.last_archived_time, '-infinity')
     FROM pg_catalog.pg_stat_archiver a))::text)";
+
+// The file that the archiver keeps failing on; empty: none.
+constexpr const char* archiver_question = R"(
+SELECT coalesce((SELECT last_failed_wal FROM pg_catalog.pg_stat_get_archiver()
+  WHERE last_failed_time > coalesce(last_archived_time, '-infinity') AND (pg_catalog.pg_stat_file(
+    'pg_wal/archive_status/' || last_failed_wal || '.ready', true)).size IS NOT NULL), ''))";
+const activity wal_archiving{"archiving", "archive WAL",
+                             "Fix archive_command on that node; the PostgreSQL log has its output. "
+                             "Until then pg_wal keeps growing.",
+                             true};
 
 }  // namespace
 
@@ -120,12 +134,57 @@ task<void> server_inquiry::inquire() {
 }
 
 task<void> server_inquiry::check_health() {
+    if (server_) co_await check_disks();
     // The statements of a freeze or a promotion use the same session, and clients wait for them.
     const cluster_state* s = cluster_.state();
     if (!server_ || (s != nullptr && s->switchover) || server_->busy() || host_.upgrading())
         co_return;
     co_await check_configuration();
+    co_await check_archiving();
+    co_await check_replay();
     co_await check_subscriptions();
+}
+
+task<void> server_inquiry::check_disks() {
+    if (!disk_worker_) disk_worker_.emplace(duration::zero());
+    const auto disks = co_await ask_for_server_disks(
+        *disk_worker_, host_.config.postgres->data_directory, shared_link_limit);
+    if (disks) events_.health.set("disks", judge_disks(*disks, server_->last().wal_segment_size));
+}
+
+task<void> server_inquiry::check_archiving() {
+    const postgres::observation& seen = server_->last();
+    const bool archives =
+        seen.archive_mode == "always" || (seen.archive_mode == "on" && !seen.in_recovery);
+    if (postmaster() == 0 || !archives) co_return events_.health.clear(wal_archiving);
+    const auto file =
+        co_await server_->instance().query_value(archiver_question, shared_link_limit);
+    if (!file) co_return;
+    if (file->empty()) co_return events_.health.clear(wal_archiving);
+    const auto read_log = [](const postgres::server_settings& settings) {
+        return result<std::string>(postgres::last_log_message(
+            settings, {"archive command failed", "archive command was terminated"}));
+    };
+    const auto logged = co_await server_->instance().read_disk(
+        async::job(read_log, server_->instance().settings()), shared_link_limit);
+    const error failure{errc::postgres, fmt::format("archive_command is failing on {}", *file),
+                        logged.value_or("")};
+    events_.health.failed(wal_archiving, failure);
+}
+
+task<void> server_inquiry::check_replay() {
+    // Replay waits briefly for queries all the time.
+    constexpr double blocked_seconds = 5;
+    const postgres::observation& seen = server_->last();
+    const bool stalled = postmaster() != 0 && seen.in_recovery && seen.replay < seen.wal_end &&
+                         seen.last_replay_age_seconds.value_or(0) >= blocked_seconds;
+    if (!stalled) co_return events_.health.set("replay", {});
+    std::string sql = fmt::format(
+        "SELECT coalesce((SELECT pg_catalog.row_to_json(c)::text FROM ({}) c LIMIT 1), '')",
+        postgres::replay_conflicts_sql());
+    const auto session =
+        co_await server_->instance().query_value(std::move(sql), shared_link_limit);
+    if (session) events_.health.set("replay", judge_replay(json::parse(*session, nullptr, false)));
 }
 
 task<void> server_inquiry::check_configuration() {

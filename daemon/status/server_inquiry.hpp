@@ -23,8 +23,8 @@ class server_inquiry {
 public:
     explicit server_inquiry(const node_services& services);
     task<void> run();
-    // Reports errors in the server's configuration files, and commits that bypass synchronous
-    // replication, to the health monitor.
+    // Reports full disks, a failing archive_command, blocked replay, errors in the server's
+    // configuration files and commits that bypass synchronous replication to the health monitor.
     task<void> check_health();
 
     struct findings {
@@ -45,6 +45,9 @@ private:
     [[nodiscard]] pid_t postmaster() const;  // 0: none answers
     task<void> inquire();
     task<void> learn_timelines();
+    task<void> check_disks();
+    task<void> check_archiving();
+    task<void> check_replay();
     task<void> check_configuration();
     task<void> check_subscriptions();
 
@@ -53,6 +56,7 @@ private:
     host_service& host_;
     server_service* server_;
     asio::steady_timer timer_;
+    std::optional<async::disk_worker> disk_worker_;  // of its own, since a tablespace may hang
     findings last_;
     timeline_times timelines_;
     std::optional<database_sizes> sizes_;  // of the present data directory

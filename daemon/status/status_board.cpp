@@ -103,6 +103,10 @@ node_set status_board::shutting_down(boot_time now) const {
     return ids;
 }
 
+double status_board::lag_seconds(node_id id, bool reachable, boot_time now) const {
+    return rounded(last(id).lag_seconds + (reachable ? 0.0 : seconds(silence(id, now))), 0.001);
+}
+
 schema::snapshot status_board::snapshot(const cluster_state& state, node_id leader,
                                         boot_time now) const {
     schema::snapshot all;
@@ -139,9 +143,9 @@ schema::snapshot status_board::snapshot(const cluster_state& state, node_id lead
         status.timeline = s.timeline;
         status.receive_lsn = s.receive;
         status.replay_lsn = s.replay;
-        if (m.role == node_role::data && known) {
+        if (m.role == node_role::data && s.replay.valid()) {
             status.lag_bytes = lag_of(s, primary);
-            status.lag_seconds = rounded(s.lag_seconds, 0.001);
+            status.lag_seconds = lag_seconds(m.id, reachable, now);
         }
         status.term = s.term;
         if (known) status.last_seen_age = silence(m.id, now);

@@ -50,6 +50,9 @@ public:
     // The nodes whose last status announced the shutdown of their host.
     [[nodiscard]] node_set shutting_down(boot_time now) const;
 
+    // The replay lag that a node reported last. That of an unreachable standby keeps growing.
+    [[nodiscard]] double lag_seconds(node_id id, bool reachable, boot_time now) const;
+
     // The rows of the metadata schema.
     [[nodiscard]] schema::snapshot snapshot(const cluster_state& state, node_id leader,
                                             boot_time now) const;

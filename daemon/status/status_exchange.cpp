@@ -31,6 +31,17 @@ std::string pooler_policy(const std::vector<config::pooler_section>& poolers) {
     return aborts ? node_status::poolers_abort : "continue";
 }
 
+std::string why_not_streaming(const node_view& v, const std::string& server_reason,
+                              const std::string& waits_for) {
+    std::vector<std::string> reasons{v.follows ? "" : v.state, v.upstream_reason, server_reason,
+                                     waits_for.empty() ? "" : "it " + waits_for};
+    if (v.leader == 0 && v.state.find(v.why_not_candidate) == std::string::npos)
+        reasons.push_back(fmt::format("cannot be promoted: {}", v.why_not_candidate));
+    std::erase(reasons, "");
+    return reasons.empty() ? "the connection is not established yet"
+                           : fmt::to_string(fmt::join(reasons, "; "));
+}
+
 }  // namespace
 
 status_exchange::status_exchange(const node_services& services, status_sources sources)
@@ -103,24 +114,31 @@ void status_exchange::add_server_status(const node_view& v, node_status& s) cons
         s.replay_age_seconds = o.last_replay_age_seconds;
         const bool caught_up = s.streaming && o.replay >= o.wal_end;
         s.lag_seconds = caught_up ? 0.0 : o.last_replay_age_seconds.value_or(0.0);
+        // A walreceiver whose connection is dead counts as streaming until wal_receiver_timeout.
+        if (stall_ && stall_->at == s.receive && cluster_.state() != nullptr)
+            if (const duration stalled = platform::boot_now() - stall_->since;
+                stalled > status_board::silence_limit(*cluster_.state()))
+                s.lag_seconds = std::max(s.lag_seconds, seconds(stalled));
+        s.replay_paused = o.replay_paused;
     }
-    // A standby that streams from its configured upstream needs no reason. Every other state gets
-    // one.
-    if (!s.leads && s.streaming) s.reason = v.upstream_reason;
-    if (s.leads && !s.writable) s.reason = v.state;
-    if (!s.leads && !s.streaming) {
-        const node_id from = v.upstream != 0 ? v.upstream : v.leader;
-        s.reason = v.follows ? fmt::format("waiting to stream from {}", cluster_.quoted_name(from))
-                             : v.state;
-        if (!v.upstream_reason.empty()) s.reason += "; " + v.upstream_reason;
-        if (!o.core.reason.empty()) s.reason += (s.reason.empty() ? "" : "; ") + o.core.reason;
-        if (!sources_.server->waits_for().empty())
-            s.reason += "; it " + sources_.server->waits_for();
-        if (v.leader == 0 && s.is_running()) s.state = "fenced";
-        if (v.leader == 0 && !v.why_not_candidate.empty() &&
-            s.reason.find(v.why_not_candidate) == std::string::npos)
-            s.reason += "; cannot be promoted: " + v.why_not_candidate;
+    if (s.leads) {
+        if (!s.writable) s.reason = v.state;
+        return;
     }
+    s.reason = s.streaming ? v.upstream_reason
+                           : why_not_streaming(v, o.core.reason, sources_.server->waits_for());
+    // Only a former primary is fenced. A standby without a primary keeps running.
+    const bool was_primary = cluster_.state() != nullptr && cluster_.state()->leader == s.id;
+    if (was_primary && v.leader == 0 && !s.streaming && s.is_running())
+        s.state = node_status::fenced;
+}
+
+void status_exchange::track_reception(const node_status& own, boot_time now) {
+    const auto primary =
+        sources_.board.primary_end(now - cluster_.state()->settings.lease_duration);
+    if (stall_ && stall_->at != own.receive) stall_.reset();
+    if (!stall_ && primary && primary->timeline == own.timeline && primary->end > own.receive)
+        stall_ = {own.receive, now};
 }
 
 task<void> status_exchange::run(std::function<void()> after_round) {
@@ -136,6 +154,7 @@ void status_exchange::send_round() {
     const node_status status = own();
     const boot_time now = platform::boot_now();
     sources_.board.put(status, now);
+    track_reception(status, now);
     for (const node_id to : rounds_.due(status, *cluster_.state(), now))
         peers_.send(to, message_of(status));
 }

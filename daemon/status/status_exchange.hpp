@@ -52,6 +52,7 @@ public:
 private:
     void add_server_status(const node_view& view, node_status& s) const;
     void send_round();
+    void track_reception(const node_status& own, boot_time now);
 
     cluster_service& cluster_;
     peer_service& peers_;
@@ -62,6 +63,12 @@ private:
     status_rounds rounds_;
     asio::steady_timer round_timer_;
     asio::steady_timer change_timer_;
+    // This standby has received nothing after `at`, although the primary has had more `since` then.
+    struct reception_stall {
+        lsn at;
+        boot_time since;
+    };
+    std::optional<reception_stall> stall_;
     bool change_waits_ = false;
     bool shutting_down_ = false;
 };

@@ -5,6 +5,7 @@
 
 #include "services/reporting.hpp"
 #include "status/cluster_show.hpp"
+#include "status/root_causes.hpp"
 
 namespace repld {
 
@@ -64,13 +65,20 @@ task<api::reply<api::cluster_report>> status_reporter::refresh_and_show() {
 }
 
 api::reply<api::cluster_report> status_reporter::show() const {
+    auto report = show_all();
+    if (report) keep_root_causes(report->warnings);
+    return report;
+}
+
+api::reply<api::cluster_report> status_reporter::show_all() const {
     if (cluster_.state() == nullptr) {
         if (!cluster_.durable().in_cluster()) return cluster_.not_in_a_cluster();
         return error{errc::refused, "this node has not received the cluster state yet"};
     }
     const status_board board = current_board();
-    api::cluster_report report = describe_cluster(board, *cluster_.state(), cluster_.view(),
-                                                  cluster_.id(), platform::boot_now());
+    api::cluster_report report =
+        describe_cluster(board, *cluster_.state(), cluster_.view(), cluster_.id(),
+                         platform::boot_now(), peers_.links());
     const int exit_code = report.has_problems() ? api::exit_problems : 0;
     // A removed node has lost its links, and that says nothing about the other nodes.
     if (!cluster_.is_member())

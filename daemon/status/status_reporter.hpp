@@ -20,6 +20,8 @@ public:
 
     // From the statuses at hand; peer_service::refresh_statuses() first makes them current.
     [[nodiscard]] api::reply<api::cluster_report> show() const;
+    // The same with every warning, and not just the root causes. For monitoring and `doctor`.
+    [[nodiscard]] api::reply<api::cluster_report> show_all() const;
     [[nodiscard]] api::cluster_summary summary() const;
     [[nodiscard]] api::daemon_report daemon() const;
 

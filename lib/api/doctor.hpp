@@ -24,12 +24,14 @@ struct probe_result {
     // configuration. Not sent.
     bool transient = false;
     bool rejected_by_hba = false;
+    bool refused_by_server = false;  // for any reason; so the server and the network work
 
     void fields(auto& field) {
         API_FIELDS(failure);
         field.required("ok", ok);
         field.if_set("not_authenticated", wrong_password);
         field.if_set("not_let_in", rejected_by_hba);
+        API_FIELDS_IF_SET(refused_by_server);
     }
 };
 
@@ -133,7 +135,7 @@ struct unit_facts {
     bool names_data = false;   // its files name the data directory
     bool repld = false;        // the units of repld exist
     bool guard = false;
-    bool stop_hook_removed = false;  // a later drop-in resets ExecStop=
+    bool stop_hook_removed = false;  // its drop-in is missing, masked or overridden
 
     void fields(auto& field) {
         API_FIELDS(systemd, server, start_check, names_data, repld, guard);
@@ -276,9 +278,12 @@ struct doctor_finding {
     doctor_verdict is = doctor_verdict::unknown;
     std::string text{};
     std::string hint{};
+    std::string detail{};  // both as in cluster_warning
+    std::string peer{};
 
     void fields(auto& field) {
         API_FIELDS(check, hint);
+        API_FIELDS_IF_SET(detail);
         field("node_id", node);
         field("node", node_name);
         field("verdict", is);

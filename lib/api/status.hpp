@@ -106,8 +106,13 @@ struct member_report {
     std::optional<double> last_seen_seconds{};
     std::optional<std::string> conninfo{};
     std::string address{};
+    // It was lost while it was the primary, and another node has taken over.
+    bool former_primary = false;
+    std::string repld_version{};
+    int postgres_version = 0;  // server_version_num
 
     void fields(auto& field) {
+        API_FIELDS_IF_SET(former_primary, repld_version, postgres_version);
         API_FIELDS(id, name, role, state, reachable, reason, upstream, upstream_wished, streaming,
                    timeline, receive_lsn, replay_lsn, lag_bytes, lag_seconds, location, priority,
                    voter, last_seen_seconds, conninfo, address);
@@ -121,12 +126,15 @@ struct cluster_warning {
     std::string text{};
     std::string hint{};
     bool advisory = false;  // does not count for the exit code
+    // Sentences. Figures that keep changing belong here, because `text` is a label of a metric.
+    std::string detail{};
+    std::string peer{};  // the other node that it concerns, for finding root causes; not sent
 
     void fields(auto& field) {
         API_FIELDS_IF_SET(check);
         if (!check.empty()) field("node", node);
         API_FIELDS(text, hint);
-        API_FIELDS_IF_SET(advisory);
+        API_FIELDS_IF_SET(advisory, detail);
     }
 };
 

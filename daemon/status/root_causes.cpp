@@ -1,0 +1,143 @@
+#include "status/root_causes.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <cctype>
+#include <string_view>
+
+namespace repld {
+
+namespace {
+
+// Which findings a cause can explain.
+enum class cause_scope {
+    same_node,
+    peer,             // those whose `peer` is the node of the cause
+    same_connection,  // same node and same peer
+    same_hint,        // one action fixes both
+    cluster
+};
+
+enum class effect_is {
+    dropped,
+    mentioned  // the operator must still know: it becomes a sentence of the cause's detail
+};
+
+struct causation {
+    std::vector<std::string_view> causes;  // names of checks; empty: any
+    cause_scope scope;
+    std::vector<std::string_view> effects;
+    effect_is treatment = effect_is::dropped;
+};
+
+// Applied from top to bottom, and a finding that has been removed explains nothing. So a row must
+// come before the rows that remove its causes.
+const std::vector<causation>& causations() {
+    using enum cause_scope;
+    using enum effect_is;
+    static const std::vector<causation> table{
+        {{"daemon", "server", "streaming"}, peer, {"slots"}},
+        {{"daemon"}, peer, {"links", "peer ports"}},
+        {{"daemon", "server", "lease"},
+         peer,
+         {"connections", "replication connections", "upstream", "streaming"}},
+        {{"streaming"}, peer, {"upstream"}},
+        {{"daemon"}, same_node, {"lease"}},
+        {{"operation"},
+         cluster,
+         {"lease", "server", "streaming", "upstream", "connections", "replication connections",
+          "metadata", "redundancy", "PostgreSQL versions"}},
+        {{"primary"}, cluster, {"upstream"}},
+
+        {{"links"}, same_connection, {"peer ports"}},
+        {{"connections", "replication connections"}, same_connection, {"upstream", "streaming"}},
+        {{"connections", "replication connections"},
+         same_hint,
+         {"connections", "replication connections"}},
+
+        {{"start", "rejoin", "follow", "disk"}, same_node, {"server", "streaming"}},
+        {{"replay"}, same_node, {"streaming"}},
+        {{"server"}, same_node, {"streaming"}, mentioned},
+        {{"disk"}, same_node, {"start", "rejoin", "metadata"}, mentioned},
+        {{"disk"}, same_node, {"disk of the data directory", "disk of pg_wal"}},
+        {{"archive"}, same_node, {"archiving"}},
+
+        {{"synchronous"}, cluster, {"redundancy"}},
+        {{}, peer, {"redundancy"}, mentioned},
+        // As a problem, "voters" is the lost majority. As a warning, it is one loss away.
+        {{"voters"}, cluster, {"daemon", "primary", "lease", "redundancy"}},
+        {{"daemon"}, cluster, {"voters"}, mentioned},
+    };
+    return table;
+}
+
+const std::optional<std::string>& subject_of(const api::cluster_warning& w) {
+    return w.node;
+}
+const std::optional<std::string>& subject_of(const api::doctor_finding& f) {
+    return f.node_name;
+}
+
+// 0: nothing is wrong; 2: it counts for the exit code.
+int gravity_of(const api::cluster_warning& w) {
+    return w.advisory ? 1 : 2;
+}
+int gravity_of(const api::doctor_finding& f) {
+    if (f.is == api::doctor_verdict::ok) return 0;
+    return f.is == api::doctor_verdict::warning ? 1 : 2;
+}
+
+bool lists_check(const std::vector<std::string_view>& checks, std::string_view check) {
+    return std::find(checks.begin(), checks.end(), check) != checks.end();
+}
+
+template <class Finding>
+bool explains(const causation& rule, const Finding& cause, const Finding& effect) {
+    if (&cause == &effect || gravity_of(cause) < gravity_of(effect)) return false;
+    if (!rule.causes.empty() && !lists_check(rule.causes, cause.check)) return false;
+    switch (rule.scope) {
+        case cause_scope::same_node: return subject_of(cause) == subject_of(effect);
+        case cause_scope::peer: return subject_of(cause) == effect.peer;
+        case cause_scope::same_connection:
+            return subject_of(cause) == subject_of(effect) && cause.peer == effect.peer;
+        case cause_scope::same_hint: return cause.hint == effect.hint;
+        case cause_scope::cluster: return true;
+    }
+    return false;
+}
+
+void append_sentence(std::string& detail, std::string text) {
+    if (text.empty()) return;
+    text.front() = static_cast<char>(std::toupper(static_cast<unsigned char>(text.front())));
+    detail += fmt::format("{}{}.", detail.empty() ? "" : " ", text);
+}
+
+template <class Finding>
+void remove_effects(std::vector<Finding>& all) {
+    for (const causation& rule : causations()) {
+        // Backwards, so that the first of two findings that explain each other stays.
+        for (std::size_t i = all.size(); i-- > 0;) {
+            const Finding& effect = all[i];
+            if (gravity_of(effect) == 0 || !lists_check(rule.effects, effect.check)) continue;
+            const auto cause = std::find_if(all.begin(), all.end(), [&](const Finding& each) {
+                return explains(rule, each, effect);
+            });
+            if (cause == all.end()) continue;
+            if (rule.treatment == effect_is::mentioned) append_sentence(cause->detail, effect.text);
+            all.erase(all.begin() + static_cast<std::ptrdiff_t>(i));
+        }
+    }
+}
+
+}  // namespace
+
+void keep_root_causes(std::vector<api::cluster_warning>& warnings) {
+    remove_effects(warnings);
+}
+
+void keep_root_causes(std::vector<api::doctor_finding>& findings) {
+    remove_effects(findings);
+}
+
+}  // namespace repld

@@ -1,0 +1,18 @@
+// Reduces the findings of `cluster show` and `doctor` to their root causes. Pure.
+//
+// Checks report everything they see. The table in root_causes.cpp says which check explains which
+// others, and those are removed. A finding is removed only in favor of one that is at least as
+// serious, so the exit code never changes.
+#pragma once
+
+#include <vector>
+
+#include "api/doctor.hpp"
+#include "api/status.hpp"
+
+namespace repld {
+
+void keep_root_causes(std::vector<api::cluster_warning>& warnings);
+void keep_root_causes(std::vector<api::doctor_finding>& findings);
+
+}  // namespace repld
