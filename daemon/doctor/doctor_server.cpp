@@ -32,11 +32,10 @@ void check_rewindable(const examined_node& n, finding_sink& out) {
     // check_harmful_settings() reports full_page_writes.
     const auto why = check_rewind(n.report.server, {});
     if (why && n.state().settings.rejoin == rejoin_policy::rewind)
-        out.problem(
-            "rewind", why->text,
-            fmt::format(
-                R"({} To re-clone instead of rewinding, run "replctl cluster settings rejoin clone".)",
-                why->hint));
+        out.problem("rewind", why->text,
+                    fmt::format("{} To re-clone instead of rewinding, run \"replctl cluster "
+                                "settings rejoin clone\".",
+                                why->hint));
     else if (why)
         out.warning("rewind", why->text, why->hint);
     else if (!directories && !check_rewind(n.report.server, settings_after_restart(n.report)))
@@ -62,9 +61,9 @@ void check_replication_slots(const examined_node& n, finding_sink& out) {
             fmt::format("required WAL has been removed for: {}", fmt::join(found.lost, ", ")),
             "Run \"replctl standby clone\" on the standbys that used these slots.");
     if (!found.missing.empty())
-        out.problem(
-            "slots", fmt::format("missing: {}", fmt::join(found.missing, ", ")),
-            R"(repld creates them automatically. Run "replctl daemon status" on that node to see why it could not.)");
+        out.problem("slots", fmt::format("missing: {}", fmt::join(found.missing, ", ")),
+                    "repld creates them automatically. Run \"replctl daemon status\" on that node "
+                    "to see why it could not.");
     std::vector<std::string> idle;
     idle.reserve(found.idle.size());
     for (const api::slot_facts& slot : found.idle) {

@@ -20,23 +20,17 @@ bool majority_is_active(const std::vector<schema::node_row>& nodes) {
 }
 
 note reachability_event(const schema::node_row& n, bool rebooting) {
-    note event{severity::warning,
-               reachability_tracker::unreachable_event,
-               {},
-               {{"member_id", fmt::to_string(n.id)}, {"member", n.name}}};
-    const char* kind = n.role == "witness" ? "witness" : "node";
-    if (n.active) {
-        event.level = severity::notice;
-        event.name = reachability_tracker::reachable_event;
-        event.text = fmt::format("{} \"{}\" (ID {}) is reachable again", kind, n.name, n.id);
-    } else if (rebooting) {
-        event.text = fmt::format("{} \"{}\" (ID {}) has not returned from its planned shutdown",
-                                 kind, n.name, n.id);
-    } else {
-        event.text =
-            fmt::format("{} \"{}\" (ID {}) is not reachable at {}", kind, n.name, n.id, n.address);
-    }
-    return event;
+    const std::string subject =
+        fmt::format("{} \"{}\" (ID {})", n.role == "witness" ? "witness" : "node", n.name, n.id);
+    const decltype(note::evidence) evidence{{"member_id", fmt::to_string(n.id)},
+                                            {"member", n.name}};
+    if (n.active)
+        return {severity::notice, "node_reachable", fmt::format("{} is reachable again", subject),
+                evidence};
+    return {severity::warning, "node_unreachable",
+            rebooting ? fmt::format("{} has not returned from its planned shutdown", subject)
+                      : fmt::format("{} is not reachable at {}", subject, n.address),
+            evidence};
 }
 
 }  // namespace

@@ -158,8 +158,9 @@ void warn_of_replication(const cluster_picture& c, const member& m, const node_s
         w.hint = fmt::format(
             "Run \"replctl daemon status\" on \"{}\" to see what repld is doing about it.", m.name);
     } else if (c.view.leader != 0 && !s.streaming) {
-        w.text =
-            fmt::format("standby \"{}\" is not streaming from {}{}", m.name, c.name(upstream), why);
+        const std::string fact = fmt::format("not streaming from {}", c.name(upstream));
+        w.text = fmt::format("standby \"{}\" is {}", m.name,
+                             s.reason.starts_with(fact) ? s.reason : fact + why);
         w.hint = fmt::format(
             "Run \"replctl node rejoin --dry-run\" on \"{}\" to see what it needs.", m.name);
         w.peer = member_name(c.state, upstream).value_or("");

@@ -31,15 +31,19 @@ std::string pooler_policy(const std::vector<config::pooler_section>& poolers) {
     return aborts ? node_status::poolers_abort : "continue";
 }
 
+// The core's sentence often includes the others.
 std::string why_not_streaming(const node_view& v, const std::string& server_reason,
                               const std::string& waits_for) {
-    std::vector<std::string> reasons{v.follows ? "" : v.state, v.upstream_reason, server_reason,
-                                     waits_for.empty() ? "" : "it " + waits_for};
-    if (v.leader == 0 && v.state.find(v.why_not_candidate) == std::string::npos)
-        reasons.push_back(fmt::format("cannot be promoted: {}", v.why_not_candidate));
-    std::erase(reasons, "");
-    return reasons.empty() ? "the connection is not established yet"
-                           : fmt::to_string(fmt::join(reasons, "; "));
+    std::string all = v.follows ? "" : v.state;
+    const auto add = [&all](const char* label, const std::string& reason) {
+        if (all.find(reason) == std::string::npos)
+            all += fmt::format("{}{}{}", all.empty() ? "" : "; ", label, reason);
+    };
+    add("", v.upstream_reason);
+    add("", server_reason);
+    add("pg_rewind ", waits_for);
+    if (v.leader == 0) add("cannot be promoted: ", v.why_not_candidate);
+    return all.empty() ? "the connection is not established yet" : all;
 }
 
 }  // namespace

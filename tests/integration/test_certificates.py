@@ -250,7 +250,7 @@ def test_all_certificates_have_ended(trio, site):
              "cluster show tells of each one that has ended")
     found = findings(primary, "certificate")
     assert len(found) == len(hosts) and {one["verdict"] for one in found} == {"problem"}, found
-    assert all("has ended on" in one["finding"] for one in found), found
+    assert all("expired on" in one["finding"] for one in found), found
 
     # Every link is made anew, with the copies of the certificates.
     with trio.writers() as record:

@@ -245,7 +245,7 @@ def test_the_move_and_a_failover_afterwards(lab):
     assert one.value("select pg_is_in_recovery()")
 
     # Its role is gone with the last lines, and `doctor` tells of it no longer.
-    assert "may log in (repmgr)" in two.replctl("doctor", check=False).out
+    assert "superuser login role (repmgr)" in two.replctl("doctor", check=False).out
     for line in plan["steps"][-1]["commands"]:
         type_in_psql(two, line)
-    wait_for(lambda: "may log in (repmgr)" not in two.replctl("doctor", check=False).out, 20, "doctor is content")
+    wait_for(lambda: "superuser login role (repmgr)" not in two.replctl("doctor", check=False).out, 20, "doctor is content")

@@ -140,5 +140,5 @@ def test_unit_of_pgdg_is_known(redhat):
     assert f"{unit} starts PostgreSQL without asking repld" in units()
     shutil.copy(os.path.join(REPOSITORY, "systemd", "postgresql-NN.service.d", "repld.conf"),
                 f"/usr/lib/systemd/system/{unit}.d/repld.conf")
-    assert f"{unit} asks repld before it starts" in units()
+    assert f"{unit} checks with repld before it starts PostgreSQL" in units()
     os.rmdir("/run/systemd/system")

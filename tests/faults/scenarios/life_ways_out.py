@@ -18,7 +18,7 @@ def failovers_rest(trial):
         for host in trial.lab.hosts.values():
             trial.check(re.search("no automatic failover " + UNTIL_WHEN, problems(host)), f"`cluster show` of {host.name}")
         said = new.replctl("doctor", check=False)
-        trial.check(re.search("none happens by itself " + UNTIL_WHEN, said.out), f"`doctor` says it: {said.out}")
+        trial.check(re.search("no automatic failover " + UNTIL_WHEN, said.out), f"`doctor` says it: {said.out}")
         trial.wait(lambda: new.replctl("cluster", "event", "--event", "failover_limit", form="json").json["events"], 10,
                    "an event says it")
         trial.power_off(new)

@@ -121,7 +121,7 @@ def data_disk_full(trial):
             refused = str(error)
         trial.check("No space left" in refused, f"who writes there is refused: {refused.strip()[:100]}")
         told = old.replctl("cluster", "explain").out
-        trial.check("no reason for a failover" in told, "explain says why the primary is kept")
+        trial.check("so there is no failover" in told, "explain says why the primary is kept")
         trial.stand_still(3)
         trial.end(number)
         trial.undisturbed()

@@ -65,14 +65,14 @@ TEST_CASE("the end of a certificate is told two weeks before, of a short life th
     CHECK(judged(15 * day, 365 * day).is == verdict::ok);
     const auto late = judged(13.5 * day, 365 * day);
     CHECK(late.is == verdict::warning);
-    CHECK(late.text == "ends in 13 days, on 2027-01-01 00:00:00 UTC");
+    CHECK(late.text == "expires in 13 days, on 2027-01-01 00:00:00 UTC");
     CHECK(late.hint.find("/site/n.crt") != std::string::npos);
     CHECK(judged(6 * 3600, day).is == verdict::ok);
     CHECK(judged(4 * 3600, day).is == verdict::warning);
     CHECK(site.of(1)[0].is == verdict::ok);
     const auto ended = judged(-day, 365 * day);
     CHECK(ended.is == verdict::problem);
-    CHECK(ended.text == "has ended on 2027-01-01 00:00:00 UTC");
+    CHECK(ended.text == "expired on 2027-01-01 00:00:00 UTC");
     CHECK(ended.hint.find("/site/n.crt") != std::string::npos);
 }
 
@@ -89,7 +89,7 @@ TEST_CASE("while a cluster moves from the key to certificates doctor says what i
     site.proofs[9] = site_view::certified(300 * day);
     REQUIRE(site.of(1).size() == 2);
     CHECK(site.of(1)[1].is == verdict::warning);
-    CHECK(site.of(1)[1].text == "links to w were made with the cluster key");
+    CHECK(site.of(1)[1].text == "connections to w were authenticated with the cluster key");
     CHECK(site.of(0).empty());
 
     site.proofs[1]["linked_by_key"] = json::array();

@@ -33,7 +33,11 @@ struct row {
 };
 
 const std::vector<row> rows = {
-    {0, "primary", verdict::problem, [](doctor_fixture& f) { f.view.leader = 0; }},
+    {0, "primary", verdict::problem,
+     [](doctor_fixture& f) {
+         f.view.leader = 0;
+         f.view.warnings = {{{}, "primary", "there is no primary"}};
+     }},
     {0, "repld versions", verdict::warning,
      [](doctor_fixture& f) { f.reports[9]["program_version"] = "1.1"; }},
     {0, "PostgreSQL versions", verdict::problem,
@@ -251,7 +255,7 @@ TEST_CASE("the end of a certificate is told once") {
     f.reports[2]["troubles"].push_back(api::encode(ended));
     f.view.warnings = {{"n2", "certificate", "node \"n2\": " + ended.text}};
     CHECK(problems(-60) ==
-          std::vector<std::string>{"certificate: has ended on 2027-01-01 00:00:00 UTC"});
+          std::vector<std::string>{"certificate: expired on 2027-01-01 00:00:00 UTC"});
     // It counts from tomorrow on: the clock of that host is wrong.
     CHECK(problems(9e6) == std::vector<std::string>{"certificate: " + ended.text});
     // Another fault of the host is told beside it.
@@ -271,6 +275,35 @@ TEST_CASE("a node that is silent is a problem, and nothing is made up about it")
         CHECK(one.text.find("no answer") != std::string::npos);
     }
     CHECK(of_it == 1);
+}
+
+TEST_CASE("one dead host is one finding, and another fault is still listed") {
+    doctor_fixture f;
+    f.reports.erase(2);
+    f.view.failures[2] = "no answer";
+    for (const node_id id : {1U, 9U})
+        for (json& way : f.reports[id]["reached"][1]["ways"])
+            way = probe(false, "Connection refused");
+    f.reports[1]["server"]["slots"][0]["active"] = false;
+    const auto wrong = [&f] {
+        std::vector<std::string> found;
+        for (const api::doctor_finding& one : f.examine())
+            if (one.is != verdict::ok)
+                found.push_back(one.node_name.value_or("") + " " + one.check);
+        return found;
+    };
+    CHECK(wrong() == std::vector<std::string>{"n2 daemon"});
+    f.reports[9]["reached"][0]["ways"]["peer port"] = probe(false, "timed out");
+    CHECK(wrong() == std::vector<std::string>{"n2 daemon", "w peer ports"});
+}
+
+TEST_CASE("a refused connection gets no hint about passwords") {
+    doctor_fixture f;
+    f.reports[2]["reached"][0]["ways"]["sql"] = probe(false, "Connection refused");
+    std::string hints;
+    for (const api::doctor_finding& one : f.examine()) hints += one.hint;
+    CHECK(hints.find("PostgreSQL is running on n1") != std::string::npos);
+    CHECK(hints.find("password") == std::string::npos);
 }
 
 TEST_CASE("a missing line of pg_hba.conf is told, for the host that needs it") {

@@ -135,7 +135,7 @@ TEST_CASE("service commands: sudo is asked and nothing is run") {
     REQUIRE(found.size() == 5);
     CHECK(found[0]["ok"] == true);
     CHECK(found[1]["ok"] == false);
-    CHECK(found[2]["finding"] == "is a shell command and was not tried");
+    CHECK(found[2]["finding"] == "shell command, not tested");
     CHECK(found[3]["ok"] == false);
     CHECK(found[4]["ok"] == true);
     std::ifstream lines(ran);

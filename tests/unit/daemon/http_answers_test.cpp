@@ -108,7 +108,7 @@ TEST_CASE("health checks: writes need a lease that runs and a server that takes 
     CHECK_FALSE(why_not_writable(leading_view(), server_state::primary, false));
     node_view over = leading_view();
     over.lease_left = 0s;
-    CHECK(why_not_writable(over, server_state::primary, false) == "its lease has run out");
+    CHECK(why_not_writable(over, server_state::primary, false) == "the lease has expired");
     node_view stopping = leading_view();
     stopping.writable = false;
     stopping.state = "stops its PostgreSQL";
@@ -213,7 +213,7 @@ TEST_CASE("health checks: the body tells people what the code tells machines") {
     CHECK_FALSE(standby.contains("reason"));
     const auto witness = json::parse(answer_health({.path = "/replica"}, witness_facts())->body);
     CHECK(witness["role"] == "witness");
-    CHECK(witness["reason"] == "it is a witness and has no PostgreSQL");
+    CHECK(witness["reason"] == "this node is a witness and has no PostgreSQL");
     CHECK_FALSE(witness.contains("timeline"));
 }
 
@@ -231,7 +231,7 @@ TEST_CASE("vip-manager's question: the key has this node's name while clients ma
     // The standby knows that n1 leads, and may have missed that it does no more.
     CHECK(value(standby_facts()).empty());
     health_facts late = primary_facts();
-    late.no_primary = "its lease has run out";
+    late.no_primary = "the lease has expired";
     CHECK(value(late).empty());
     CHECK_FALSE(answer_leader_key({.path = "/leader"}, primary_facts()));
     CHECK_FALSE(answer_leader_key({.path = "/v2/keys/service/main/config"}, primary_facts()));

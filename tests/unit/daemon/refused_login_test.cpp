@@ -84,7 +84,7 @@ TEST_CASE("a missing line of pg_hba.conf is told, whatever the language of the s
                          "kein pg_hba.conf-Eintrag für Host »10.0.0.13«, Benutzer »repld«, "
                          "Datenbank »repld«, keine Verschlüsselung");
     const std::string remedy = remedy_of(english);
-    CHECK(remedy.find("pg_hba.conf of n1 needs") != std::string::npos);
+    CHECK(remedy.find("Add to pg_hba.conf of n1") != std::string::npos);
     CHECK(remedy.find("10.0.0.13/32") != std::string::npos);
     CHECK(remedy_of(german) == remedy);
     CHECK(remedy_of({false, german.failure}) == remedy);
@@ -106,6 +106,6 @@ TEST_CASE("a refusal for another reason gets neither remedy") {
     for (const auto& [sqlstate, text] : refusals) {
         INFO(text);
         const std::string remedy = remedy_of(login_refused_by(sqlstate, text));
-        CHECK(remedy.find("The conninfo of n1") != std::string::npos);
+        CHECK(remedy.find("PostgreSQL on n1 rejected the connection") != std::string::npos);
     }
 }

@@ -86,13 +86,13 @@ TEST_CASE("pg_wal on a disk of its own is told from the data directory") {
 }
 
 TEST_CASE("explain says why a primary with a full disk is kept") {
-    const std::vector<server_disk> disks = {{"its data directory", "", false, 3 << 20},
+    const std::vector<server_disk> disks = {{"the data directory", "", false, 3 << 20},
                                             {"pg_wal", "", true, plenty}};
     const auto primary = explain_full_disks(disks, true);
     REQUIRE(primary.size() == 1);
     CHECK(primary[0] ==
-          "Only 3MB are free on the disk of its data directory. When it is full, PostgreSQL "
-          "refuses writes there and goes on: no reason for a failover.");
+          "The disk of the data directory has only 3 MB free. When it is full, PostgreSQL rejects "
+          "writes to it but keeps running, so there is no failover.");
     // A standby cannot replay without room.
     const auto standby = explain_full_disks(disks, false);
     REQUIRE(standby.size() == 1);
@@ -100,7 +100,7 @@ TEST_CASE("explain says why a primary with a full disk is kept") {
 }
 
 TEST_CASE("without room for WAL a primary does not go on") {
-    const std::vector<server_disk> disks = {{"its data directory", "", true, 0}};
+    const std::vector<server_disk> disks = {{"the data directory", "", true, 0}};
     const auto told = explain_full_disks(disks, true);
     REQUIRE(told.size() == 1);
     CHECK(told[0].ends_with("When it is full, PostgreSQL stops."));
@@ -115,6 +115,6 @@ TEST_CASE("a disk that hangs is told, and holds up nobody") {
     CHECK(hangs.error().code == errc::timed_out);
     const std::string why = hangs.error().message;
     CHECK(explain_full_disks(hangs, true) ==
-          std::vector<std::string>{"The room on its disks is not known: " + why + "."});
+          std::vector<std::string>{"Could not determine free disk space: " + why + "."});
     CHECK(api::encode(tablespaces_of(hangs)) == json{{"failure", why}});
 }

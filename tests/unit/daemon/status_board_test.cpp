@@ -3,7 +3,10 @@
 #include <set>
 
 #include "catch.hpp"
+#include "events/reachability.hpp"
+#include "schema/rows.hpp"
 #include "status/cluster_show.hpp"
+#include "status/root_causes.hpp"
 
 using namespace repld;
 using namespace std::chrono_literals;
@@ -217,6 +220,80 @@ TEST_CASE("a standby that does not stream is a problem, a spare is not") {
     CHECK(shown.body["notes"].dump().find("spare") != std::string::npos);
 }
 
+TEST_CASE("a dead standby is one warning with its impact, and its lag grows") {
+    status_board board = healthy(boot_time{40s});
+    board.put(*board.find(2), boot_time{10s});
+    api::cluster_report report = describe_cluster(board, three(), leading(), 1, boot_time{40s});
+    CHECK(report.nodes[1].lag_seconds == 30.0);
+    CHECK(board.snapshot(three(), 1, boot_time{40s}).status[1].lag_seconds == 30.0);
+    keep_root_causes(report.warnings);
+    REQUIRE(report.warnings.size() == 1);
+    CHECK(report.has_problems());
+    for (const char* impact : {"No standby is available", "one more voter"})
+        CHECK(report.warnings[0].detail.find(impact) != std::string::npos);
+}
+
+TEST_CASE("a lost primary keeps its role until it has a successor") {
+    status_board board = healthy(boot_time{14s});
+    board.put(*board.find(1), boot_time{10s});
+    cluster_state state = three();
+    node_view view;
+    CHECK(show(board, state, view, 2, boot_time{14s}).body["nodes"][0]["role"] == "primary");
+    state.leader = view.leader = 2;
+    const auto nodes = show(board, state, view, 2, boot_time{14s}).body["nodes"];
+    CHECK(nodes[0]["former_primary"] == true);
+    CHECK(nodes[0]["role"] == "standby");
+    CHECK(nodes[1]["role"] == "primary");
+}
+
+TEST_CASE("a node that reaches nobody says that it is cut off, once") {
+    status_board board = healthy(boot_time{10s});
+    board.put(*board.find(2), boot_time{60s});
+    api::cluster_report report = describe_cluster(board, three(), {}, 2, boot_time{60s});
+    keep_root_causes(report.warnings);
+    REQUIRE(report.warnings.size() == 1);
+    CHECK(report.warnings[0].text.find("\"n2\", is cut off") != std::string::npos);
+}
+
+TEST_CASE("a warning never gives way to a less serious one") {
+    std::vector<api::cluster_warning> warnings{{"n2", "replay", "paused", "", true},
+                                               {"n2", "streaming", "not streaming"}};
+    keep_root_causes(warnings);
+    CHECK(warnings.size() == 2);
+}
+
+TEST_CASE("a member's loss and return are reported once, and short or planned absences never") {
+    auto nodes = healthy(boot_time{10s}).snapshot(three(), 1, boot_time{10s}).nodes;
+    reachability_tracker tracker;
+    boot_time now{10s};
+    std::vector<schema::event_row> table;
+    const auto spend = [&](duration time, bool active, const node_set& rebooting = {}) {
+        nodes[1].active = active;
+        std::string names;
+        for (const boot_time end = now + time; now < end; now += 1s)
+            for (const note& event : tracker.update(nodes, rebooting, now)) {
+                names += event.name;
+                schema::event_row& row = table.emplace_back();
+                row.id = std::ssize(table);
+                row.event = event.name;
+                row.evidence = schema::evidence_json(event.evidence);
+            }
+        return names;
+    };
+    CHECK(spend(5s, false).empty());
+    CHECK(spend(5s, true).empty());
+    CHECK(spend(2min, false, {2}).empty());
+    CHECK(spend(10min, false, {2}) == "node_unreachable");
+    CHECK(spend(2s, true).empty());
+    tracker = reachability_tracker(table);  // another primary
+    CHECK(spend(1min, false).empty());
+    CHECK(spend(1min, true) == "node_reachable");
+    tracker = reachability_tracker(table);
+    CHECK(spend(1min, true).empty());
+    nodes[2].active = false;  // the primary itself is cut off
+    CHECK(spend(1min, false).empty());
+}
+
 TEST_CASE("a status travels whole, and a broken one is refused") {
     node_status s = node_of(2, "standby");
     s.replay = lsn{77};
@@ -323,7 +400,7 @@ TEST_CASE("a guard that is switched off or lost is told of, the latter as a prob
     CHECK(shown("").body["warnings"].empty());
     const auto off = shown("off");
     REQUIRE(off.body["warnings"].size() == 1);
-    CHECK(off.body["warnings"][0]["text"].get<std::string>().find("switched off") !=
+    CHECK(off.body["warnings"][0]["text"].get<std::string>().find("is disabled") !=
           std::string::npos);
     CHECK_FALSE(off.problems);
     const auto lost = shown("there is no guard: connection refused");
