@@ -159,10 +159,7 @@ std::vector<host_trouble> node_parts::host_troubles() const {
     std::vector<host_trouble> all = files.troubles();
     for (host_trouble& t : peers.troubles()) all.push_back(std::move(t));
     if (!listening.trouble().text.empty()) all.push_back(listening.trouble());
-    if (!login.trouble().empty())
-        all.push_back({login.trouble(),
-                       "Streaming will fail at the next reconnect. If the password was changed, "
-                       "run \"replctl cluster password\"; otherwise run \"replctl doctor\"."});
+    if (!login.trouble().text.empty()) all.push_back(login.trouble());
     if (server && !server->login().text.empty())
         all.push_back({fmt::format("repld cannot log in to PostgreSQL: {}", server->login().text),
                        server->login().hint});

@@ -72,6 +72,7 @@ struct node_status {
     bool few_rounds = false;             // node_config::wants_few_rounds
     bool shutting_down = false;          // its host is, so commits need not wait for it (R21)
     std::string poolers;                 // pooler_policy()
+    bool replay_paused = false;
     // The next members are those of the leader.
     bool leads = false;
     bool has_quorum = false;
@@ -84,6 +85,7 @@ struct node_status {
 
     // The values of `state`, `guard` and `poolers` that other nodes act on.
     static constexpr const char* running = "running";
+    static constexpr const char* fenced = "fenced";
     static constexpr const char* guard_off = "off";
     static constexpr const char* poolers_abort = "abort";
     [[nodiscard]] bool is_running() const { return state == running; }
@@ -124,6 +126,7 @@ struct node_status {
         field("poolers", poolers);
         field.if_set("shutting_down", shutting_down);
         field.if_set("waiting", waiting);
+        field.if_set("replay_paused", replay_paused);
     }
 };
 

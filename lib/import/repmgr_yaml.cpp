@@ -146,6 +146,8 @@ constexpr event_names known_events[] = {
     {"standby_follow", "standby_follow"},
     {"standby_switchover", "switchover, switchover_undone"},
     {"node_rejoin", "node_rejoin, rejoin_failed"},
+    {"child_node_disconnect", "node_unreachable"},
+    {"child_node_reconnect", "node_reachable"},
     {"cluster_cleanup", "cluster_cleanup"},
     {"repmgrd_failover_promote", "promoted"},
     {"repmgrd_failover_follow", "standby_follow"},

@@ -127,7 +127,7 @@ def test_doctor_of_a_whole_cluster(trio):
         rates = [row for row in seen.json["findings"] if row["check"] == "clock rate"]
         assert len(rates) == 3, rates
     text = trio["w"].replctl("doctor").out
-    assert "checks found nothing wrong" in text, text
+    assert "checks passed" in text, text
 
 
 def test_doctor_finds_what_is_missing(trio):
