@@ -49,11 +49,12 @@ struct node_configuration {
     std::map<std::string, std::string> software{};
     std::optional<std::set<std::string>> software_in_use{};  // only on request
     std::string version{};
-    std::string data_directory{};
+    // Its name, host names, addresses and data directory.
+    std::set<std::string> own_names{};
     std::set<std::string> accepted{};  // postgres.accept_differences
 
     void fields(auto& field) {
-        API_FIELDS(parameters, hba, ident, software, version, data_directory, accepted);
+        API_FIELDS(parameters, hba, ident, software, version, own_names, accepted);
         API_FIELDS_IF_SET(software_in_use);
     }
 };

@@ -1,0 +1,285 @@
+#include "parameters/diff.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+
+#include "commands/table.hpp"
+#include "parameters/comparison.hpp"
+#include "parameters/node_configuration.hpp"
+#include "platform/boottime.hpp"
+#include "services/gather.hpp"
+
+namespace repld {
+
+namespace {
+
+using diff_impact = api::difference::impact;
+using configuration_reply = api::reply<api::node_configuration>;
+
+constexpr duration diff_check_limit = std::chrono::seconds(5);
+constexpr duration diff_limit_max = std::chrono::seconds(10);
+constexpr duration comparison_limit = std::chrono::seconds(2);
+
+task<configuration_reply> configuration_of(node_services node, node_id id, bool scan_databases,
+                                           duration limit) {
+    if (id == node.cluster.id())
+        co_return co_await collect_configuration(node, scan_databases, limit);
+    const api::configuration_request request{scan_databases};
+    co_return co_await node.peers.call(id, request, limit);
+}
+
+task<configuration_reply> answer_configuration(const node_services& node,
+                                               api::configuration_request request,
+                                               const request_context& call) {
+    if (node.server == nullptr || !may_see_secrets(node.cluster, call))
+        co_return error{errc::refused, "only data nodes exchange their configurations"};
+    co_return co_await collect_configuration(node, request.scan_databases, diff_check_limit);
+}
+
+void add_pending(api::diff_response& diff, const std::string& name,
+                 const api::node_configuration& configuration) {
+    for (const api::parameter_state& parameter : configuration.parameters)
+        if (parameter.needs_restart) diff.pending_restart[name].push_back(parameter.name);
+}
+
+task<void> add_differences(node_services node, api::diff_response& diff, std::string name,
+                           api::node_configuration primary, api::node_configuration standby,
+                           bool hide_secrets) {
+    add_pending(diff, name, standby);
+    const comparison_options options{node.host.conninfo.remote_role(), hide_secrets};
+    // Long pg_hba.conf files take time.
+    auto found = co_await node.host.disk.run(
+        async::job(compare_configurations, std::move(primary), std::move(standby), options),
+        comparison_limit);
+    if (!found) {
+        diff.not_compared[name] = found.error().message;
+        co_return;
+    }
+    diff.compared.push_back(name);
+    for (api::difference& d : *found) {
+        d.node = name;
+        diff.differences.push_back(std::move(d));
+    }
+}
+
+struct diff_scope {
+    duration limit{};
+    bool hide_secrets = true;
+    node_id only = 0;  // 0: all standbys
+};
+
+task<result<api::diff_response>> compare_nodes(node_services node, diff_scope scope) {
+    const boot_time deadline = platform::boot_now() + scope.limit;
+    const member* const leader = node.cluster.find(node.cluster.leader());
+    if (leader == nullptr)
+        co_return error{errc::unreachable,
+                        "there is no primary to compare the standbys with",
+                        {},
+                        R"(Run "replctl cluster show".)"};
+    std::vector<member> members{*leader};
+    if (node.server == nullptr) {
+        const api::diff_request request{
+            std::chrono::duration_cast<std::chrono::milliseconds>(scope.limit * 4 / 5)};
+        const auto reply = co_await node.peers.call(members.front().id, request, scope.limit);
+        if (reply) co_return *reply;
+        co_return error{errc::unreachable,
+                        fmt::format(R"(could not get the differences from primary "{}": {})",
+                                    members.front().name, why_unavailable(reply, reply.error()))};
+    }
+    for (const member& m : node.cluster.state()->members)
+        if (m.role == node_role::data && m.id != leader->id &&
+            (scope.only == 0 || m.id == scope.only))
+            members.push_back(m);
+    std::vector<task<configuration_reply>> calls;
+    calls.reserve(members.size());
+    // A silent host must leave time for the scan.
+    for (const member& m : members)
+        calls.push_back(configuration_of(node, m.id, false, scope.limit * 2 / 3));
+    auto replies = co_await all_of(std::move(calls));
+    configuration_reply& primary = replies.front();
+    if (!primary)
+        co_return error{
+            errc::unreachable,
+            fmt::format(R"(could not read the configuration of primary "{}": {})",
+                        members.front().name, why_unavailable(primary, primary.error()))};
+    const auto needs_scan = [&](const configuration_reply& r) {
+        return r && lacks_software(*primary, *r);
+    };
+    if (std::any_of(replies.begin(), replies.end(), needs_scan)) {
+        const auto scanned = co_await configuration_of(node, members.front().id, true,
+                                                       deadline - platform::boot_now());
+        if (scanned) primary->software_in_use = scanned->software_in_use;
+    }
+    api::diff_response diff{members.front().name};
+    add_pending(diff, diff.primary, *primary);
+    for (std::size_t i = 1; i < members.size(); ++i) {
+        if (replies[i])
+            co_await add_differences(node, diff, members[i].name, *primary, std::move(*replies[i]),
+                                     scope.hide_secrets);
+        else
+            diff.not_compared[members[i].name] = why_unavailable(replies[i], replies[i].error());
+    }
+    co_return diff;
+}
+
+task<api::reply<api::diff_response>> run_diff(const node_services& node, api::diff_request request,
+                                              const request_context& call) {
+    const diff_scope scope{
+        std::min(request.limit,
+                 std::chrono::duration_cast<std::chrono::milliseconds>(diff_limit_max)),
+        !may_see_secrets(node.cluster, call)};
+    api::reply<api::diff_response> reply(co_await compare_nodes(node, scope));
+    if (!reply) co_return reply;
+    const auto is_problem = [](const api::difference& d) {
+        return d.counts_as(diff_impact::problem);
+    };
+    if (!reply->not_compared.empty() ||
+        std::any_of(reply->differences.begin(), reply->differences.end(), is_problem))
+        reply.exit_code = api::exit_problems;
+    co_return reply;
+}
+
+// The differences of one standby that have the same consequence.
+struct difference_group {
+    std::string node;
+    diff_impact is = diff_impact::warning;
+    std::string consequence{};
+    std::string hint{};
+    std::vector<std::string> names{};
+
+    // "WAL archiving would stop (archive_command)"
+    [[nodiscard]] std::string clause() const {
+        return fmt::format("{} ({})", consequence, fmt::join(names, "; "));
+    }
+    [[nodiscard]] std::string sentence() const {
+        return fmt::format(R"(if "{}" were promoted, {})", node, clause());
+    }
+};
+
+std::vector<difference_group> groups_of(const api::diff_response& diff) {
+    constexpr std::size_t names_max = 3;
+    std::vector<difference_group> groups;
+    for (const api::difference& d : diff.differences) {
+        if (!d.counts_as(diff_impact::warning)) continue;
+        auto group = std::find_if(groups.begin(), groups.end(), [&](const difference_group& g) {
+            return g.node == d.node && g.consequence == d.consequence;
+        });
+        if (group == groups.end())
+            group =
+                groups.insert(group, {d.node, d.is, d.consequence,
+                                      fmt::format(R"({} See "replctl cluster diff".)", d.hint)});
+        if (group->names.size() < names_max)
+            group->names.push_back(d.kind.ends_with(".conf") ? fmt::format("{}: {}", d.kind, d.name)
+                                                             : d.name);
+        else if (group->names.size() == names_max)
+            group->names.emplace_back("...");
+    }
+    return groups;
+}
+
+std::string not_compared_text(const std::string& name, const std::string& why) {
+    return fmt::format(R"(the configuration of "{}" could not be compared with the primary's: {})",
+                       name, why);
+}
+
+constexpr const char* diff_hint = R"(Run "replctl cluster diff".)";
+
+bool server_is_up(const node_services& node, node_id id) {
+    const node_status* const status = node.peers.status(id);
+    return status != nullptr && status->is_running() &&
+           (id == node.cluster.id() || node.peers.is_linked(id));
+}
+
+}  // namespace
+
+task<std::vector<api::doctor_finding>> difference_findings(node_services node) {
+    constexpr const char* check = "differences";
+    const diff_scope scope{diff_check_limit};
+    const auto diff = co_await compare_nodes(node, scope);
+    std::vector<api::doctor_finding> found;
+    if (!diff && server_is_up(node, node.cluster.leader()))
+        found.push_back(
+            {{}, {}, check, api::doctor_verdict::warning, diff.error().message, diff_hint});
+    if (!diff || node.cluster.state() == nullptr) co_return found;
+    const std::vector<difference_group> groups = groups_of(*diff);
+    for (const member& m : node.cluster.state()->members) {
+        const std::size_t before = found.size();
+        for (const difference_group& g : groups)
+            if (g.node == m.name)
+                found.push_back({m.id, m.name, check,
+                                 g.is >= diff_impact::problem ? api::doctor_verdict::problem
+                                                              : api::doctor_verdict::warning,
+                                 g.sentence(), g.hint});
+        if (diff->not_compared.contains(m.name) && server_is_up(node, m.id))
+            found.push_back({m.id, m.name, check, api::doctor_verdict::warning,
+                             not_compared_text(m.name, diff->not_compared.at(m.name)), diff_hint});
+        if (found.size() == before &&
+            std::count(diff->compared.begin(), diff->compared.end(), m.name) != 0)
+            found.push_back({m.id, m.name, check, api::doctor_verdict::ok,
+                             "no difference from the primary would break a promotion"});
+    }
+    co_return found;
+}
+
+task<std::vector<api::finding>> difference_checks(node_services node, node_id to) {
+    using verdict = api::finding::verdict;
+    constexpr const char* check = "configuration";  // a rolling restart ignores these by this name
+    const diff_scope scope{diff_check_limit, true, to};
+    const auto diff = co_await compare_nodes(node, scope);
+    std::vector<api::finding> found;
+    if (!diff) {
+        found.push_back({check, verdict::warning, diff.error().message, diff_hint});
+        co_return found;
+    }
+    for (const auto& [name, why] : diff->not_compared)
+        found.push_back({check, verdict::warning, not_compared_text(name, why), diff_hint});
+    for (const difference_group& g : groups_of(*diff)) {
+        if (g.is == diff_impact::blocking)
+            found.push_back({check, verdict::blocked, g.sentence(),
+                             fmt::format("{} Use --force to switch over anyway.", g.hint)});
+        else
+            found.push_back({check, verdict::warning, g.sentence(), g.hint});
+    }
+    if (found.empty())
+        found.push_back({check, verdict::good,
+                         "no difference between the two nodes would affect clients or archiving"});
+    co_return found;
+}
+
+task<std::vector<promotion_concern>> difference_concerns(node_services node, duration limit) {
+    const diff_scope scope{limit};
+    const auto diff = co_await compare_nodes(node, scope);
+    std::vector<promotion_concern> concerns;
+    if (node.cluster.state() == nullptr) co_return concerns;
+    const auto groups = diff ? groups_of(*diff) : std::vector<difference_group>();
+    for (const member& m : node.cluster.state()->members) {
+        if (m.role != node_role::data || m.id == node.cluster.leader()) continue;
+        if (!diff || diff->not_compared.contains(m.name))
+            concerns.push_back(
+                {m.id, "unknown: its configuration could not be compared with the primary's",
+                 diff_hint});
+        for (const difference_group& g : groups)
+            if (g.node == m.name) concerns.push_back({m.id, g.clause(), g.hint});
+    }
+    co_return concerns;
+}
+
+std::string why_unavailable(const api::reply_base& reply, const error& failure) {
+    if (!reply.answered) return "repld is not responding";
+    // The handlers of this feature never report a usage error to a peer.
+    if (failure.code == errc::usage) return "its repld version is too old";
+    return failure.message;
+}
+
+bool may_see_secrets(const cluster_service& cluster, const request_context& call) {
+    const member* const caller = cluster.find(call.from);
+    return call.from == 0 || (caller != nullptr && caller->role == node_role::data);
+}
+
+void add_diff_commands(command_table& table, const node_services& node) {
+    table.add<api::diff_request>(run_diff, node);
+    table.add<api::configuration_request>(answer_configuration, node);
+}
+
+}  // namespace repld

@@ -1,0 +1,31 @@
+// `cluster diff`, and its results in the forms that other commands need. Works on any member.
+#pragma once
+
+#include <vector>
+
+#include "api/checks.hpp"
+#include "api/doctor.hpp"
+#include "api/parameters.hpp"
+#include "api/promotion_concern.hpp"
+#include "services/services.hpp"
+
+namespace repld {
+
+class command_table;
+
+void add_diff_commands(command_table& table, const node_services& node);
+
+// For `doctor`. Nodes that are down are left out: it reports them anyway.
+[[nodiscard]] task<std::vector<api::doctor_finding>> difference_findings(node_services node);
+// For a switchover to that standby; on the primary.
+[[nodiscard]] task<std::vector<api::finding>> difference_checks(node_services node, node_id to);
+// For `cluster whatif`.
+[[nodiscard]] task<std::vector<promotion_concern>> difference_concerns(node_services node,
+                                                                       duration limit);
+
+// Why a node has not carried out a request of this feature, as a clause.
+[[nodiscard]] std::string why_unavailable(const api::reply_base& reply, const error& failure);
+// The request comes from this host's operator or from a data node.
+[[nodiscard]] bool may_see_secrets(const cluster_service& cluster, const request_context& call);
+
+}  // namespace repld

@@ -1,0 +1,191 @@
+#include "parameters/node_configuration.hpp"
+
+#include <spdlog/fmt/fmt.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#include <array>
+#include <clocale>
+
+#include "checks/parameter_values.hpp"
+#include "config/endpoint.hpp"
+#include "parameters/hba_comparison.hpp"
+#include "platform/boottime.hpp"
+
+namespace repld {
+
+namespace {
+
+constexpr int has_ident_view = 150000;
+
+constexpr const char* hba_sql = R"(
+SELECT type, to_json(database) AS databases, to_json(user_name) AS users, address, netmask,
+  auth_method, to_json(options) AS options
+FROM pg_hba_file_rules() WHERE error IS NULL)";
+
+constexpr const char* ident_sql = R"(
+SELECT concat_ws(' ', map_name, sys_name, pg_username) AS item
+FROM pg_ident_file_mappings() WHERE error IS NULL)";
+
+constexpr const char* ident_file_sql = R"(
+SELECT item FROM (SELECT btrim(regexp_replace(regexp_replace(line, '#.*|"', '', 'g'), '\s+', ' ', 'g'))
+  FROM regexp_split_to_table(pg_read_file(current_setting('ident_file'), 0, 1048576, true), '\n') line
+) lines (item) WHERE item <> '')";
+
+constexpr const char* software_sql = R"(
+SELECT 'extension ' || name AS item, coalesce(default_version, 'installed') AS version
+  FROM pg_available_extensions()
+UNION ALL SELECT 'library ' || left(file, -3), 'installed'
+  FROM pg_config() c, pg_ls_dir(c.setting) file WHERE c.name = 'PKGLIBDIR' AND file LIKE '%.so'
+UNION ALL SELECT 'collation libc', pg_collation_actual_version(min(oid)) FROM pg_collation
+  WHERE collprovider = 'c' AND collcollate !~ '^(C|POSIX)($|\.)'
+UNION ALL SELECT 'collation icu', pg_collation_actual_version(oid) FROM pg_collation
+  WHERE collname = 'und-x-icu' AND collprovider = 'i')";
+
+constexpr const char* locales_sql =
+    "SELECT DISTINCT unnest(ARRAY[datcollate::text, datctype::text]) AS item FROM pg_database";
+
+constexpr const char* databases_sql =
+    "SELECT datname AS item FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
+
+// Of one database. datlocprovider exists from version 15 on.
+constexpr const char* software_in_use_sql = R"(
+WITH db AS (SELECT datcollate::text, datctype::text,
+  coalesce(to_jsonb(d) ->> 'datlocprovider', 'c') AS provider
+  FROM pg_database d WHERE datname = current_database()),
+collations (provider, locale) AS (SELECT provider, datcollate FROM db
+  UNION SELECT collprovider::text, collcollate::text FROM pg_collation
+  WHERE oid IN (SELECT unnest(indcollation::oid[]) FROM pg_index))
+SELECT 'extension ' || extname AS item FROM pg_extension
+UNION SELECT 'library ' || regexp_replace(probin, '^.*/|\.so$', '', 'g') FROM pg_proc
+  WHERE probin IS NOT NULL
+UNION SELECT 'library ' || plugin FROM pg_get_replication_slots() WHERE plugin IS NOT NULL
+UNION SELECT 'locale ' || unnest(ARRAY[datcollate, datctype]) FROM db
+UNION SELECT 'collation icu' FROM collations WHERE provider = 'i'
+UNION SELECT 'collation libc' FROM collations WHERE provider = 'c' AND locale !~ '^(C|POSIX)($|\.)')";
+
+using item_set = std::set<std::string>;
+
+task<result<item_set>> query_items(postgres::connection& session, const char* sql,
+                                   boot_time deadline) {
+    const auto rows = co_await session.query_simple(sql, deadline - platform::boot_now());
+    if (!rows) co_return rows.error();
+    item_set items;
+    for (std::size_t row = 0; row < rows->size(); ++row) items.insert(rows->text(row, "item"));
+    co_return items;
+}
+
+std::vector<api::hba_rule> hba_rules_of(const postgres::row_set& rows) {
+    std::vector<api::hba_rule> rules;
+    for (std::size_t row = 0; row < rows.size(); ++row) {
+        const auto list = [&](const char* column) {
+            std::vector<std::string> words;
+            const json array = json::parse(rows.text(row, column), nullptr, false);
+            for (const json& word : array)
+                if (word.is_string()) words.push_back(word.get<std::string>());
+            return words;
+        };
+        rules.push_back({rows.text(row, "type"), list("databases"), list("users"),
+                         cidr_of(rows.text(row, "address"), rows.text(row, "netmask")),
+                         rows.text(row, "auth_method"), list("options")});
+    }
+    return rules;
+}
+
+// Blocks on the disk.
+item_set installed_locales(const item_set& names) {
+    item_set installed;
+    for (const std::string& name : names) {
+        const locale_t locale = ::newlocale(LC_COLLATE_MASK | LC_CTYPE_MASK, name.c_str(), nullptr);
+        if (locale == nullptr) continue;
+        ::freelocale(locale);
+        installed.insert(name);
+    }
+    return installed;
+}
+
+item_set own_names_of(const node_services& node) {
+    const member self = node.cluster.own_member();
+    item_set names{self.name, node.server->instance().settings().data_directory.string()};
+    if (utsname host{}; ::uname(&host) == 0) names.insert(host.nodename);
+    if (const auto address = config::parse_endpoint(self.address)) names.insert(address->host);
+    if (const auto conninfo = postgres::conninfo::parse(self.conninfo))
+        for (const char* key : {"host", "hostaddr"})
+            names.insert(conninfo->get(key).value_or(self.name));
+    return names;
+}
+
+// Nothing: a database did not answer in time.
+task<std::optional<item_set>> scan_databases_of(const node_services& node,
+                                                postgres::connection& session, boot_time deadline) {
+    const auto databases = co_await query_items(session, databases_sql, deadline);
+    const auto conninfo = postgres::conninfo::parse(node.host.conninfo.own_session());
+    if (!databases || !conninfo) co_return std::nullopt;
+    item_set all;
+    for (const std::string& database : *databases) {
+        std::string where = conninfo->with("dbname", database).to_string();
+        const auto opened =
+            co_await postgres::connection::open(std::move(where), deadline - platform::boot_now());
+        if (!opened) co_return std::nullopt;
+        auto used = co_await query_items(**opened, software_in_use_sql, deadline);
+        if (!used) co_return std::nullopt;
+        all.merge(*used);
+    }
+    co_return all;
+}
+
+task<result<void>> collect_software(const node_services& node, postgres::connection& session,
+                                    api::node_configuration& into, boot_time deadline) {
+    const auto rows = co_await session.query_simple(software_sql, deadline - platform::boot_now());
+    if (!rows) co_return rows.error();
+    for (std::size_t row = 0; row < rows->size(); ++row)
+        if (const auto version = rows->at(row, "version"))
+            into.software[rows->text(row, "item")] = *version;
+    // pg_collation has only the locales that existed at initdb.
+    if (std::array<char, 64> libc{};
+        ::confstr(_CS_GNU_LIBC_VERSION, libc.data(), libc.size()) > 0) {
+        const std::string_view text = libc.data();  // "glibc 2.36"
+        into.software.try_emplace("collation libc", text.substr(text.find(' ') + 1));
+    }
+    const auto wanted = co_await query_items(session, locales_sql, deadline);
+    if (!wanted) co_return wanted.error();
+    const auto locales = co_await node.host.disk.run(async::job(installed_locales, *wanted),
+                                                     deadline - platform::boot_now());
+    if (!locales) co_return locales.error();
+    for (const std::string& name : *locales) into.software["locale " + name] = "installed";
+    co_return result<void>{};
+}
+
+}  // namespace
+
+task<result<api::node_configuration>> collect_configuration(node_services node, bool scan_databases,
+                                                            duration limit) {
+    const boot_time deadline = platform::boot_now() + limit;
+    const auto opened =
+        co_await postgres::connection::open(node.host.conninfo.own_session(), limit);
+    if (!opened) co_return opened.error();
+    postgres::connection& session = **opened;
+    auto parameters = co_await read_parameters(session, deadline - platform::boot_now());
+    if (!parameters) co_return parameters.error();
+    std::erase_if(*parameters,
+                  [](const api::parameter_state& p) { return p.file.empty() && !p.running; });
+    const auto hba = co_await session.query_simple(hba_sql, deadline - platform::boot_now());
+    if (!hba) co_return hba.error();
+    const int version = session.server_version();
+    const char* const ident_query = version >= has_ident_view ? ident_sql : ident_file_sql;
+    auto ident = co_await query_items(session, ident_query, deadline);
+    if (!ident) co_return ident.error();
+
+    api::node_configuration found{std::move(*parameters), hba_rules_of(*hba), std::move(*ident)};
+    const auto software = co_await collect_software(node, session, found, deadline);
+    if (!software) co_return software.error();
+    if (scan_databases) found.software_in_use = co_await scan_databases_of(node, session, deadline);
+    found.version = fmt::format("{}.{}", version / 10000, version % 10000);
+    found.own_names = own_names_of(node);
+    if (const auto& section = node.host.config.postgres)
+        found.accepted.insert(section->accept_differences.begin(),
+                              section->accept_differences.end());
+    co_return found;
+}
+
+}  // namespace repld

@@ -1,0 +1,14 @@
+// Collects what this node would run with as primary, in a session of its own.
+#pragma once
+
+#include "api/parameters.hpp"
+#include "services/services.hpp"
+
+namespace repld {
+
+// Precondition: this is a data node. Errors: those of a connection and its queries.
+[[nodiscard]] task<result<api::node_configuration>> collect_configuration(node_services node,
+                                                                          bool scan_databases,
+                                                                          duration limit);
+
+}  // namespace repld
