@@ -38,6 +38,10 @@ postgres:                # omit this section on a witness
   # Powers off the host of node %n (ID %i), and must exit with 0 only once that is certain. A failover then
   # does not wait for the lease of a primary that a majority cannot reach.
   # fence_command: /usr/local/bin/power-off %n                             # an example
+  # Parameters that run code or access files, which "replctl cluster parameter" may change here.
+  # allow_parameters: [archive_command, shared_preload_libraries]          # an example
+  # Deliberate differences from other nodes, by their names in "replctl cluster diff".
+  # accept_differences: [shared_buffers]                                   # an example
   # Values that "replctl cluster upgrade" cannot derive from those above. Only "to" is required.
   # upgrade:
   #   to: 17               # an example; the major version that these values apply to

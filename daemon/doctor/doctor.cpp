@@ -11,6 +11,7 @@
 #include "commands/table.hpp"
 #include "doctor/connections.hpp"
 #include "doctor/doctor_checks.hpp"
+#include "parameters/diff.hpp"
 #include "platform/boottime.hpp"
 #include "security/proofs.hpp"
 #include "services/gather.hpp"
@@ -160,6 +161,7 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
                             ? make_node_report(c)
                             : c.peers.call(m.id, api::node_report_request(), node_report_limit));
     auto replies = co_await all_of(std::move(calls));
+    const auto differences = co_await difference_findings(c);
     co_await span.async_wait(as_result);
     const auto clocks_after = co_await sample_clocks(c.peers, others);
 
@@ -180,6 +182,7 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
 
     api::reply<api::doctor_response> reply(
         api::doctor_response{state.cluster, c.host.config.node.name, run_doctor_checks(view)});
+    reply->findings.insert(reply->findings.end(), differences.begin(), differences.end());
     for (const api::doctor_finding& f : reply->findings)
         if (f.is == api::doctor_verdict::problem || f.is == api::doctor_verdict::unknown)
             reply.exit_code = api::exit_problems;

@@ -20,6 +20,8 @@
 #include "operations/restore/commands.hpp"
 #include "operations/switchover/planned.hpp"
 #include "operations/upgrade/upgrade_command.hpp"
+#include "parameters/diff.hpp"
+#include "parameters/parameter_command.hpp"
 #include "probes/limit_overrides.hpp"
 #include "security/secret_commands.hpp"
 #include "status/http.hpp"
@@ -68,6 +70,10 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
     add_upgrade_commands(commands, upgrading, upgrade, trial);
     add_doctor_commands(commands, {services, proofs, slots, inquiry, rooms, status});
     add_event_commands(commands, services);
+    add_diff_commands(commands, services);
+    add_parameter_commands(commands, services);
+    concern_sources.emplace_back(
+        [this](duration limit) { return difference_concerns(services, limit); });
     add_secret_commands(commands, {services.cluster, services.peers, services.events, services.host,
                                    proofs, secret_changes, [this] { login.soon(); }});
     clients.add_commands(commands);

@@ -75,6 +75,8 @@ struct postgres_section {
     standby_settings standby{};
     backup_section backup{};
     upgrade_section upgrade{};
+    std::vector<std::string> allow_parameters{};  // for `cluster parameter`, although they run code
+    std::vector<std::string> accept_differences{};  // names in `cluster diff`
 };
 
 // A PgBouncer whose clients wait through a switchover.

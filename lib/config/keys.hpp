@@ -23,6 +23,7 @@ struct whole_number {
     long long min, max;
 };
 struct any_command {};
+struct name_list {};
 struct hook_command {};       // judged when the whole section is known: `shell` counts
 struct connection_string {};  // judged by a function of the caller, who has libpq
 
@@ -86,6 +87,8 @@ void keys(V& v, S& postgres) {
     v.section("service", postgres.service, "(pg_ctl)");
     v("clone_command", postgres.clone_command, accept_clone_command, "(pg_basebackup)");
     v("fence_command", postgres.fence_command, accept_fence_command, "(none)");
+    v("allow_parameters", postgres.allow_parameters, name_list{}, "(none)");
+    v("accept_differences", postgres.accept_differences, name_list{}, "(none)");
     v.section("standby", postgres.standby);
     v.section("backup", postgres.backup);
     v.section("upgrade", postgres.upgrade);

@@ -189,6 +189,15 @@ public:
     void operator()(const char* key, std::string& place, any_command, const char* = "") {
         put(place, section_.text(key, "a command"));
     }
+    void operator()(const char* key, std::vector<std::string>& place, name_list, const char* = "") {
+        const yaml_node* const names = section_.take(key);
+        if (names == nullptr) return;
+        for (const yaml_node& item : names->items)
+            if (item.type == yaml_node::kind::scalar && !item.text.empty())
+                place.push_back(item.text);
+        if (names->type != yaml_node::kind::list || place.size() != names->items.size())
+            section_.complain(key, "expected a list of names such as [archive_command]");
+    }
     void operator()(const char* key, std::string& place, hook_command, const char* = "") {
         put(place, section_.text(key));
     }

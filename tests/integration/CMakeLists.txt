@@ -79,6 +79,7 @@ foreach(topic
     verbs
     clone
     host_files
+    parameters
     archive
     dead_ends
     archive_tools

@@ -382,7 +382,9 @@ bool should_catch_up(const api::server_facts& facts) {
 }
 
 std::vector<finding> check_switchover(const switchover_view& view) {
-    return switchover_checkup(view).all();
+    std::vector<finding> all = switchover_checkup(view).all();
+    all.insert(all.end(), view.differences.begin(), view.differences.end());
+    return all;
 }
 
 }  // namespace repld

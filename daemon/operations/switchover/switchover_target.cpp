@@ -8,6 +8,7 @@
 #include "async/delay.hpp"
 #include "checks/reach.hpp"
 #include "checks/server_facts.hpp"
+#include "parameters/diff.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "services/limits.hpp"
 #include "slots/foreign_slots.hpp"
@@ -173,6 +174,7 @@ task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
     } while (boot_of(ctx.peers, asked.to) != examined && platform::boot_now() < deadline);
     const api::probe_result as_standby = co_await probe_upstream(ctx.host, cluster, asked.to);
     const auto configuration = co_await collect_config_facts(ctx.host);
+    auto differences = co_await difference_checks(ctx, asked.to);
     // A standby that came back since the last observation would be refused.
     co_await ctx.server->observe();
     co_await ctx.foreign_slots.remember();
@@ -182,6 +184,7 @@ task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
                         fmt::format("During the checks, {}.", what_changed(cluster)), "Try again."};
     switchover_view view = switchover_view_of(ctx, asked.to);
     view.facts = std::move(facts);
+    view.differences = std::move(differences);
     if (!as_standby.ok) view.to_refuses = as_standby.failure;
     if (configuration) view.file_errors = check_config_files(configuration->file_errors);
     co_return view;

@@ -28,6 +28,7 @@ repld_unit(daemon
   needed_pause_test.cpp
   node_checks_test.cpp
   operation_runner_test.cpp
+  parameters_test.cpp
   other_slots_test.cpp
   patroni_answers_test.cpp
   planned_moment_test.cpp
