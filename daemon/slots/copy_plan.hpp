@@ -1,0 +1,128 @@
+// What a standby does to keep copies of the primary's slots, and how ready each copy is (R47).
+// Pure.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "api/slots.hpp"
+
+namespace repld {
+
+using api::copy_state;
+using api::slot_info;
+using slot_names = std::set<std::string>;
+
+inline constexpr int standby_decoding_version = 160000;
+inline constexpr int slot_sync_version = 170000;
+// Keeps the WAL for the copies that the server has yet to load.
+inline constexpr const char* staged_wal_slot = "repld_staged";
+
+// The replication slots of one server, and the parameters that concern them.
+struct server_slots {
+    std::vector<slot_info> slots{};
+    int version = 0;  // 150004
+    bool in_recovery = false;
+    lsn wal_end{};  // flushed on a primary, replayed on a standby
+    std::uint64_t wal_segment_size = 0;
+    std::size_t max_slots = 0;
+    bool logical_wal = false;
+    bool feedback = false;  // hot_standby_feedback
+    bool sync_worker = false;  // sync_replication_slots
+    std::string synchronized{};  // synchronized_standby_slots
+};
+
+// Which slots on this server repld may move and drop. It outlives the daemon.
+struct slot_record {
+    static constexpr int current_version = 1;
+
+    int version = current_version;
+    slot_names copies{};     // created by repld, or followed by it since this node was the primary
+    slot_names left{};       // on this server while it was the primary
+    slot_names expected{};   // the primary's slots, while this node is a standby
+    slot_names lost{};       // in the failover to this node
+    bool sets_parameters = false;
+    bool operator==(const slot_record&) const = default;
+
+    [[nodiscard]] bool owns(const std::string& name) const {
+        return copies.contains(name) || left.contains(name);
+    }
+    void fields(auto& field) {
+        field.required("version", version);
+        API_FIELDS(copies, left, expected, lost, sets_parameters);
+    }
+};
+
+// What this daemon has established about the logical copies in the running server.
+struct copy_evidence {
+    slot_names readable{};   // decoding from restart_lsn has succeeded
+    slot_names guarded{};  // no catalog row that it needs was removed, and none can be
+    std::map<std::string, lsn> staged{};  // restart_lsn in the files that the next start loads
+};
+
+struct copy_inputs {
+    const api::sync_slots_request& primary;
+    const server_slots& local;
+    const slot_record& record;
+    const copy_evidence& evidence;
+    bool enabled = false;    // slot_failover
+    bool streaming = false;  // so its WAL is a prefix of the primary's
+    bool cascaded = false;
+    lsn fork{};  // where the primary's timeline begins
+    std::size_t data_nodes = 0;
+    std::uint64_t retention_bytes = 0;
+};
+
+struct slot_action {
+    enum class kind { drop, create_physical, create_seed, copy, advance };
+    enum class cause { routine, not_on_primary, over_retention, replaced_by_sync };
+
+    kind what = kind::drop;
+    std::string slot{};
+    std::string database{};  // to run it in; empty: any
+    std::string source{};    // copy
+    std::string plugin{};    // copy
+    lsn to{};                // advance
+    cause why = cause::routine;
+};
+
+struct copy_plan {
+    std::vector<slot_action> actions{};
+    std::map<std::string, copy_state> states{};
+    slot_record record{};  // must be durable before the actions
+    slot_names guarded{};
+    slot_names from_files{};  // slots that only a restart can load
+    slot_names orphans{};     // kept although nothing advances them
+    bool wants_sync_worker = false;
+    bool wants_snapshot = false;
+};
+
+[[nodiscard]] copy_plan plan_copies(const copy_inputs& in);
+
+// A slot of this server from which `wanted` can be copied without skipping a change, the seed if
+// possible; null: none.
+[[nodiscard]] const slot_info* find_source(const server_slots& local, const slot_record& record,
+                                           const slot_info& wanted);
+
+[[nodiscard]] const slot_info* find_slot(const std::vector<slot_info>& slots,
+                                         std::string_view name);
+[[nodiscard]] inline bool is_repld_slot(std::string_view name) {
+    return name.starts_with("repld_");
+}
+[[nodiscard]] slot_names expected_slots(const api::sync_slots_request& report);
+// A private logical slot in the database of `slot`, from which copies are made.
+[[nodiscard]] std::string seed_name(const slot_info& slot);
+// A seed, or the slot that keeps the WAL for staged copies.
+[[nodiscard]] bool is_helper_slot(std::string_view name);
+// `patterns`: the setting slot_exclude.
+[[nodiscard]] bool is_excluded(std::string_view patterns, const std::string& name);
+// Transaction IDs wrap around. False if either is 0.
+[[nodiscard]] bool xid_at_most(std::uint32_t xid, std::uint32_t limit);
+[[nodiscard]] inline std::uint64_t bytes_between(lsn from, lsn to) {
+    return from.valid() && to > from ? to.value - from.value : 0;
+}
+
+}  // namespace repld

@@ -1,0 +1,232 @@
+#include "slots/slot_access.hpp"
+
+#include <spdlog/fmt/fmt.h>
+#include <sys/stat.h>
+
+#include "api/codec.hpp"
+#include "platform/files.hpp"
+#include "postgres/client/conninfo.hpp"
+#include "slots/standby_gate.hpp"
+
+namespace repld {
+
+namespace {
+
+using postgres::quote_literal;
+
+constexpr duration slot_statement_limit = std::chrono::seconds(5);
+constexpr const char* slot_record_file = "slot-copies";  // in the state directory
+constexpr std::size_t slot_record_bytes_max = std::size_t{4} * 1024 * 1024;
+const activity slot_recording{"slots", "record the copies of replication slots",
+                              "Replication slots are not copied to this node until it can."};
+const activity slot_parameters{"slots", "set the parameters for slot synchronization"};
+
+// The join yields one row even without slots. Some columns only exist in later versions.
+std::string slots_query(int version) {
+    const bool has_sync = version >= slot_sync_version;
+    return fmt::format(
+        "SELECT s.slot_name, s.database, s.datoid, s.plugin, s.restart_lsn, s.confirmed_flush_lsn, "
+        "s.catalog_xmin, s.active, s.temporary, s.xmin IS NOT NULL AS holds_xmin, {} AS two_phase, "
+        "{} AS failover, {} AS synced, s.wal_status = 'lost' OR {} AS invalid, "
+        "r.application_name || ' (' || coalesce(host(r.client_addr), 'local') || ')' AS consumer, "
+        "g.* FROM (SELECT pg_is_in_recovery() AS in_recovery, CASE WHEN pg_is_in_recovery() THEN "
+        "pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END AS wal_end, "
+        "pg_size_bytes(current_setting('wal_segment_size')) AS segment_size, "
+        "current_setting('max_replication_slots') AS max_slots, "
+        "current_setting('wal_level') = 'logical' AS logical_wal, "
+        "current_setting('hot_standby_feedback') = 'on' AS feedback, "
+        "current_setting('sync_replication_slots', true) = 'on' AS sync_worker, "
+        "current_setting('synchronized_standby_slots', true) AS synchronized OFFSET 0) g "
+        "LEFT JOIN (pg_replication_slots s LEFT JOIN pg_stat_replication r ON r.pid = "
+        "s.active_pid) ON true ORDER BY 1",
+        version >= 140000 ? "s.two_phase" : "false", has_sync ? "s.failover" : "false",
+        has_sync ? "s.synced" : "false",
+        version >= standby_decoding_version ? "s.conflicting" : "false");
+}
+
+slot_info slot_in_row(const postgres::row_set& rows, std::size_t i) {
+    return {.name = rows.text(i, "slot_name"),
+            .database = rows.text(i, "database"),
+            .database_oid = static_cast<std::uint32_t>(rows.number(i, "datoid").value_or(0)),
+            .plugin = rows.text(i, "plugin"),
+            .restart = parse_lsn(rows.text(i, "restart_lsn")).value_or(lsn{}),
+            .confirmed = parse_lsn(rows.text(i, "confirmed_flush_lsn")).value_or(lsn{}),
+            .catalog_xmin = static_cast<std::uint32_t>(rows.number(i, "catalog_xmin").value_or(0)),
+            .active = rows.flag(i, "active"),
+            .two_phase = rows.flag(i, "two_phase"),
+            .failover = rows.flag(i, "failover"),
+            .synced = rows.flag(i, "synced"),
+            .temporary = rows.flag(i, "temporary"),
+            .invalid = rows.flag(i, "invalid"),
+            .holds_xmin = rows.flag(i, "holds_xmin"),
+            .consumer = rows.text(i, "consumer")};
+}
+
+std::string function_call(const slot_action& step) {
+    const std::string slot = quote_literal(step.slot);
+    switch (step.what) {
+        case slot_action::kind::drop: return fmt::format("pg_drop_replication_slot({})", slot);
+        case slot_action::kind::create_physical:
+            return fmt::format("pg_create_physical_replication_slot({}, true)", slot);
+        case slot_action::kind::create_seed:
+            return fmt::format("pg_create_logical_replication_slot({}, 'pgoutput')", slot);
+        case slot_action::kind::copy:
+            return fmt::format("pg_copy_logical_replication_slot({}, {}, false, {})",
+                               quote_literal(step.source), slot, quote_literal(step.plugin));
+        case slot_action::kind::advance:
+            return fmt::format("pg_replication_slot_advance({}, '{}')", slot, to_string(step.to));
+    }
+    return {};
+}
+
+task<result<std::unique_ptr<postgres::connection>>> open_local(const host_service& host,
+                                                               std::string database,
+                                                               bool replication) {
+    auto target = postgres::conninfo::parse(host.conninfo.own_session());
+    if (!target) co_return target.error();
+    if (target->entries().empty())
+        co_return error{errc::unreachable, "PostgreSQL is not running"};
+    if (!database.empty()) target->set("dbname", database);
+    if (replication) target->set("replication", "database");
+    co_return co_await postgres::connection::open(target->to_string(), slot_statement_limit);
+}
+
+}  // namespace
+
+task<result<postgres::row_set>> slot_session::query(std::string sql, std::string database,
+                                                    duration limit) {
+    if (!connection_ || !connection_->usable() || (!database.empty() && database != database_)) {
+        close();
+        auto opened = co_await open_local(host_, database, false);
+        if (!opened) co_return std::move(opened).error();
+        connection_ = std::move(*opened);
+        database_ = std::move(database);
+    }
+    co_return co_await connection_->query_simple(std::move(sql), limit);
+}
+
+task<result<server_slots>> slot_session::read() {
+    const std::string any_database;
+    const std::string nothing = "SELECT";
+    // The server may have been restarted since the last statement.
+    auto rows = co_await query(nothing, any_database, slot_statement_limit);
+    if (!rows) rows = co_await query(nothing, any_database, slot_statement_limit);
+    if (!rows) co_return std::move(rows).error();
+    server_slots server;
+    server.version = connection_->server_version();
+    rows = co_await query(slots_query(server.version), any_database, slot_statement_limit);
+    if (!rows) co_return std::move(rows).error();
+    server.in_recovery = rows->flag(0, "in_recovery");
+    server.wal_end = parse_lsn(rows->text(0, "wal_end")).value_or(lsn{});
+    server.wal_segment_size =
+        static_cast<std::uint64_t>(rows->number(0, "segment_size").value_or(0));
+    server.max_slots = static_cast<std::size_t>(rows->number(0, "max_slots").value_or(0));
+    server.logical_wal = rows->flag(0, "logical_wal");
+    server.feedback = rows->flag(0, "feedback");
+    server.sync_worker = rows->flag(0, "sync_worker");
+    server.synchronized = rows->text(0, "synchronized");
+    for (std::size_t i = 0; i < rows->size(); ++i)
+        if (rows->at(i, "slot_name")) server.slots.push_back(slot_in_row(*rows, i));
+    co_return server;
+}
+
+task<result<void>> slot_session::run(slot_action action, bool on_standby, duration limit) {
+    std::string sql =
+        fmt::format("SELECT {} WHERE pg_is_in_recovery() = {}", function_call(action), on_standby);
+    const auto rows = co_await query(std::move(sql), action.database, limit);
+    if (!rows) co_return rows.error();
+    if (rows->empty()) co_return error{errc::refused, "the server has changed its role"};
+    co_return result<void>{};
+}
+
+task<result<void>> slot_session::drop_in_use(std::string slot) {
+    const std::string any_database;
+    const std::string sql = fmt::format(
+        "SELECT pg_terminate_backend(active_pid), pg_sleep(0.05) {0} AND active; "
+        "SELECT pg_drop_replication_slot(slot_name) {0}",
+        fmt::format("FROM pg_replication_slots WHERE slot_name = {}", quote_literal(slot)));
+    const boot_time deadline = platform::boot_now() + slot_statement_limit;
+    for (;;) {
+        const auto dropped = co_await query(sql, any_database, slot_statement_limit);
+        if (dropped) co_return result<void>{};
+        constexpr std::string_view object_in_use = "55006";
+        if (dropped.error().sqlstate != object_in_use || platform::boot_now() >= deadline)
+            co_return dropped.error();
+    }
+}
+
+// No SQL function does this.
+task<result<void>> slot_session::enable_failover(slot_info slot) {
+    const auto opened = co_await open_local(host_, slot.database, true);
+    if (!opened) co_return opened.error();
+    std::string command = fmt::format("ALTER_REPLICATION_SLOT {} (FAILOVER true)",
+                                      postgres::quote_identifier(slot.name));
+    const auto altered = co_await (*opened)->query_simple(std::move(command), slot_statement_limit);
+    if (!altered) co_return altered.error();
+    co_return result<void>{};
+}
+
+task<bool> slot_store::load() {
+    if (durable_) co_return true;
+    std::function<result<slot_record>()> read =
+        [file = host_.config.paths.state / slot_record_file]() -> result<slot_record> {
+        const auto text = platform::read_file(file, slot_record_bytes_max);
+        if (!text && text.error().code != errc::refused) return text.error();
+        // Without the record repld owns no slot, which is the safe side.
+        const auto stored = api::decode<slot_record>(json::parse(text.value_or(""), nullptr, false));
+        return stored && stored->version == slot_record::current_version ? *stored : slot_record{};
+    };
+    const auto stored = co_await host_.disk.run(std::move(read), slot_statement_limit);
+    events_.health.report(slot_recording, stored);
+    if (stored && !durable_) durable_ = record_ = *stored;
+    co_return stored.has_value();
+}
+
+task<bool> slot_store::save(slot_record record) {
+    record_ = record;
+    if (durable_ == record) co_return true;
+    std::function<result<void>()> write = [file = host_.config.paths.state / slot_record_file,
+                                           text = api::encode(record).dump()] {
+        return platform::write_file_durably(file, text, S_IRUSR | S_IWUSR);
+    };
+    const auto written = co_await host_.disk.run(std::move(write), slot_statement_limit);
+    events_.health.report(slot_recording, written);
+    if (written) durable_ = std::move(record);
+    co_return written.has_value();
+}
+
+task<bool> slot_store::set_parameters(server_slots current, slot_names synchronized,
+                                      std::optional<bool> sync_worker) {
+    postgres::setting_changes changes;
+    if (auto list = with_own_slots(current.synchronized, synchronized))
+        changes["synchronized_standby_slots"] = std::move(list);
+    if (sync_worker && *sync_worker != current.sync_worker)
+        changes["sync_replication_slots"] = *sync_worker ? "on" : "off";
+    // Also if nothing changes: a clone inherits the values, and must reset them one day.
+    slot_record next = record_;
+    next.sets_parameters = true;
+    const bool recorded = co_await save(std::move(next));
+    if (!recorded || changes.empty()) co_return recorded;
+    const auto changed = co_await server_->instance().change_slot_settings(std::move(changes));
+    events_.health.report(slot_parameters, changed);
+    co_return changed.has_value();
+}
+
+task<void> slot_store::reset_parameters(server_slots current) {
+    if (!record_.sets_parameters) co_return;
+    const slot_names none;
+    const std::string others =
+        with_own_slots(current.synchronized, none).value_or(current.synchronized);
+    postgres::setting_changes changes;
+    changes["sync_replication_slots"] = std::nullopt;
+    changes["synchronized_standby_slots"] = std::nullopt;
+    if (!others.empty()) changes["synchronized_standby_slots"] = others;
+    const auto changed = co_await server_->instance().change_slot_settings(std::move(changes));
+    events_.health.report(slot_parameters, changed);
+    if (!changed) co_return;
+    slot_record next = record_;
+    next.sets_parameters = false;
+    co_await save(std::move(next));
+}
+
+}  // namespace repld

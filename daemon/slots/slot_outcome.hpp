@@ -1,0 +1,40 @@
+// What a promotion meant for the consumer of each slot (R48). Pure.
+#pragma once
+
+#include <optional>
+
+#include "core/action.hpp"
+#include "slots/copy_plan.hpp"
+
+namespace repld {
+
+// What the node knew just before it was promoted.
+struct promotion_facts {
+    std::optional<api::sync_slots_request> report{};  // the last one; nothing: none has arrived
+    std::map<std::string, copy_state> states{};
+    slot_names readable{};
+    std::optional<api::final_slots_response> former{};  // nothing: the former primary did not say
+    // synchronized_standby_slots of the former primary named this node for as long as it served.
+    bool synchronized = false;
+    wal_position fork{};  // where it left the former primary's timeline
+    int version = 0;
+};
+
+struct slot_outcome {
+    enum class kind { intact, ahead, unknown_position, unverified, lost };
+
+    std::string slot;
+    kind is = kind::lost;
+    std::uint64_t ahead_bytes = 0;
+    bool drop = false;  // it would skip changes, or is invalid
+};
+
+// `copy`: the slot on the new primary; null: there is none. `ours`: repld or the sync worker has
+// maintained it.
+[[nodiscard]] slot_outcome judge_slot(const std::string& name, const slot_info* copy, bool ours,
+                                      const promotion_facts& facts);
+
+// Precondition: `outcomes` is not empty.
+[[nodiscard]] note failover_event(const std::vector<slot_outcome>& outcomes);
+
+}  // namespace repld

@@ -1,0 +1,454 @@
+#include "slots/slot_publisher.hpp"
+
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
+
+#include <algorithm>
+
+#include "core/units.hpp"
+#include "core/upstream.hpp"
+#include "postgres/datadir/slot_files.hpp"
+#include "protocol/base64.hpp"
+#include "services/limits.hpp"
+#include "slots/slot_reports.hpp"
+
+namespace repld {
+
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr duration refresh_limit = 3s;
+constexpr duration answer_lifetime = 10s;
+// Table synchronization creates slots that live for seconds. They are not worth a restart.
+constexpr duration slot_age_for_restart = 5s;
+constexpr duration snapshot_interval = 2s;
+// The sync worker of an idle standby sleeps for up to 30 s (slotsync.c).
+constexpr duration switchover_wait_limit = 40s;
+constexpr duration switchover_poll_interval = 250ms;
+constexpr duration transient_patience = 60s;
+constexpr duration absence_patience = 30s;
+constexpr const char* readiness_source = "slot readiness";
+const activity slot_survey{"slots", "read the replication slots",
+                           "Their copies on the standbys do not advance."};
+const activity slot_file_reading{"slots", "read the files of the logical slots"};
+
+// repmgr's slots served the standbys that repld has adopted.
+bool is_foreign_slot(std::string_view name) {
+    return !is_repld_slot(name) && !name.starts_with("repmgr_slot_");
+}
+
+bool is_standby_member(const member& m, node_id primary) {
+    return m.role == node_role::data && m.id != primary;
+}
+
+}  // namespace
+
+slot_publisher::slot_publisher(const node_services& services, slot_store& store)
+    : cluster_(services.cluster),
+      peers_(services.peers),
+      events_(services.events),
+      host_(services.host),
+      server_(services.server),
+      store_(store),
+      session_(services.host) {}
+
+void slot_publisher::add_commands(command_table& table) {
+    table.add<api::slots_request>(&slot_publisher::list, this);
+}
+
+void slot_publisher::reset() {
+    if (term_ == 0 || *publishing_) return;
+    term_ = 0;
+    local_ = {};
+    slots_.clear();
+    first_seen_.clear();
+    idle_since_.clear();
+    standbys_.clear();
+    gate_ = {};
+    synchronized_.clear();
+    session_.close();
+    events_.health.set(readiness_source, {});
+    events_.health.clear(slot_survey);
+}
+
+// --- the periodic round -------------------------------------------------------------------------
+
+bool slot_publisher::has_work() const {
+    return store_.record() != slot_record{} ||
+           std::ranges::any_of(server_->last().slots, [](const postgres::slot_facts& slot) {
+               return is_foreign_slot(slot.name) || is_helper_slot(slot.name);
+           });
+}
+
+task<void> slot_publisher::publish() {
+    return publish_round(false);
+}
+
+task<void> slot_publisher::publish_round(bool urgent) {
+    const bool loaded = co_await store_.load();
+    // A promotion has to be reported first, so that the standbys learn which slots were lost.
+    if (!loaded || *publishing_ || !store_.record().expected.empty()) co_return;
+    if (const term_number term = cluster_.view().term; term != term_) {
+        reset();
+        term_ = term;
+    }
+    bool surveyed = true;
+    if (has_work()) {
+        const busy_scope busy(publishing_);
+        surveyed = co_await survey();
+    } else {
+        local_ = {};
+        slots_.clear();
+        session_.close();
+    }
+    changes_.notify();
+    if (!surveyed || !cluster_.leads()) co_return;
+    for (const member& m : cluster_.state()->members) {
+        if (!is_standby_member(m, cluster_.id())) continue;
+        standby& peer = standbys_[m.id];
+        if (!slots_.empty()) peer.answer.idle = false;
+        if (peer.asked || peer.answer.idle || !peers_.is_linked(m.id)) continue;
+        peer.asked = true;
+        host_.spawn(send(m.id, report_for(m.id, urgent)));
+    }
+    std::vector<host_trouble> found;
+    if (!slots_.empty()) {
+        warn_of_standbys(found);
+        warn_of_idle_slots(found);
+    }
+    events_.health.set(readiness_source, std::move(found));
+}
+
+task<bool> slot_publisher::survey() {
+    auto read = co_await session_.read();
+    events_.health.report(slot_survey, read);
+    if (!read || read->in_recovery || !cluster_.leads()) co_return false;
+    local_ = std::move(*read);
+    slots_.clear();
+    slot_record record = store_.record();
+    std::map<std::string, boot_time> first_seen;
+    slot_names names;
+    for (slot_info slot : local_.slots) {
+        const bool is_being_created = slot.is_logical() && !slot.confirmed.valid();
+        if (!is_foreign_slot(slot.name) || slot.temporary || is_being_created) continue;
+        names.insert(slot.name);
+        record.lost.erase(slot.name);
+        if (first_seen_.contains(slot.name))
+            first_seen[slot.name] = first_seen_.at(slot.name);
+        else
+            first_seen[slot.name] = record.owns(slot.name) ? boot_time{} : platform::boot_now();
+        slot.excluded = is_excluded(cluster_.state()->settings.slot_exclude, slot.name);
+        slots_.push_back(std::move(slot));
+    }
+    first_seen_ = std::move(first_seen);
+    record.copies.clear();
+    record.left = std::move(names);
+    co_await store_.save(std::move(record));
+    co_await update_gate();
+    co_await log_snapshot();
+    const std::vector<slot_info> all = local_.slots;
+    for (const slot_info& slot : all) {
+        if (!is_helper_slot(slot.name) || slot.active) continue;
+        slot_action removal{.slot = slot.name};
+        const auto dropped = co_await session_.run(std::move(removal), false, look_limit);
+        events_.health.report(slot_survey, dropped);
+    }
+    co_return true;
+}
+
+task<void> slot_publisher::update_gate() {
+    synchronized_until_ms_.clear();
+    const cluster_state& state = *cluster_.state();
+    if (!state.settings.slot_failover || std::ranges::none_of(slots_, &slot_info::failover)) {
+        gate_ = {};
+        synchronized_.clear();
+        co_await store_.reset_parameters(local_);
+        co_return;
+    }
+    slot_names candidates;
+    for (const member& m : state.members)
+        if (is_standby_member(m, cluster_.id()) && m.priority > 0 && !m.leaving &&
+            wished_upstream(state, m.id) == 0)
+            candidates.insert(postgres::slot_name(m.id));
+    synchronized_ = gate_.update(candidates, local_, state.settings, platform::boot_now());
+    // Counted from a reading of the standby's clock that is certainly in the past.
+    for (const auto& [id, peer] : standbys_)
+        if (const duration stays = gate_.stays_for(postgres::slot_name(id));
+            stays > duration::zero() && peer.answer.clock_ms != 0)
+            synchronized_until_ms_[id] = peer.answer.clock_ms + state.settings.usable(stays) / 1ms;
+    std::vector<note> removals;
+    for (const member& m : state.members)
+        if (const std::string name = postgres::slot_name(m.id);
+            candidates.contains(name) && !synchronized_.contains(name) &&
+            listed_slots(local_.synchronized).contains(name))
+            removals.push_back({severity::warning, "synchronized_slots_changed",
+                                fmt::format(R"(removed "{}" from synchronized_standby_slots because )"
+                                            R"("{}" is not receiving WAL; logical consumers no )"
+                                            "longer wait for it",
+                                            name, m.name)});
+    const std::optional<bool> unchanged;
+    const bool changed = co_await store_.set_parameters(local_, synchronized_, unchanged);
+    if (!changed) co_return;
+    for (const note& removal : removals) events_.record(removal);
+}
+
+// A logical slot on a standby only makes progress at a running-transactions record, and the
+// background writer logs one every 15 s at most.
+task<void> slot_publisher::log_snapshot() {
+    const boot_time now = platform::boot_now();
+    const bool wanted = std::ranges::any_of(standbys_, [now](const auto& each) {
+        return each.second.answer.wants_snapshot && now - each.second.answered_at < answer_lifetime;
+    });
+    if (!wanted || now < next_snapshot_ || local_.version < standby_decoding_version) co_return;
+    next_snapshot_ = now + snapshot_interval;
+    const std::string sql = "SELECT pg_log_standby_snapshot()";
+    const std::string any_database;
+    const auto logged = co_await session_.query(sql, any_database, look_limit);
+    events_.health.report(slot_survey, logged);
+}
+
+// The feedback of a cascading standby arrives through the slot of its topmost upstream.
+std::uint32_t slot_publisher::held_xmin(node_id id) const {
+    for (std::size_t hops = 0; hops < cluster_.state()->members.size(); ++hops) {
+        const node_status* status = peers_.status(id);
+        if (status == nullptr || status->upstream == 0 || status->upstream == cluster_.id()) break;
+        id = status->upstream;
+    }
+    const slot_info* slot = find_slot(local_.slots, postgres::slot_name(id));
+    return slot != nullptr && !slot->invalid ? slot->catalog_xmin : 0;
+}
+
+api::sync_slots_request slot_publisher::report_for(node_id id, bool urgent) const {
+    api::sync_slots_request report{.primary = cluster_.id(),
+                                   .wal_end = {cluster_.state()->last_timeline(), local_.wal_end},
+                                   .lost = store_.record().lost,
+                                   .held_xmin = held_xmin(id),
+                                   .synchronized = synchronized_,
+                                   .urgent = urgent};
+    std::ranges::copy_if(slots_, std::back_inserter(report.slots),
+                         [](const slot_info& slot) { return !slot.invalid; });
+    if (synchronized_until_ms_.contains(id))
+        report.synchronized_until_ms = synchronized_until_ms_.at(id);
+    return report;
+}
+
+task<bool> slot_publisher::attach_files(api::sync_slots_request& request, slot_names wanted) {
+    const boot_time now = platform::boot_now();
+    std::erase_if(wanted, [&](const std::string& name) {
+        const slot_info* slot = find_slot(slots_, name);
+        if (slot == nullptr || !first_seen_.contains(name)) return true;
+        return (local_.version >= standby_decoding_version && (!slot->two_phase || slot->failover)) ||
+               (!request.urgent && now - first_seen_.at(name) < slot_age_for_restart);
+    });
+    if (wanted.empty() || !cluster_.leads() || !cluster_.state()->settings.slot_failover)
+        co_return false;
+    const auto files = co_await host_.disk.run(
+        async::job(postgres::read_slot_files, server_->instance().settings().data_directory,
+                   std::move(wanted)),
+        look_limit);
+    events_.health.report(slot_file_reading, files);
+    if (!files) co_return false;
+    for (const auto& [path, bytes] : *files) request.files[path] = to_base64(bytes);
+    co_return true;
+}
+
+task<void> slot_publisher::send(node_id id, api::sync_slots_request request) {
+    const term_number term = term_;
+    auto answer = co_await peers_.call(id, request);
+    if (answer && !answer->wants_files.empty()) {
+        const bool attached = co_await attach_files(request, answer->wants_files);
+        if (attached) answer = co_await peers_.call(id, request);
+    }
+    if (term != term_) co_return;
+    standby& peer = standbys_[id];
+    peer.asked = false;
+    peer.answer = answer ? std::move(*answer) : api::sync_slots_response{};
+    peer.answered_at = platform::boot_now();
+    // An older daemon does not know the request.
+    if (!answer && answer.answered && answer.error().code == errc::usage) peer.answer.idle = true;
+    changes_.notify();
+}
+
+// --- readiness ----------------------------------------------------------------------------------
+
+copy_state slot_publisher::state_of(node_id id, const slot_info& slot) const {
+    if (slot.excluded) return copy_state::excluded;
+    const auto peer = standbys_.find(id);
+    if (peer == standbys_.end() || !peers_.is_linked(id) ||
+        platform::boot_now() - peer->second.answered_at > answer_lifetime)
+        return copy_state::unknown;
+    const auto& copies = peer->second.answer.copies;
+    return copies.contains(slot.name) ? copies.at(slot.name) : copy_state::unknown;
+}
+
+std::vector<api::slot_status> slot_publisher::status() const {
+    std::vector<api::slot_status> all;
+    if (!cluster_.leads()) return all;
+    for (const slot_info& slot : slots_) {
+        api::slot_status one{.name = slot.name,
+                             .type = slot.is_logical() ? "logical" : "physical",
+                             .database = slot.database,
+                             .plugin = slot.plugin,
+                             .active = slot.active,
+                             .invalid = slot.invalid,
+                             .consumer = slot.consumer,
+                             .lag_bytes = bytes_between(slot.position(), local_.wal_end),
+                             .retained_bytes = bytes_between(slot.restart, local_.wal_end)};
+        for (const member& m : cluster_.state()->members) {
+            if (!is_standby_member(m, cluster_.id())) continue;
+            const auto peer = standbys_.find(m.id);
+            one.standbys.push_back(
+                describe_copy(m.name, state_of(m.id, slot),
+                              peer == standbys_.end() ? "" : peer->second.answer.failure));
+        }
+        all.push_back(std::move(one));
+    }
+    return all;
+}
+
+// With slot_failover off, `doctor` gives the advice. Unreachable members have their own warning.
+void slot_publisher::warn_of_standbys(std::vector<host_trouble>& found) {
+    if (!cluster_.state()->settings.slot_failover) return;
+    const boot_time now = platform::boot_now();
+    std::optional<std::vector<api::slot_status>> all;
+    for (const member& m : cluster_.state()->members) {
+        if (!is_standby_member(m, cluster_.id())) continue;
+        std::optional<boot_time>& since = standbys_[m.id].unready_since;
+        const bool is_fine = m.priority == 0 || !peers_.is_linked(m.id) ||
+                             std::ranges::all_of(slots_, [&](const slot_info& slot) {
+                                 return slot.excluded || slot.invalid ||
+                                        state_of(m.id, slot) == copy_state::ready;
+                             });
+        if (is_fine) {
+            since.reset();
+            continue;
+        }
+        if (!since) since = now;
+        if (!all) all = status();
+        for (const unready_slots& group : unready_on(*all, m.name)) {
+            const copy_state state = group.copy.state;
+            const bool may_pass = is_transient(state) || state == copy_state::unknown;
+            if (state != copy_state::excluded && (!may_pass || now - *since > transient_patience))
+                found.push_back({group.text(), group.copy.hint, "slots"});
+        }
+    }
+}
+
+void slot_publisher::warn_of_idle_slots(std::vector<host_trouble>& found) {
+    const cluster_settings& settings = cluster_.state()->settings;
+    const boot_time now = platform::boot_now();
+    std::map<std::string, boot_time> idle_since;
+    const auto idle_for = [&](const std::string& name) {
+        const slot_info* slot = find_slot(local_.slots, name);
+        if (slot != nullptr && slot->active) return duration::zero();
+        return now - (idle_since[name] = idle_since_.contains(name) ? idle_since_.at(name) : now);
+    };
+    const bool has_failover_slots = std::ranges::any_of(slots_, &slot_info::failover);
+    for (const std::string& name : listed_slots(local_.synchronized))
+        if (has_failover_slots && idle_for(name) > settings.degrade_delay + 2s)
+            found.push_back({fmt::format(R"(logical consumers are stalled: slot "{}" in )"
+                                         "synchronized_standby_slots is inactive or does not exist",
+                                         name),
+                             "Bring its standby back or unregister it. With slot_failover on and "
+                             "strict off, repld removes absent members from the list.",
+                             "slots"});
+    for (const member& m : cluster_.state()->members) {
+        const slot_info* slot = find_slot(local_.slots, postgres::slot_name(m.id));
+        if (slot != nullptr && slot->catalog_xmin != 0 && idle_for(slot->name) > absence_patience)
+            found.push_back({fmt::format(R"(slot "{}" holds back VACUUM while "{}" is not )"
+                                         "streaming from the primary",
+                                         slot->name, m.name),
+                             "Bring the node back or unregister it. The slot is released when it "
+                             "exceeds slot_retention.",
+                             "slots"});
+    }
+    for (const slot_info& slot : slots_)
+        if (!slot.invalid && settings.slot_failover && !slot.excluded &&
+            bytes_between(slot.restart, local_.wal_end) > settings.slot_retention_bytes)
+            found.push_back({fmt::format(R"(replication slot "{}" retains more WAL than )"
+                                         "slot_retention ({}), and so do its copies",
+                                         slot.name, format_size(settings.slot_retention_bytes)),
+                             fmt::format("Start its consumer, or run SELECT "
+                                         "pg_drop_replication_slot('{}') on the primary.",
+                                         slot.name),
+                             "slots"});
+    idle_since_ = std::move(idle_since);
+}
+
+// --- commands -----------------------------------------------------------------------------------
+
+task<void> slot_publisher::refresh(node_id standby_id) {
+    if (!has_work() || !cluster_.leads() || !cluster_.view().writable) co_return;
+    const boot_time deadline = platform::boot_now() + refresh_limit;
+    const auto is_quiet = [this, standby_id] {
+        return !*publishing_ && std::ranges::none_of(standbys_, [&](const auto& each) {
+            return each.second.asked && (standby_id == 0 || each.first == standby_id);
+        });
+    };
+    co_await changes_.until(is_quiet, deadline);
+    if (cluster_.leads()) co_await publish_round(standby_id != 0);
+    co_await changes_.until(is_quiet, deadline);
+}
+
+task<api::slots_response> slot_publisher::list(api::slots_request request) {
+    if (!request.cached && server_ != nullptr) {
+        co_await server_->observe();
+        co_await refresh(0);
+    }
+    co_return api::slots_response{host_.config.node.name, cluster_.state()->settings.slot_failover,
+                                  status()};
+}
+
+task<std::vector<api::promotion_concern>> slot_publisher::concerns(duration limit) {
+    std::vector<api::promotion_concern> found;
+    api::slots_request request;
+    request.cached = true;
+    const auto answer = co_await peers_.call_leader(request, limit);
+    if (!answer || cluster_.state() == nullptr) co_return found;
+    for (const member& m : cluster_.state()->members)
+        for (const unready_slots& group : unready_on(answer->slots, m.name))
+            found.push_back({m.id, group.text(), group.copy.hint});
+    co_return found;
+}
+
+bool slot_publisher::should_wait_for(node_id target) const {
+    const member* m = cluster_.find(target);
+    return m != nullptr && is_worth_waiting(unready_on(status(), m->name));
+}
+
+task<void> slot_publisher::wait_for(node_id target, boot_time deadline,
+                                    std::function<bool(const std::string&)> proceed) {
+    deadline = std::min(deadline, platform::boot_now() + switchover_wait_limit);
+    asio::steady_timer pause(host_.loop);
+    bool restarted = false;
+    while (cluster_.leads() && cluster_.find(target) != nullptr && platform::boot_now() < deadline) {
+        auto unready = unready_on(status(), cluster_.find(target)->name);
+        // It cannot report while it restarts.
+        for (unready_slots& group : unready)
+            if (group.copy.state == copy_state::unknown) group.copy.state = copy_state::creating;
+        if (!is_worth_waiting(unready) || !proceed(unready.front().text())) co_return;
+        const bool needs_restart = std::ranges::any_of(unready, [](const unready_slots& group) {
+            return group.copy.state == copy_state::restart_required;
+        });
+        if (needs_restart && !std::exchange(restarted, true)) {
+            const api::load_slots_request request;
+            const auto loaded = co_await peers_.call(target, request);
+            if (!loaded) co_return;
+        }
+        pause.expires_after(switchover_poll_interval);
+        co_await pause.async_wait(as_result);
+        co_await refresh(target);
+    }
+}
+
+void slot_publisher::check_switchover(node_id target, bool preview,
+                                      std::vector<api::finding>& findings) const {
+    const member* m = cluster_.find(target);
+    if (m == nullptr || m->role != node_role::data || !cluster_.state()->settings.slot_failover)
+        return;
+    for (api::finding& found : switchover_findings(status(), m->name, preview))
+        findings.push_back(std::move(found));
+}
+
+}  // namespace repld

@@ -1,0 +1,82 @@
+// The primary's side of slot failover: sends its slots to the standbys, collects their readiness,
+// and maintains synchronized_standby_slots.
+#pragma once
+
+#include "api/checks.hpp"
+#include "api/promotion_concern.hpp"
+#include "commands/table.hpp"
+#include "slots/slot_access.hpp"
+#include "slots/standby_gate.hpp"
+
+namespace repld {
+
+class slot_publisher {
+public:
+    slot_publisher(const node_services& services, slot_store& store);
+    void add_commands(command_table& table);
+
+    // About once a second on a writable primary. Runs no SQL while only repld has slots.
+    task<void> publish();
+    // This node is not the primary.
+    void reset();
+
+    // As of the last answers; empty on a standby.
+    [[nodiscard]] std::vector<api::slot_status> status() const;
+    // For `cluster whatif`, on any member.
+    task<std::vector<api::promotion_concern>> concerns(duration limit);
+
+    // Makes that standby (0: every one) advance its copies now, and waits briefly for its answer.
+    task<void> refresh(node_id standby);
+    [[nodiscard]] bool should_wait_for(node_id target) const;
+    // Restarts the target if it has copies to load. `proceed` gets the reason for waiting, and
+    // returns false to give up.
+    task<void> wait_for(node_id target, boot_time deadline,
+                        std::function<bool(const std::string&)> proceed);
+    // `preview`: a dry run, or a switchover that is only being scheduled.
+    void check_switchover(node_id target, bool preview, std::vector<api::finding>& findings) const;
+
+private:
+    struct standby {
+        bool asked = false;  // and it has not answered yet
+        api::sync_slots_response answer{};
+        boot_time answered_at{};
+        std::optional<boot_time> unready_since{};
+    };
+
+    task<api::slots_response> list(api::slots_request request);
+    task<void> publish_round(bool urgent);
+    [[nodiscard]] bool has_work() const;
+    task<bool> survey();
+    task<void> update_gate();
+    task<void> log_snapshot();
+    [[nodiscard]] std::uint32_t held_xmin(node_id id) const;
+    [[nodiscard]] api::sync_slots_request report_for(node_id id, bool urgent) const;
+    task<bool> attach_files(api::sync_slots_request& request, slot_names wanted);
+    task<void> send(node_id id, api::sync_slots_request request);
+    [[nodiscard]] copy_state state_of(node_id id, const slot_info& slot) const;
+    void warn_of_standbys(std::vector<host_trouble>& found);
+    void warn_of_idle_slots(std::vector<host_trouble>& found);
+
+    cluster_service& cluster_;
+    peer_service& peers_;
+    event_service& events_;
+    host_service& host_;
+    server_service* server_;
+    slot_store& store_;
+    slot_session session_;
+    std::shared_ptr<bool> publishing_ = std::make_shared<bool>(false);
+    change_signal changes_;
+
+    term_number term_ = 0;
+    server_slots local_;
+    std::vector<slot_info> slots_;  // the permanent ones of other programs
+    std::map<std::string, boot_time> first_seen_;
+    std::map<std::string, boot_time> idle_since_;
+    std::map<node_id, standby> standbys_;
+    standby_gate gate_;
+    slot_names synchronized_;
+    std::map<node_id, std::int64_t> synchronized_until_ms_;
+    boot_time next_snapshot_{};
+};
+
+}  // namespace repld

@@ -1,0 +1,147 @@
+#include "slots/slot_reports.hpp"
+
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
+
+#include <algorithm>
+
+namespace repld {
+
+using api::copy_state;
+
+namespace {
+
+// The reason, and the remedy.
+std::pair<std::string, std::string> explain_copy(copy_state state, const std::string& failure) {
+    switch (state) {
+        case copy_state::ready: return {};
+        case copy_state::unknown:
+            return {"the standby has not reported its copies",
+                    "Check that repld and PostgreSQL are running there, and that repld is up to "
+                    "date."};
+        case copy_state::creating:
+            return {"the copy is being created",
+                    "A long-running transaction on the primary delays this."};
+        case copy_state::waiting_for_consumer:
+            return {"the consumer has not reached the position at which the copy starts",
+                    "Start the consumer, or wait until it has caught up."};
+        case copy_state::waiting_for_feedback:
+            return {"the primary does not yet retain the catalog rows that the copy needs",
+                    "Check that the standby is streaming, and that hot_standby_feedback is on in "
+                    "its upstream too."};
+        case copy_state::syncing:
+            return {"PostgreSQL has not finished synchronizing the slot",
+                    "It finishes when the consumer advances. Otherwise see the standby's server "
+                    "log."};
+        case copy_state::restart_required:
+            return {"the standby must be restarted to load the copy",
+                    "Run \"replctl cluster restart --pending\". Until then, a promotion restarts "
+                    "the standby first."};
+        case copy_state::feedback_off:
+            return {"hot_standby_feedback is off",
+                    "Run \"replctl cluster parameter hot_standby_feedback on\"."};
+        case copy_state::wal_level_too_low:
+            return {"wal_level is not \"logical\" on the standby",
+                    "Run \"replctl cluster parameter wal_level logical\", then \"replctl cluster "
+                    "restart --pending\"."};
+        case copy_state::no_free_slot:
+            return {"max_replication_slots is too low",
+                    "Raise it with \"replctl cluster parameter max_replication_slots\", then run "
+                    "\"replctl cluster restart --pending\"."};
+        case copy_state::name_conflict:
+            return {"the standby has a slot of that name that repld cannot manage",
+                    "If no consumer uses it there, drop it with pg_drop_replication_slot(). If it "
+                    "is a synchronized slot on a cascading standby, re-clone the standby."};
+        case copy_state::failed: return {failure, "See the standby's server log."};
+        case copy_state::excluded: return {"the slot is excluded by slot_exclude", ""};
+        case copy_state::disabled:
+            return {"slot_failover is off", "Run \"replctl cluster settings slot_failover on\"."};
+    }
+    return {};
+}
+
+bool resolves_in_switchover(copy_state state) {
+    return is_transient(state) || state == copy_state::restart_required;
+}
+
+bool blocks_switchover(const unready_slots& group) {
+    return group.any_logical && group.copy.state != copy_state::excluded;
+}
+
+}  // namespace
+
+api::slot_copy describe_copy(std::string node, copy_state state, const std::string& failure) {
+    auto [detail, hint] = explain_copy(state, failure);
+    return {std::move(node), state, std::move(detail), std::move(hint)};
+}
+
+bool is_transient(copy_state state) {
+    return state == copy_state::creating || state == copy_state::waiting_for_consumer ||
+           state == copy_state::waiting_for_feedback || state == copy_state::syncing;
+}
+
+std::string unready_slots::text() const {
+    constexpr std::size_t names_max = 10;
+    if (names.size() == 1)
+        return fmt::format(R"(replication slot "{}" is not ready on "{}": {})", names.front(),
+                           copy.node, copy.detail);
+    if (names.size() > names_max)
+        return fmt::format(R"({} replication slots are not ready on "{}": {})", names.size(),
+                           copy.node, copy.detail);
+    return fmt::format(R"(replication slots "{}" are not ready on "{}": {})",
+                       fmt::join(names, "\", \""), copy.node, copy.detail);
+}
+
+std::vector<unready_slots> unready_on(const std::vector<api::slot_status>& slots,
+                                      const std::string& node) {
+    std::vector<unready_slots> groups;
+    for (const api::slot_status& slot : slots) {
+        const auto copy = std::ranges::find(slot.standbys, node, &api::slot_copy::node);
+        if (slot.invalid || copy == slot.standbys.end() || copy->state == copy_state::ready)
+            continue;
+        auto group = std::ranges::find_if(
+            groups, [&](const unready_slots& each) { return each.copy.state == copy->state; });
+        if (group == groups.end()) group = groups.insert(groups.end(), unready_slots{*copy});
+        group->names.push_back(slot.name);
+        group->any_logical = group->any_logical || !slot.database.empty();
+        group->all_active = group->all_active && slot.active;
+    }
+    return groups;
+}
+
+bool is_worth_waiting(const std::vector<unready_slots>& unready) {
+    bool worth = false;
+    for (const unready_slots& group : unready) {
+        const bool resolves = resolves_in_switchover(group.copy.state);
+        if (blocks_switchover(group) && !resolves) return false;
+        worth = worth || (resolves && (group.any_logical || group.all_active));
+    }
+    return worth;
+}
+
+std::vector<api::finding> switchover_findings(const std::vector<api::slot_status>& slots,
+                                              const std::string& target, bool preview) {
+    using verdict = api::finding::verdict;
+    std::vector<api::finding> findings;
+    for (const unready_slots& group : unready_on(slots, target)) {
+        const copy_state state = group.copy.state;
+        const bool needs_consumer =
+            state == copy_state::waiting_for_consumer || state == copy_state::syncing;
+        api::finding found{"slots", verdict::warning, group.text(), group.copy.hint};
+        if (preview && state == copy_state::restart_required) {
+            found.hint = "The switchover restarts the standby first, while the primary serves.";
+        } else if (preview && is_transient(state) && (group.all_active || !needs_consumer)) {
+            found.hint = "The switchover waits for that while the primary serves.";
+        } else if (blocks_switchover(group)) {
+            found.is = verdict::blocked;
+            found.hint += " With --force, consumers may have to be resynchronized.";
+        }
+        findings.push_back(std::move(found));
+    }
+    if (findings.empty())
+        findings.push_back({"slots", verdict::good,
+                            fmt::format("every replication slot is ready on \"{}\"", target)});
+    return findings;
+}
+
+}  // namespace repld

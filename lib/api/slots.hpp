@@ -1,0 +1,192 @@
+// `cluster slots`, and the requests with which the primary keeps its replication slots on the
+// standbys.
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "api/command.hpp"
+#include "core/types.hpp"
+
+namespace repld::api {
+
+// A row of pg_replication_slots.
+struct slot_info {
+    std::string name;
+    std::string database{};  // empty: a physical slot
+    std::uint32_t database_oid = 0;
+    std::string plugin{};
+    lsn restart{};
+    lsn confirmed{};
+    std::uint32_t catalog_xmin = 0;  // 0: none
+    bool active = false;
+    bool two_phase = false;
+    bool failover = false;
+    bool synced = false;
+    bool temporary = false;
+    bool invalid = false;
+    bool holds_xmin = false;
+    std::string consumer{};  // empty: no walsender uses the slot
+    bool excluded = false;   // by slot_exclude
+
+    [[nodiscard]] bool is_logical() const { return !database.empty(); }
+    // How far its consumer has confirmed.
+    [[nodiscard]] lsn position() const { return is_logical() ? confirmed : restart; }
+    void fields(auto& field) {
+        field.required("name", name);
+        API_FIELDS_IF_SET(database, database_oid, plugin, restart, confirmed, catalog_xmin, active,
+                          two_phase, failover, excluded);
+    }
+};
+
+// Whether a standby could take a slot over.
+enum class copy_state {
+    unknown,
+    ready,
+    creating,
+    waiting_for_consumer,
+    waiting_for_feedback,
+    syncing,
+    restart_required,
+    feedback_off,
+    wal_level_too_low,
+    no_free_slot,
+    name_conflict,
+    failed,
+    excluded,
+    disabled
+};
+
+constexpr auto wire_names(copy_state) {
+    return std::array{"unknown",
+                      "ready",
+                      "creating",
+                      "waiting_for_consumer",
+                      "waiting_for_feedback",
+                      "syncing",
+                      "restart_required",
+                      "feedback_off",
+                      "wal_level_too_low",
+                      "no_free_slot",
+                      "name_conflict",
+                      "failed",
+                      "excluded",
+                      "disabled"};
+}
+
+struct slot_copy {
+    std::string node;
+    copy_state state = copy_state::unknown;
+    std::string detail{};  // empty if it is ready
+    std::string hint{};
+
+    void fields(auto& field) {
+        API_FIELDS(node, state);
+        API_FIELDS_IF_SET(detail, hint);
+    }
+};
+
+struct slot_status {
+    std::string name;
+    std::string type{};  // slot_type
+    std::string database{};
+    std::string plugin{};
+    bool active = false;
+    bool invalid = false;
+    std::string consumer{};
+    std::uint64_t lag_bytes = 0;
+    std::uint64_t retained_bytes = 0;
+    std::vector<slot_copy> standbys{};
+
+    void fields(auto& field) {
+        API_FIELDS(name, type, database, plugin, active, invalid, consumer, lag_bytes,
+                   retained_bytes, standbys);
+    }
+};
+
+struct slots_response {
+    std::string primary;
+    bool slot_failover = false;
+    std::vector<slot_status> slots{};
+
+    void fields(auto& field) { API_FIELDS(primary, slot_failover, slots); }
+};
+
+struct slots_request {
+    static constexpr command_spec command{.name = "cluster slots",
+                                          .callers = caller::cluster | caller::reader,
+                                          .needs = condition::led,
+                                          .runs_on = place::leader};
+    using response = slots_response;
+
+    bool cached = false;  // do not ask the standbys again
+
+    void fields(auto& field) { API_FIELDS_IF_SET(cached); }
+};
+
+struct sync_slots_response {
+    std::map<std::string, copy_state> copies{};
+    std::string failure{};                // the reason for copy_state::failed
+    std::set<std::string> wants_files{};  // slots that it can only load from their files
+    bool wants_snapshot = false;          // it waits for a running-transactions record
+    bool idle = false;                    // it needs no report while the primary has no slots
+    std::int64_t clock_ms = 0;            // its monotonic clock
+
+    void fields(auto& field) {
+        API_FIELDS_IF_SET(copies, failure, wants_files, wants_snapshot, idle, clock_ms);
+    }
+};
+
+// The primary's slots, sent to each standby about once a second.
+struct sync_slots_request {
+    static constexpr command_spec command{.name = "slots sync", .callers = caller::member};
+    using response = sync_slots_response;
+
+    node_id primary = 0;
+    wal_position wal_end{};
+    std::vector<slot_info> slots{};
+    std::set<std::string> lost{};  // in the failover to this primary
+    // The catalog_xmin of the physical slot that carries the receiver's feedback; 0: none.
+    std::uint32_t held_xmin = 0;
+    std::set<std::string> synchronized{};  // repld's part of synchronized_standby_slots
+    // The receiver stays in that list at least until its own clock shows this; 0: no promise.
+    std::int64_t synchronized_until_ms = 0;
+    std::map<std::string, std::string> files{};  // base64, by path in the data directory
+    bool urgent = false;                         // advance every copy now
+
+    void fields(auto& field) {
+        field.required("primary", primary);
+        field.required("slots", slots);
+        API_FIELDS(wal_end);
+        API_FIELDS_IF_SET(lost, held_xmin, synchronized, synchronized_until_ms, files, urgent);
+    }
+};
+
+// Before a switchover: the target restarts its server to load the copies.
+struct load_slots_request : no_fields {
+    static constexpr command_spec command{
+        .name = "slots load", .callers = caller::member, .limit = std::chrono::seconds(75)};
+    using response = no_fields;
+};
+
+struct final_slots_response {
+    wal_position wal_end{};
+    std::map<std::string, std::uint32_t> catalog_xmin{};  // by slot, from its state file
+
+    void fields(auto& field) {
+        field.required("wal_end", wal_end);
+        API_FIELDS(catalog_xmin);
+    }
+};
+
+// Before a promotion: how far the former primary got. Refused while its server may still write.
+struct final_slots_request {
+    static constexpr command_spec command{.name = "slots final", .callers = caller::member};
+    using response = final_slots_response;
+
+    std::set<std::string> slots{};  // whose catalog_xmin is wanted
+
+    void fields(auto& field) { API_FIELDS(slots); }
+};
+
+}  // namespace repld::api
