@@ -116,8 +116,8 @@ task<void> foreign_slot_keeper::advance_physical(postgres::connection& upstream,
             if (moved && *moved != "0" && moved_.insert(name).second)
                 events_.record({severity::info,
                                 "slot_advanced",
-                                fmt::format("slot \"{}\" of another tool follows the primary's "
-                                            "slot of that name from now on",
+                                fmt::format("slot \"{}\" now advances with the primary's slot "
+                                            "of the same name",
                                             name),
                                 {}});
         }
@@ -132,7 +132,8 @@ task<void> foreign_slot_keeper::free_disk_space(std::vector<postgres::slot_facts
         [wal = server_->instance().settings().data_directory / "pg_wal"] {
             std::error_code failed;
             const auto space = std::filesystem::space(wal, failed);
-            if (failed) return result<std::filesystem::space_info>(error{errc::io, "no answer"});
+            if (failed)
+                return result<std::filesystem::space_info>(error{errc::io, failed.message()});
             return result<std::filesystem::space_info>(space);
         };
     const auto space =
@@ -149,8 +150,8 @@ task<void> foreign_slot_keeper::free_disk_space(std::vector<postgres::slot_facts
         if (!moved || *moved == "0") continue;
         events_.record({severity::warning,
                         "slot_advanced",
-                        fmt::format("slot \"{}\" of another tool gave up {} of WAL: nobody used it "
-                                    "and the disk of pg_wal was nearly full",
+                        fmt::format("advanced inactive slot \"{}\" and released {} of WAL because "
+                                    "the file system of pg_wal is nearly full",
                                     slot.name, format_size(kept >> 20U << 20U)),
                         {}});
     }
@@ -188,18 +189,16 @@ task<void> foreign_slot_keeper::drop_replaced_logical(postgres::connection& upst
                 postgres::quote_literal(name),
             slot_answer_limit);
         const activity dropping{"logical slots", fmt::format("drop logical slot \"{}\"", name),
-                                "It is left from this server's time as primary, and keeps WAL.",
-                                true};
+                                "It dates from this node's time as primary and retains WAL.", true};
         events_.health.report(dropping, gone);
         if (gone && *gone == "0") continue;
         note n{gone ? severity::info : severity::warning, "slot_dropped", "", {}};
         n.text = gone ? fmt::format(
-                            "dropped logical slot \"{}\", left from the time as primary; its "
-                            "consumer reads from the present one",
+                            "dropped logical slot \"{}\" because its consumer has moved to the "
+                            "new primary",
                             name)
-                      : fmt::format(
-                            "could not drop logical slot \"{}\", left from the time as primary: {}",
-                            name, gone.error().message);
+                      : fmt::format("could not drop logical slot \"{}\": {}", name,
+                                    gone.error().message);
         events_.record(n);
     }
 }

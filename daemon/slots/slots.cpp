@@ -27,14 +27,20 @@ constexpr const char* release_sql =
     "slot_type = 'physical' AND NOT active AND starts_with(slot_name, 'repld_') AND restart_lsn >= "
     "c.redo_lsn AND (pg_catalog.pg_is_in_recovery() OR slot_name = 'repld_rewind')";
 
-const activity slot_upkeep{"slots", "keep the replication slots",
-                           "Without its slot a standby may lose WAL that it needs."};
+const activity slot_upkeep{"slots", "maintain the replication slots",
+                           "Without its slot, a standby can lose WAL that it needs."};
 const activity synchronized_slots_upkeep{"slots", "update synchronized_standby_slots",
                                          "Logical subscribers may wait for a former member."};
 const activity standby_settings{"settings", "apply the standby settings of repld.yaml"};
 
 bool is_own_slot(const postgres::slot_facts& slot) {
     return slot.name.starts_with("repld_");
+}
+
+const char* consequence_of_losing(const postgres::slot_facts& slot) {
+    return slot.name == postgres::rewind_slot
+               ? "until the standbys catch up, this node may need a re-clone instead of a rewind"
+               : "its standby must be re-cloned if it needs that WAL";
 }
 
 }  // namespace
@@ -126,8 +132,8 @@ task<void> slot_keeper::forget_synchronized() {
     if (!taken || taken->empty()) co_return;
     events_.record({severity::notice,
                     "synchronized_slots_changed",
-                    fmt::format("took {} out of synchronized_standby_slots: its node is no member "
-                                "any more, and logical subscribers would wait for it",
+                    fmt::format("removed {} from synchronized_standby_slots because no standby "
+                                "will use it and logical consumers would wait forever",
                                 fmt::join(*taken, ", ")),
                     {}});
 }
@@ -177,17 +183,12 @@ task<void> slot_keeper::enforce_retention(std::uint64_t bytes) {
                                 fmt::format("drop slot \"{}\" (slot_retention)", slot.name),
                                 "Its WAL may fill the disk.", true};
         events_.health.report(dropping, gone);
-        const char* consequence = slot.name == postgres::rewind_slot
-                                      ? "if this node has to be rewound before the others catch "
-                                        "up, it may have to be cloned instead"
-                                      : "its node must be cloned again if it needs that WAL";
-        events_.record(
-            {gone ? severity::warning : severity::error,
-             "slot_dropped",
-             gone ? fmt::format("dropped slot \"{}\", which kept more WAL than slot_retention; {}",
-                                slot.name, consequence)
-                  : fmt::format("could not drop slot \"{}\": {}", slot.name, gone.error().message),
-             {}});
+        events_.record({gone ? severity::warning : severity::error, "slot_dropped",
+                        gone ? fmt::format(R"(dropped slot "{}" because it retained more WAL than )"
+                                           "slot_retention; {}",
+                                           slot.name, consequence_of_losing(slot))
+                             : fmt::format(R"(could not drop slot "{}": {})", slot.name,
+                                           gone.error().message)});
     }
 }
 
@@ -195,14 +196,10 @@ task<void> slot_keeper::enforce_retention(std::uint64_t bytes) {
 void slot_keeper::report_lost(const postgres::observation& before) {
     for (const postgres::slot_facts& slot : before.slots) {
         if (slot.wal_status != "lost" || slot.active || !is_own_slot(slot)) continue;
-        note n{severity::warning, "slot_renewed", "", {}};
-        n.text = fmt::format(
-            "slot \"{}\" had lost its WAL (max_slot_wal_keep_size or "
-            "idle_replication_slot_timeout) and was made anew",
-            slot.name);
-        if (slot.name != postgres::rewind_slot)
-            n.text += "; its node must be cloned again if it needs that WAL";
-        events_.record(n);
+        events_.record({severity::warning, "slot_renewed",
+                        fmt::format(R"(recreated slot "{}" because it had lost its WAL )"
+                                    "(max_slot_wal_keep_size or idle_replication_slot_timeout); {}",
+                                    slot.name, consequence_of_losing(slot))});
     }
 }
 
@@ -210,11 +207,15 @@ task<void> slot_keeper::release() {
     if (!server_ || cluster_.state() == nullptr) co_return;
     if (is_let_go()) {
         const auto dropped = co_await drop_left();
-        if (!dropped) events_.log.info("replication slots stay: " + dropped.error().message);
+        if (!dropped)
+            events_.log.info(
+                fmt::format("could not drop the replication slots: {}", dropped.error().message));
         co_return;
     }
     const auto released = co_await server_->instance().query_value(release_sql, release_limit);
-    if (!released) events_.log.info("replication slots stay: " + released.error().message);
+    if (!released)
+        events_.log.info(
+            fmt::format("could not drop the replication slots: {}", released.error().message));
 }
 
 // Done once: when the mark is gone, the settings are the owner's. Returns the settings that could
@@ -236,8 +237,8 @@ task<std::string> slot_keeper::let_server_go() {
     const std::string& cluster = cluster_.durable().cluster;
     if (done) {
         events_.log.info(
-            fmt::format("this node has left cluster \"{}\"; its PostgreSQL is a standby without a "
-                        "primary and may be promoted",
+            fmt::format("this node has left cluster \"{}\"; PostgreSQL is now a standby without an "
+                        "upstream and may be promoted",
                         cluster));
         co_return std::string();
     }
@@ -245,8 +246,8 @@ task<std::string> slot_keeper::let_server_go() {
     for (const std::string& more : {done.error().detail, done.error().hint})
         if (!more.empty()) wrong += (wrong.ends_with('.') ? " " : ". ") + more;
     events_.log.warning(fmt::format(
-        "this node has left cluster \"{}\"; not everything was taken back in its PostgreSQL: {}",
-        cluster, wrong));
+        "this node has left cluster \"{}\"; could not undo all changes to PostgreSQL: {}", cluster,
+        wrong));
     co_return wrong;
 }
 

@@ -175,13 +175,13 @@ task<result<void>> rewind_slot_keeper::move(observation seen, std::vector<std::s
     co_return result<void>{};
 }
 
-void rewind_slot_keeper::tell(std::string trouble) {
-    if (!trouble.empty() && trouble != told_)
+void rewind_slot_keeper::report(std::string trouble) {
+    if (!trouble.empty() && trouble != reported_)
         server_.note(note_level::warning,
-                     fmt::format("no slot keeps the WAL that a rewind of this server needs: {}; it "
-                                 "may have to be cloned instead",
+                     fmt::format("could not reserve WAL for a rewind of this server: {}; it may "
+                                 "have to be re-cloned instead",
                                  trouble));
-    told_ = std::move(trouble);
+    reported_ = std::move(trouble);
 }
 
 task<result<void>> local_server::ensure_slots(std::vector<std::string> names) {
@@ -204,8 +204,7 @@ task<result<void>> local_server::ensure_slots(std::vector<std::string> names,
     }
     std::string trouble;
     if (work.no_room)
-        trouble = fmt::format("max_replication_slots ({}) leaves no room for it",
-                              seen->max_replication_slots);
+        trouble = fmt::format("max_replication_slots ({}) is too low", seen->max_replication_slots);
     result<void> own;
     if (work.create_own) {
         auto made = co_await held->statement_until(create_statement(rewind_slot), deadline);
@@ -213,7 +212,7 @@ task<result<void>> local_server::ensure_slots(std::vector<std::string> names,
     }
     if (own) own = co_await held->own_slot.move(std::move(*seen), std::move(names), deadline);
     if (!own) trouble = fmt::format("{} {}", own.error().message, own.error().detail);
-    held->own_slot.tell(std::move(trouble));
+    held->own_slot.report(std::move(trouble));
     co_return outcome;
 }
 

@@ -17,7 +17,7 @@ public:
     // Moves it to the position that all other nodes have received. `names`: their slots.
     task<result<void>> move(observation seen, std::vector<std::string> names, boot_time deadline);
     // Reports why there is no slot, once for each reason; empty: there is one.
-    void tell(std::string trouble);
+    void report(std::string trouble);
 
 private:
     server_base& server_;
@@ -25,7 +25,7 @@ private:
     // A checkpoint in that life of the postmaster. A rewind takes the server to another history.
     checkpoint_place waiting_{};
     process_life waiting_in_{};
-    std::string told_{};
+    std::string reported_{};
 };
 
 // synchronized_standby_slots as a list. Pure.

@@ -21,7 +21,7 @@ std::string last_answer_sql(const std::string& slot) {
 // A commit is flushed and sent at once. This one waits for no standby.
 constexpr const char* wal_sql =
     "SELECT pg_catalog.set_config('synchronous_commit', 'local', true) || "
-    "pg_catalog.pg_logical_emit_message(true, 'repld', 'do you live?')::text";
+    "pg_catalog.pg_logical_emit_message(true, 'repld', 'liveness probe')::text";
 
 }  // namespace
 
