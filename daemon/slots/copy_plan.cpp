@@ -38,9 +38,9 @@ public:
         for (const slot_info& slot : local_.slots) plan_leftover(slot);
         plan_staged_wal();
         // A copy may be made from a slot that is about to be advanced or dropped.
-        std::ranges::stable_partition(plan_.actions, [](const slot_action& each) {
-            return each.what == action_kind::copy;
-        });
+        std::stable_partition(
+            plan_.actions.begin(), plan_.actions.end(),
+            [](const slot_action& each) { return each.what == action_kind::copy; });
         if (!in_.streaming)
             std::erase_if(plan_.actions, [](const slot_action& each) {
                 return each.what != action_kind::drop || each.why == drop_cause::replaced_by_sync;
@@ -303,7 +303,8 @@ private:
     copy_plan plan_;
     std::ptrdiff_t free_slots_ = 0;
     bool hand_over_ = false;
-    std::map<std::string, lsn> seeds_;  // that are needed, with the position of the slowest consumer
+    std::map<std::string, lsn>
+        seeds_;  // that are needed, with the position of the slowest consumer
     lsn staged_from_{};
 };
 

@@ -9,17 +9,17 @@
 #include <vector>
 
 #include "api/slots.hpp"
+#include "postgres/datadir/slot_files.hpp"
 
 namespace repld {
 
 using api::copy_state;
 using api::slot_info;
+using postgres::staged_wal_slot;
 using slot_names = std::set<std::string>;
 
 inline constexpr int standby_decoding_version = 160000;
 inline constexpr int slot_sync_version = 170000;
-// Keeps the WAL for the copies that the server has yet to load.
-inline constexpr const char* staged_wal_slot = "repld_staged";
 
 // The replication slots of one server, and the parameters that concern them.
 struct server_slots {
@@ -30,8 +30,8 @@ struct server_slots {
     std::uint64_t wal_segment_size = 0;
     std::size_t max_slots = 0;
     bool logical_wal = false;
-    bool feedback = false;  // hot_standby_feedback
-    bool sync_worker = false;  // sync_replication_slots
+    bool feedback = false;       // hot_standby_feedback
+    bool sync_worker = false;    // sync_replication_slots
     std::string synchronized{};  // synchronized_standby_slots
 };
 
@@ -40,10 +40,10 @@ struct slot_record {
     static constexpr int current_version = 1;
 
     int version = current_version;
-    slot_names copies{};     // created by repld, or followed by it since this node was the primary
-    slot_names left{};       // on this server while it was the primary
-    slot_names expected{};   // the primary's slots, while this node is a standby
-    slot_names lost{};       // in the failover to this node
+    slot_names copies{};    // created by repld, or followed by it since this node was the primary
+    slot_names left{};      // on this server while it was the primary
+    slot_names expected{};  // the primary's slots, while this node is a standby
+    slot_names lost{};      // in the failover to this node
     bool sets_parameters = false;
     bool operator==(const slot_record&) const = default;
 
@@ -58,8 +58,8 @@ struct slot_record {
 
 // What this daemon has established about the logical copies in the running server.
 struct copy_evidence {
-    slot_names readable{};   // decoding from restart_lsn has succeeded
-    slot_names guarded{};  // no catalog row that it needs was removed, and none can be
+    slot_names readable{};  // decoding from restart_lsn has succeeded
+    slot_names guarded{};   // no catalog row that it needs was removed, and none can be
     std::map<std::string, lsn> staged{};  // restart_lsn in the files that the next start loads
 };
 

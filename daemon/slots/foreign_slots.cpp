@@ -89,7 +89,9 @@ task<bool> foreign_slot_keeper::remember() {
 }
 
 task<void> foreign_slot_keeper::follow(postgres::connection& upstream, node_id id) {
-    co_await drop_replaced_logical(upstream, id);
+    // Otherwise slot_follower does that.
+    if (cluster_.state() != nullptr && !cluster_.state()->settings.slot_failover)
+        co_await drop_replaced_logical(upstream, id);
     co_await advance_physical(upstream, id);
 }
 

@@ -6,6 +6,7 @@
 #include "api/codec.hpp"
 #include "platform/files.hpp"
 #include "postgres/client/conninfo.hpp"
+#include "postgres/format/settings_file.hpp"
 #include "slots/standby_gate.hpp"
 
 namespace repld {
@@ -84,8 +85,7 @@ task<result<std::unique_ptr<postgres::connection>>> open_local(const host_servic
                                                                bool replication) {
     auto target = postgres::conninfo::parse(host.conninfo.own_session());
     if (!target) co_return target.error();
-    if (target->entries().empty())
-        co_return error{errc::unreachable, "PostgreSQL is not running"};
+    if (target->entries().empty()) co_return error{errc::unreachable, "PostgreSQL is not running"};
     if (!database.empty()) target->set("dbname", database);
     if (replication) target->set("replication", "database");
     co_return co_await postgres::connection::open(target->to_string(), slot_statement_limit);
@@ -130,10 +130,10 @@ task<result<server_slots>> slot_session::read() {
     co_return server;
 }
 
-task<result<void>> slot_session::run(slot_action action, bool on_standby, duration limit) {
+task<result<void>> slot_session::run(slot_action step, bool on_standby, duration limit) {
     std::string sql =
-        fmt::format("SELECT {} WHERE pg_is_in_recovery() = {}", function_call(action), on_standby);
-    const auto rows = co_await query(std::move(sql), action.database, limit);
+        fmt::format("SELECT {} WHERE pg_is_in_recovery() = {}", function_call(step), on_standby);
+    const auto rows = co_await query(std::move(sql), step.database, limit);
     if (!rows) co_return rows.error();
     if (rows->empty()) co_return error{errc::refused, "the server has changed its role"};
     co_return result<void>{};
@@ -168,12 +168,13 @@ task<result<void>> slot_session::enable_failover(slot_info slot) {
 
 task<bool> slot_store::load() {
     if (durable_) co_return true;
-    std::function<result<slot_record>()> read =
-        [file = host_.config.paths.state / slot_record_file]() -> result<slot_record> {
+    std::function<result<slot_record>()> read = [file = host_.config.paths.state /
+                                                        slot_record_file]() -> result<slot_record> {
         const auto text = platform::read_file(file, slot_record_bytes_max);
         if (!text && text.error().code != errc::refused) return text.error();
         // Without the record repld owns no slot, which is the safe side.
-        const auto stored = api::decode<slot_record>(json::parse(text.value_or(""), nullptr, false));
+        const auto stored =
+            api::decode<slot_record>(json::parse(text.value_or(""), nullptr, false));
         return stored && stored->version == slot_record::current_version ? *stored : slot_record{};
     };
     const auto stored = co_await host_.disk.run(std::move(read), slot_statement_limit);
@@ -197,17 +198,17 @@ task<bool> slot_store::save(slot_record record) {
 
 task<bool> slot_store::set_parameters(server_slots current, slot_names synchronized,
                                       std::optional<bool> sync_worker) {
-    postgres::setting_changes changes;
+    postgres::setting_changes values;
     if (auto list = with_own_slots(current.synchronized, synchronized))
-        changes["synchronized_standby_slots"] = std::move(list);
+        values["synchronized_standby_slots"] = std::move(list);
     if (sync_worker && *sync_worker != current.sync_worker)
-        changes["sync_replication_slots"] = *sync_worker ? "on" : "off";
+        values["sync_replication_slots"] = *sync_worker ? "on" : "off";
     // Also if nothing changes: a clone inherits the values, and must reset them one day.
     slot_record next = record_;
     next.sets_parameters = true;
     const bool recorded = co_await save(std::move(next));
-    if (!recorded || changes.empty()) co_return recorded;
-    const auto changed = co_await server_->instance().change_slot_settings(std::move(changes));
+    if (!recorded || values.empty()) co_return recorded;
+    const auto changed = co_await server_->instance().change_slot_settings(std::move(values));
     events_.health.report(slot_parameters, changed);
     co_return changed.has_value();
 }
@@ -217,11 +218,11 @@ task<void> slot_store::reset_parameters(server_slots current) {
     const slot_names none;
     const std::string others =
         with_own_slots(current.synchronized, none).value_or(current.synchronized);
-    postgres::setting_changes changes;
-    changes["sync_replication_slots"] = std::nullopt;
-    changes["synchronized_standby_slots"] = std::nullopt;
-    if (!others.empty()) changes["synchronized_standby_slots"] = others;
-    const auto changed = co_await server_->instance().change_slot_settings(std::move(changes));
+    postgres::setting_changes values;
+    values["sync_replication_slots"] = std::nullopt;
+    values["synchronized_standby_slots"] = std::nullopt;
+    if (!others.empty()) values["synchronized_standby_slots"] = others;
+    const auto changed = co_await server_->instance().change_slot_settings(std::move(values));
     events_.health.report(slot_parameters, changed);
     if (!changed) co_return;
     slot_record next = record_;

@@ -18,7 +18,7 @@ public:
 
     task<result<server_slots>> read();
     // Does nothing unless the server is (or is not) in recovery, as `on_standby` says.
-    task<result<void>> run(slot_action action, bool on_standby, duration limit);
+    task<result<void>> run(slot_action step, bool on_standby, duration limit);
     // Ends the consumer's session first.
     task<result<void>> drop_in_use(std::string slot);
     task<result<void>> enable_failover(slot_info slot);

@@ -100,7 +100,7 @@ slot_names slot_follower::wanted_files() const {
 void slot_follower::accept(api::sync_slots_request report) {
     if (!report.files.empty()) staged_.files.clear();
     for (const auto& [path, text] : std::exchange(report.files, {}))
-        if (auto bytes = from_base64(text)) staged_.files[path] = std::move(*bytes);
+        if (auto bytes = protocol::from_base64(text)) staged_.files[path] = std::move(*bytes);
     evidence_.staged.clear();
     std::erase_if(staged_.files, [&](const auto& file) {
         const auto state = postgres::parse_slot_state(file.second);
@@ -223,9 +223,9 @@ task<void> slot_follower::follow(api::sync_slots_request report) {
                 steps.push_back(step);
         if (steps.empty()) {
             report_orphans(*local);
-            const bool synchronizes =
-                cluster_.is_member() && cluster_.state()->settings.slot_failover &&
-                std::ranges::any_of(report.slots, &slot_info::failover);
+            const bool synchronizes = cluster_.is_member() &&
+                                      cluster_.state()->settings.slot_failover &&
+                                      std::ranges::any_of(report.slots, &slot_info::failover);
             // The list takes effect at the moment of a promotion.
             report.synchronized.erase(postgres::slot_name(cluster_.id()));
             if (synchronizes || plan_.wants_sync_worker)
@@ -481,8 +481,9 @@ task<void> slot_follower::complete_copies(slot_session& session, server_slots lo
         // Only a seed: a consumer may be advancing any other slot by now.
         if (copy == nullptr && source != nullptr && is_helper_slot(source->name) &&
             !slot.two_phase) {
-            slot_action step{slot_action::kind::copy, slot.name, slot.database, source->name,
-                             slot.plugin, slot.confirmed};
+            slot_action step{
+                slot_action::kind::copy, slot.name, slot.database, source->name, slot.plugin,
+                slot.confirmed};
             auto done = co_await session.run(step, false, slot_action_limit);
             if (!done) continue;
             slot_record record = store_.record();
@@ -513,13 +514,15 @@ task<void> slot_follower::finish_promotion() {
         co_return;
     const timeline_id parent = state->timelines.back().parent;
     const bool enabled = state->settings.slot_failover;
-    const auto fork = co_await host_.disk.run(
-        async::job(postgres::timeline_begin, server_->instance().settings().data_directory,
-                   timeline),
-        look_limit);
-    if (!fork) co_return;
-    promotion_facts facts{report_,           plan_.states,    evidence_.readable, former_,
-                          was_synchronized_, {parent, *fork}, local->version};
+    const auto fork =
+        co_await host_.disk.run(async::job(postgres::timeline_begin,
+                                           server_->instance().settings().data_directory, timeline),
+                                look_limit);
+    if (!fork && fork.error().code == errc::timed_out) co_return;
+    promotion_facts facts{report_,       plan_.states,      evidence_.readable,
+                          former_,       was_synchronized_, {parent, fork.value_or(lsn{})},
+                          local->version};
+    if (!fork) facts.report.reset();  // no position can be compared
     slot_names names = store_.record().expected;
     if (report_) names = expected_slots(*report_);
     const auto is_settled = [&](const slot_info& slot) {

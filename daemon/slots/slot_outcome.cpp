@@ -81,23 +81,23 @@ slot_outcome judge_slot(const std::string& name, const slot_info* copy, bool our
 }
 
 note failover_event(const std::vector<slot_outcome>& outcomes) {
-    note event{severity::notice, "slot_failover", ""};
+    note summary{severity::notice, "slot_failover", ""};
     std::map<std::string, std::vector<std::string>> groups;
     for (const slot_outcome& outcome : outcomes) {
         const std::string text = outcome_text(outcome);
         groups[text].push_back(fmt::format("\"{}\"", outcome.slot));
-        event.evidence.emplace_back(outcome.slot, text.substr(0, text.find(" (")));
+        summary.evidence.emplace_back(outcome.slot, text.substr(0, text.find(" (")));
         if (outcome.is == outcome_kind::lost || outcome.is == outcome_kind::ahead)
-            event.level = severity::error;
-        else if (outcome.is != outcome_kind::intact && event.level != severity::error)
-            event.level = severity::warning;
+            summary.level = severity::error;
+        else if (outcome.is != outcome_kind::intact && summary.level != severity::error)
+            summary.level = severity::warning;
     }
     std::vector<std::string> parts;
     parts.reserve(groups.size());
     for (const auto& [text, slots] : groups)
         parts.push_back(fmt::format("{}: {}", fmt::join(slots, ", "), text));
-    event.text = fmt::format("replication slots after the promotion: {}", fmt::join(parts, "; "));
-    return event;
+    summary.text = fmt::format("replication slots after the promotion: {}", fmt::join(parts, "; "));
+    return summary;
 }
 
 }  // namespace repld

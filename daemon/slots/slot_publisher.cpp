@@ -60,6 +60,7 @@ void slot_publisher::add_commands(command_table& table) {
 void slot_publisher::reset() {
     if (term_ == 0 || *publishing_) return;
     term_ = 0;
+    surveyed_at_ = {};
     local_ = {};
     slots_.clear();
     first_seen_.clear();
@@ -89,7 +90,7 @@ task<void> slot_publisher::publish_round(bool urgent) {
     const bool loaded = co_await store_.load();
     // A promotion has to be reported first, so that the standbys learn which slots were lost.
     if (!loaded || *publishing_ || !store_.record().expected.empty()) co_return;
-    if (const term_number term = cluster_.view().term; term != term_) {
+    if (const term_number term = cluster_.view().promised.term; term != term_) {
         reset();
         term_ = term;
     }
@@ -125,6 +126,7 @@ task<bool> slot_publisher::survey() {
     events_.health.report(slot_survey, read);
     if (!read || read->in_recovery || !cluster_.leads()) co_return false;
     local_ = std::move(*read);
+    surveyed_at_ = platform::boot_now();
     slots_.clear();
     slot_record record = store_.record();
     std::map<std::string, boot_time> first_seen;
@@ -182,11 +184,12 @@ task<void> slot_publisher::update_gate() {
         if (const std::string name = postgres::slot_name(m.id);
             candidates.contains(name) && !synchronized_.contains(name) &&
             listed_slots(local_.synchronized).contains(name))
-            removals.push_back({severity::warning, "synchronized_slots_changed",
-                                fmt::format(R"(removed "{}" from synchronized_standby_slots because )"
-                                            R"("{}" is not receiving WAL; logical consumers no )"
-                                            "longer wait for it",
-                                            name, m.name)});
+            removals.push_back(
+                {severity::warning, "synchronized_slots_changed",
+                 fmt::format(R"(removed "{}" from synchronized_standby_slots because )"
+                             R"("{}" is not receiving WAL; logical consumers no )"
+                             "longer wait for it",
+                             name, m.name)});
     const std::optional<bool> unchanged;
     const bool changed = co_await store_.set_parameters(local_, synchronized_, unchanged);
     if (!changed) co_return;
@@ -238,7 +241,8 @@ task<bool> slot_publisher::attach_files(api::sync_slots_request& request, slot_n
     std::erase_if(wanted, [&](const std::string& name) {
         const slot_info* slot = find_slot(slots_, name);
         if (slot == nullptr || !first_seen_.contains(name)) return true;
-        return (local_.version >= standby_decoding_version && (!slot->two_phase || slot->failover)) ||
+        return (local_.version >= standby_decoding_version &&
+                (!slot->two_phase || slot->failover)) ||
                (!request.urgent && now - first_seen_.at(name) < slot_age_for_restart);
     });
     if (wanted.empty() || !cluster_.leads() || !cluster_.state()->settings.slot_failover)
@@ -249,7 +253,7 @@ task<bool> slot_publisher::attach_files(api::sync_slots_request& request, slot_n
         look_limit);
     events_.health.report(slot_file_reading, files);
     if (!files) co_return false;
-    for (const auto& [path, bytes] : *files) request.files[path] = to_base64(bytes);
+    for (const auto& [path, bytes] : *files) request.files[path] = protocol::to_base64(bytes);
     co_return true;
 }
 
@@ -315,11 +319,11 @@ void slot_publisher::warn_of_standbys(std::vector<host_trouble>& found) {
     for (const member& m : cluster_.state()->members) {
         if (!is_standby_member(m, cluster_.id())) continue;
         std::optional<boot_time>& since = standbys_[m.id].unready_since;
-        const bool is_fine = m.priority == 0 || !peers_.is_linked(m.id) ||
-                             std::ranges::all_of(slots_, [&](const slot_info& slot) {
-                                 return slot.excluded || slot.invalid ||
-                                        state_of(m.id, slot) == copy_state::ready;
-                             });
+        const bool is_fine =
+            m.priority == 0 || !peers_.is_linked(m.id) ||
+            std::ranges::all_of(slots_, [&](const slot_info& slot) {
+                return slot.excluded || slot.invalid || state_of(m.id, slot) == copy_state::ready;
+            });
         if (is_fine) {
             since.reset();
             continue;
@@ -391,30 +395,46 @@ task<void> slot_publisher::refresh(node_id standby_id) {
     co_await changes_.until(is_quiet, deadline);
 }
 
-task<api::slots_response> slot_publisher::list(api::slots_request request) {
-    if (!request.cached && server_ != nullptr) {
+bool slot_publisher::is_current() const {
+    return !has_work() || platform::boot_now() - surveyed_at_ < answer_lifetime;
+}
+
+task<result<api::slots_response>> slot_publisher::list(api::slots_request request) {
+    if (!request.cached) {
         co_await server_->observe();
         co_await refresh(0);
     }
+    if (!is_current() || server_->last().core.state != server_state::primary)
+        co_return error{errc::unreachable, "could not read the primary's replication slots", "",
+                        "See \"replctl cluster show\"."};
     co_return api::slots_response{host_.config.node.name, cluster_.state()->settings.slot_failover,
                                   status()};
 }
 
-task<std::vector<api::promotion_concern>> slot_publisher::concerns(duration limit) {
-    std::vector<api::promotion_concern> found;
-    api::slots_request request;
-    request.cached = true;
-    const auto answer = co_await peers_.call_leader(request, limit);
-    if (!answer || cluster_.state() == nullptr) co_return found;
-    for (const member& m : cluster_.state()->members)
-        for (const unready_slots& group : unready_on(answer->slots, m.name))
-            found.push_back({m.id, group.text(), group.copy.hint});
+task<std::vector<promotion_concern>> slot_publisher::concerns(duration limit) {
+    std::vector<promotion_concern> found;
+    const api::slots_request request{.cached = true};
+    result<api::slots_response> answer = error{errc::unreachable, "there is no primary"};
+    if (cluster_.leads())
+        answer = co_await list(request);
+    else if (cluster_.leader() != 0)
+        answer = co_await peers_.call(cluster_.leader(), request, limit);
+    if (cluster_.state() == nullptr) co_return found;
+    for (const member& m : cluster_.state()->members) {
+        if (answer)
+            for (const unready_slots& group : unready_on(answer->slots, m.name))
+                found.push_back({m.id, group.text(), group.copy.hint});
+        else if (m.role == node_role::data && store_.record() != slot_record{})
+            found.push_back({m.id, "its copies of the replication slots could not be checked",
+                             "Run \"replctl cluster slots\"."});
+    }
     co_return found;
 }
 
 bool slot_publisher::should_wait_for(node_id target) const {
     const member* m = cluster_.find(target);
-    return m != nullptr && is_worth_waiting(unready_on(status(), m->name));
+    return m != nullptr && cluster_.state()->settings.slot_failover &&
+           is_worth_waiting(unready_on(status(), m->name));
 }
 
 task<void> slot_publisher::wait_for(node_id target, boot_time deadline,
@@ -422,7 +442,8 @@ task<void> slot_publisher::wait_for(node_id target, boot_time deadline,
     deadline = std::min(deadline, platform::boot_now() + switchover_wait_limit);
     asio::steady_timer pause(host_.loop);
     bool restarted = false;
-    while (cluster_.leads() && cluster_.find(target) != nullptr && platform::boot_now() < deadline) {
+    while (cluster_.leads() && cluster_.find(target) != nullptr &&
+           platform::boot_now() < deadline) {
         auto unready = unready_on(status(), cluster_.find(target)->name);
         // It cannot report while it restarts.
         for (unready_slots& group : unready)
@@ -447,6 +468,10 @@ void slot_publisher::check_switchover(node_id target, bool preview,
     const member* m = cluster_.find(target);
     if (m == nullptr || m->role != node_role::data || !cluster_.state()->settings.slot_failover)
         return;
+    if (!is_current())
+        return findings.push_back({"slots", api::finding::verdict::blocked,
+                                   "could not read the primary's replication slots",
+                                   "Try again, or use --force."});
     for (api::finding& found : switchover_findings(status(), m->name, preview))
         findings.push_back(std::move(found));
 }

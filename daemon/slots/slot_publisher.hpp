@@ -23,10 +23,10 @@ public:
     // As of the last answers; empty on a standby.
     [[nodiscard]] std::vector<api::slot_status> status() const;
     // For `cluster whatif`, on any member.
-    task<std::vector<api::promotion_concern>> concerns(duration limit);
+    task<std::vector<promotion_concern>> concerns(duration limit);
 
     // Makes that standby (0: every one) advance its copies now, and waits briefly for its answer.
-    task<void> refresh(node_id standby);
+    task<void> refresh(node_id standby_id);
     [[nodiscard]] bool should_wait_for(node_id target) const;
     // Restarts the target if it has copies to load. `proceed` gets the reason for waiting, and
     // returns false to give up.
@@ -43,7 +43,8 @@ private:
         std::optional<boot_time> unready_since{};
     };
 
-    task<api::slots_response> list(api::slots_request request);
+    [[nodiscard]] bool is_current() const;
+    task<result<api::slots_response>> list(api::slots_request request);
     task<void> publish_round(bool urgent);
     [[nodiscard]] bool has_work() const;
     task<bool> survey();
@@ -69,6 +70,7 @@ private:
 
     term_number term_ = 0;
     server_slots local_;
+    boot_time surveyed_at_{};
     std::vector<slot_info> slots_;  // the permanent ones of other programs
     std::map<std::string, boot_time> first_seen_;
     std::map<std::string, boot_time> idle_since_;

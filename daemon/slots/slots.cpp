@@ -14,6 +14,7 @@ namespace {
 constexpr duration slots_interval = std::chrono::seconds(10);
 // A slot in use is never dropped; this covers the time between the clone and the first streaming.
 constexpr duration joiner_patience = std::chrono::hours(24);
+constexpr duration failover_interval = std::chrono::seconds(1);
 constexpr duration release_limit = std::chrono::seconds(1);
 constexpr duration let_go_limit = std::chrono::seconds(15);
 constexpr duration drop_limit = std::chrono::seconds(5);
@@ -34,7 +35,7 @@ const activity synchronized_slots_upkeep{"slots", "update synchronized_standby_s
 const activity standby_settings{"settings", "apply the standby settings of repld.yaml"};
 
 bool is_own_slot(const postgres::slot_facts& slot) {
-    return slot.name.starts_with("repld_");
+    return is_repld_slot(slot.name) && !is_helper_slot(slot.name);
 }
 
 const char* consequence_of_losing(const postgres::slot_facts& slot) {
@@ -51,9 +52,38 @@ slot_keeper::slot_keeper(const node_services& services)
       events_(services.events),
       host_(services.host),
       server_(services.server),
-      timer_(host_.loop) {}
+      timer_(host_.loop),
+      failover_timer_(host_.loop),
+      store_(services),
+      follower_(services, store_),
+      publisher_(services, store_) {}
+
+void slot_keeper::add_commands(command_table& table) {
+    publisher_.add_commands(table);
+    if (server_ != nullptr) follower_.add_commands(table);
+}
+
+// A standby has nothing to do here: it acts on the primary's reports.
+task<void> slot_keeper::run_failover() {
+    const auto is_serving = [this] {
+        return cluster_.leads() && server_->last().core.state == server_state::primary &&
+               !server_->last().in_recovery && !server_->last().by_files && !host_.leaving() &&
+               !host_.upgrading() && !cluster_.state()->switchover;
+    };
+    while (!host_.stopped()) {
+        if (is_serving()) co_await follower_.finish_promotion();
+        if (is_serving())
+            co_await publisher_.publish();
+        else if (!cluster_.leads())
+            publisher_.reset();
+        if (cluster_.state() != nullptr && !cluster_.is_member() && !host_.joining())
+            co_await follower_.drop_copies();
+        co_await host_.beat.next(failover_timer_, failover_interval);
+    }
+}
 
 task<void> slot_keeper::run() {
+    host_.spawn(run_failover());
     while (!host_.stopped()) {
         const auto server = server_->last().core.state;
         // At its end the daemon lets slots go (release()): they must not come back.
@@ -125,9 +155,14 @@ task<result<void>> slot_keeper::drop_for(node_id joiner, nonce identity) {
 }
 
 task<void> slot_keeper::forget_synchronized() {
-    std::vector<std::string> known = wanted();
-    known.push_back(postgres::slot_name(cluster_.id()));
-    const auto taken = co_await server_->instance().forget_synchronized_slots(std::move(known));
+    // A clone inherits its own name from its source. A name without a slot may be that of a standby
+    // which has yet to join, and stays.
+    std::vector<std::string> unused{postgres::slot_name(cluster_.id())};
+    const std::vector<std::string> names = wanted();
+    for (const postgres::slot_facts& slot : server_->last().slots)
+        if (is_own_slot(slot) && std::ranges::count(names, slot.name) == 0)
+            unused.push_back(slot.name);
+    const auto taken = co_await server_->instance().forget_synchronized_slots(std::move(unused));
     events_.health.report(synchronized_slots_upkeep, taken);
     if (!taken || taken->empty()) co_return;
     events_.record({severity::notice,
@@ -157,6 +192,13 @@ std::vector<std::string> slot_keeper::wanted() const {
     return names;
 }
 
+void slot_keeper::annotate(api::server_facts& facts) const {
+    facts.slots_coming = coming();
+    for (api::slot_facts& slot : facts.slots)
+        slot.is_copy = is_helper_slot(slot.name) || store_.record().copies.contains(slot.name);
+}
+
+// The slots that it has not tried to create in the running server yet.
 std::vector<std::string> slot_keeper::coming() const {
     if (cluster_.state() == nullptr) return {};
     std::vector<std::string> names = wanted();
@@ -227,6 +269,7 @@ task<std::string> slot_keeper::let_server_go() {
         co_return std::string();
     }
     letting_go_ = true;
+    co_await follower_.drop_copies();
     const auto done = co_await server_->instance().let_go(let_go_limit);
     const auto seen = co_await server_->observe();
     left_.clear();

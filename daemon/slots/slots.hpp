@@ -1,5 +1,5 @@
 // repld's replication slots: on every data node for every other, so that the next primary has
-// kept the WAL that the others need.
+// kept the WAL that the others need. Also runs the failover of all other slots.
 #pragma once
 
 #include <map>
@@ -7,7 +7,10 @@
 #include <string>
 #include <vector>
 
+#include "api/server_facts.hpp"
 #include "services/services.hpp"
+#include "slots/slot_follower.hpp"
+#include "slots/slot_publisher.hpp"
 
 namespace repld {
 
@@ -16,7 +19,14 @@ public:
     explicit slot_keeper(const node_services& services);
     // Precondition: a data node. Only release() may be called on a witness.
     task<void> run();
-    void soon() { timer_.cancel(); }
+    void soon() {
+        timer_.cancel();
+        failover_timer_.cancel();
+    }
+    void add_commands(command_table& table);
+    [[nodiscard]] slot_follower& follower() { return follower_; }
+    [[nodiscard]] slot_publisher& publisher() { return publisher_; }
+    [[nodiscard]] const slot_publisher& publisher() const { return publisher_; }
     // Called at the end of the daemon: without repld a server must not keep WAL for ever. The next
     // daemon makes the slots again at the same position.
     task<void> release();
@@ -26,8 +36,8 @@ public:
     // The host gave up before it copied anything, so the WAL is not needed.
     task<result<void>> drop_for(node_id joiner, nonce identity);
     void has_joined(node_id joiner) { joiners_.erase(joiner); }
-    // The slots that it makes next. It has not tried to make them in the running server yet.
-    [[nodiscard]] std::vector<std::string> coming() const;
+    // Adds what only this daemon knows: the slots that it creates next, and which are copies.
+    void annotate(api::server_facts& facts) const;
     // To be called before the slot of a former member is dropped. Otherwise logical subscribers
     // would wait for it.
     task<void> forget_synchronized();
@@ -38,6 +48,8 @@ public:
 
 private:
     [[nodiscard]] std::vector<std::string> wanted() const;
+    [[nodiscard]] std::vector<std::string> coming() const;
+    task<void> run_failover();
     task<void> maintain(cluster_state s);
     task<void> enforce_retention(std::uint64_t bytes);
     void report_lost(const postgres::observation& before);
@@ -51,6 +63,10 @@ private:
     host_service& host_;
     server_service* server_;
     asio::steady_timer timer_;
+    asio::steady_timer failover_timer_;
+    slot_store store_;
+    slot_follower follower_;
+    slot_publisher publisher_;
     bool failed_ = false;  // the last round
     struct admitted_host {
         boot_time until{};

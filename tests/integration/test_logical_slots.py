@@ -1,112 +1,368 @@
-"""Logical slots that outlive a switchover: made with failover = true, PostgreSQL 17 and later."""
+"""Replication slots follow the primary. Judged by what real consumers receive. The witness's host runs the consumers."""
+import contextlib
 import os
-import subprocess
+import signal
+import time
 
+import psycopg2
 import pytest
-from conftest import SETTINGS, needs_product
-from lab import processes
-from lab.lab import find_bin_dir, wait_for
+from conftest import SETTINGS, Shelf, needs_product, with_all
+from lab import consumers, processes, versions
+from lab.consumers import Archiver, Decoder, Load, copies, failover_reports, items, primary_of, slot_names, wait_for_copies
+from lab.host import Host
+from lab.lab import NotInTime, find_bin_dir, holds_for, wait_for
 
-# Nobody may use ALTER SYSTEM there: repld has other ways to point a standby at its primary.
-OPTIONS = {"postgres": {"wal_level": "logical", "sync_replication_slots": "on", "hot_standby_feedback": "on",
-                        "allow_alter_system": "off"}}
-COPY = "select synced and not temporary from pg_replication_slots where slot_name = 'consumer'"
-
-
-def major_version():
-    said = subprocess.run([os.path.join(find_bin_dir(), "postgres"), "--version"], check=True, capture_output=True, text=True)
-    return int(said.stdout.split()[2].split(".")[0])
+VERSION = consumers.major_version(find_bin_dir())
+# Before PostgreSQL 16 a standby loads a new copy when it is restarted, at the latest before its promotion.
+USABLE = ("ready", "restart_required")
 
 
-class Consumer:
-    """Reads the slot on whichever host it is told to, and keeps everything in one file."""
-
-    def __init__(self, host):
-        self.path = os.path.join(host.dir, "log", "consumed")
-        self._process = None
-
-    def read_from(self, host):
-        self.end()
-        self._process = subprocess.Popen(
-            host.words([os.path.join(host.lab.bin_dir, "pg_recvlogical"), "--start", "--slot", "consumer", "--file", self.path,
-                        "--host", host.run_dir, "--port", str(host.port), "--username", "postgres", "--dbname", "app",
-                        "--status-interval", "1", "--fsync-interval", "1", "--option", "skip-empty-xacts=1"]),
-            cwd=host.dir, env=host.environment(), stdin=subprocess.DEVNULL)
-
-    def end(self):
-        if self._process is not None:
-            processes.stop(self._process)
-            self._process = None
-
-    def rows(self):
-        if not os.path.exists(self.path):
-            return set()
-        with open(self.path, encoding="utf-8") as file:
-            return {int(line.rsplit(":", 1)[1]) for line in file if line.startswith("table public.told: INSERT")}
+def build(lab, server=None, **settings):
+    lab.build(data=3, witness=True, settings_={**SETTINGS, **settings}, options={"postgres": {**consumers.SERVER, **(server or {})}})
+    lab["n1"].sql(consumers.TABLE)
+    lab["n1"].sql("create publication everything for table items")
+    return lab
 
 
-def host_is_lost(lab, old, new):
-    """A standby is promoted, and the other one follows it, where nobody may use ALTER SYSTEM."""
-    old.power_off()
-    wait_for(lambda: new.value("select pg_is_in_recovery()") is False, 30, f"{new.name} is promoted")
-    lab.start_daemon(old)
-    assert lab.wait_healthy(60) is new
+def start_subscriber(lab, server=None):
+    host = lab["w"]
+    host.options["postgres"] = {**consumers.SERVER, **(server or {})}
+    host.initdb()
+    host.start_server()
+    host.sql(consumers.TABLE)
+    return host
 
 
-def leaves_and_subscribes(primary, leaving, rows):
-    """Logical consumers do not wait for the slot of a node that is gone, and pg_createsubscriber makes a subscriber of it."""
-    path = os.path.join(primary.data, "postgresql.conf")
-    with open(path, "a", encoding="utf-8") as file:
-        file.write(f"synchronized_standby_slots = 'repld_{leaving.node_id}'\n")
-    primary.sql("select pg_reload_conf()")
-    wait_for(lambda: primary.value("show synchronized_standby_slots"), 10, "the setting is read")
-    told = leaving.replctl("node", "leave", limit=90)
-    assert "synchronized_standby_slots" in told.out, told
-    assert primary.value("show synchronized_standby_slots") == ""
-    leaving.stop_server()
-    leaving.pg("pg_createsubscriber", "-D", leaving.data, "-P", f"{primary.dsn} dbname=app", "-d", "app", "-s", leaving.run_dir,
-               limit=120)
-    leaving.start_server()
-    primary.sql("insert into told values (0)", database="app")
-    wait_for(lambda: leaving.value("select count(*) from told", database="app") == rows + 1, 30, "it is subscribed")
+def standbys(lab):
+    primary = lab.primary()
+    return [host for host in lab.data_hosts() if host is not primary]
 
 
-@pytest.mark.skipif(major_version() < 17, reason="slots do not outlive a failover before PostgreSQL 17")
-def test_a_consumer_goes_on_after_each_of_two_switchovers(new_lab):
-    """The slot that the former primary has left behind makes room for a copy, once its consumer has moved."""
+def promoted(lab, fault):
+    """Runs fault(primary) and returns the new primary with its report on the slots."""
+    old = lab.primary()
+    before = {host: len(failover_reports(host)) for host in standbys(lab)}
+    term = lab.show(old)["term"]
+    fault(old)
+    wait_for(lambda: lab.show(lab["w"])["term"] > term and lab.primaries(), 60, "a primary of a later term")
+    if old.daemon is None:
+        lab.start_daemon(old)
+    new = lab.wait_healthy(90)
+    if new is old:  # its server came back before the others agreed, which moves no slot
+        return new, ""
+    return new, wait_for(lambda: failover_reports(new)[before[new]:], 20, "the slots are reported")[0]
+
+
+def switch_over(lab, target=None):
+    target = target or standbys(lab)[0]
+    return promoted(lab, lambda _: target.replctl("standby", "switchover", limit=120))
+
+
+def all_intact(report):
+    return not any(word in report for word in ("unknown", "lost", "ahead"))
+
+
+def drop_everywhere(lab, *names):
+    for name in names:
+        wait_for(lambda: lab.primary().sql("select pg_drop_replication_slot(%s)", (name,)), 20, f"{name} is dropped")
+    wait_for(lambda: not any(name in names or name.startswith("repld_s") for host in lab.data_hosts() for name in slot_names(host)),
+             60, "no copy and no helper slot is left")
+
+
+def changes(host, slot):
+    rows = host.sql("select data from pg_logical_slot_get_changes(%s, null, null)", (slot,), deadline=30)
+    return {int(row[0].rsplit(":", 1)[1]) for row in rows if "INSERT" in row[0]}
+
+
+@pytest.fixture(scope="module")
+def shelf():
     needs_product()
-    lab = new_lab()
-    lab.build(data=2, witness=True, settings_=SETTINGS, options=OPTIONS)
+    kept = Shelf(build)
+    yield kept
+    kept.drop()
+
+
+@pytest.fixture
+def lab(shelf, request):
+    if getattr(request.session, "broken", False):
+        request.session.broken = False
+        shelf.drop()
+    return shelf.take()
+
+
+def test_three_consumers_get_everything_through_a_switchover_and_a_crash(lab):
+    primary, source = lab.primary(), primary_of(lab.data_hosts())
+    assert not copies(primary) and not os.path.exists(os.path.join(primary.dir, "state", "slot-copies"))
+    servers = [host.postmaster() for host in lab.data_hosts()]
+    subscriber = start_subscriber(lab)
+    plugin = "wal2json" if consumers.has_library(primary, "wal2json") else "test_decoding"
+    primary.sql("select pg_create_logical_replication_slot('cdc', %s)", (plugin,))
+    primary.sql("select pg_create_physical_replication_slot('barman', true)")
+    consumers.subscribe(subscriber, lab.data_hosts(), "reports")
+    with Decoder(subscriber, source, "cdc") as decoder, Archiver(subscriber, source, "barman") as archiver:
+        with Load(lab.data_hosts()):
+            seen = wait_for_copies(primary, *USABLE)
+            assert len(seen) == 6 and ("restart_required" in seen.values()) == (VERSION < 16), seen
+            assert [host.postmaster() for host in lab.data_hosts()] == servers, "no restart without a command"
+            assert "reports (" in primary.replctl("cluster", "slots").out
+            primary, report = switch_over(lab)
+            assert report.startswith('"barman", "cdc", "reports": intact'), report
+            wait_for(lambda: decoder.items() and archiver.keep_running() is None and set(copies(primary).values()) <= set(USABLE),
+                     90, "the standbys of the new primary have copies")
+            primary, report = promoted(lab, Host.kill_postmaster)
+            assert all_intact(report), report
+        wait_for(lambda: items(subscriber) == items(primary), 30, "the subscriber has exactly the primary's rows")
+        wait_for(lambda: decoder.items() == items(primary), 30, "pg_recvlogical has every row")
+        segment = primary.value("select pg_walfile_name(pg_current_wal_flush_lsn())")
+        wait_for(lambda: archiver.has_everything_up_to(segment), 30, "pg_receivewal has every segment")
+    subscriber.sql("drop subscription reports", deadline=30)
+    subscriber.stop_server()
+    drop_everywhere(lab, "cdc", "barman")
+
+
+def test_a_transaction_that_was_open_when_the_slot_was_copied_arrives(lab):
+    """Decoding from restart_lsn needs the snapshot that the primary has stored there. Without it the commit is skipped."""
+    primary = lab.primary()
+    primary.sql("select pg_create_logical_replication_slot('slow', 'test_decoding')")
+    wait_for(lambda: changes(primary, "slow") is not None and set(copies(primary).values()) <= set(USABLE), 60, "copies")
+    with contextlib.closing(psycopg2.connect(primary.local_dsn)) as first, \
+            contextlib.closing(psycopg2.connect(primary.local_dsn)) as second:
+        first.cursor().execute("insert into items values (-1)")
+        primary.sql("checkpoint")
+        second.cursor().execute("insert into items values (-2)")
+        first.commit()
+        primary.sql("checkpoint")
+        assert changes(primary, "slow") | changes(primary, "slow") == {-1}
+        second.commit()
+    primary, report = switch_over(lab)
+    assert report.startswith('"slow": intact'), report
+    assert -2 in changes(primary, "slow")
+    drop_everywhere(lab, "slow")
+
+
+def test_an_excluded_slot_and_a_slot_of_the_standby_are_left_alone(lab):
+    primary, standby = lab.primary(), standbys(lab)[0]
+    refused = primary.replctl("cluster", "settings", "slot_exclude", "it's", check=False)
+    assert refused.code == 1 and "slot_exclude" in refused.err, refused
+    primary.replctl("cluster", "settings", "slot_exclude", "scratch_*")
+    standby.sql("select pg_create_physical_replication_slot('local', true)")
+    for name in ("scratch_1", "kept"):
+        primary.sql("select pg_create_physical_replication_slot(%s, true)", (name,))
+    wait_for(lambda: copies(primary)["kept", standby.name] == "ready", 20, "the other slot is copied")
+    assert copies(primary)["scratch_1", standby.name] == "excluded" and "scratch_1" not in slot_names(standby)
+    primary.replctl("cluster", "settings", "slot_failover", "off")
+    wait_for(lambda: "kept" not in slot_names(standby), 20, "the copy is dropped")
+    assert "slot_failover on" in primary.replctl("doctor", check=False).out
+    primary.replctl("cluster", "settings", "slot_failover", "on")
+    primary.replctl("cluster", "settings", "slot_exclude", "")
+    drop_everywhere(lab, "scratch_1", "kept")
+    standby.sql("select pg_drop_replication_slot('local')")
+
+
+@with_all
+def test_a_slot_whose_wal_no_standby_has_is_reported_lost_and_not_offered(lab):
+    """The consumer is stopped and far behind: a slot that is created now would skip its changes (Patroni issues 1056 and 1749)."""
+    old = lab.primary()
+    old.replctl("cluster", "settings", "slot_exclude", "late")
+    old.sql("select pg_create_logical_replication_slot('late', 'test_decoding')")
+    old.sql("insert into items values (-3)")
+    old.sql("select pg_switch_wal()")
+    old.sql("checkpoint")
+    position = old.value("select pg_current_wal_lsn()")
+    for host in standbys(lab):
+        wait_for(lambda: host.value("select pg_last_wal_replay_lsn() >= %s", (position,)), 20, "the checkpoint is replayed")
+        host.sql("checkpoint")
+    old.replctl("cluster", "settings", "slot_exclude", "")
+    wait_for_copies(old, "waiting_for_consumer")
+    refused = standbys(lab)[0].replctl("standby", "switchover", "--dry-run", check=False)
+    assert refused.code == 2 and "late" in refused.out + refused.err, refused
+    assert "late" in old.replctl("cluster", "whatif", check=False).out
+    new, report = promoted(lab, Host.kill_postmaster)
+    if new is not old:
+        assert report.startswith('"late": lost') and "late" not in slot_names(new), report
+        wait_for(lambda: 'slot "late" has no consumer' in new.replctl("cluster", "show", check=False).out, 20, "a warning")
+    assert -3 in changes(old, "late") if new is old else "late" in slot_names(old)
+    old.sql("select pg_drop_replication_slot('late')")
+    drop_everywhere(lab)
+
+
+@with_all
+def test_a_consumer_that_is_ahead_of_the_new_primary_loses_its_slot(lab):
+    old = lab.primary()
+    old.sql("select pg_create_logical_replication_slot('eager', 'test_decoding')")
+    wait_for(lambda: changes(old, "eager") is not None and set(copies(old).values()) <= set(USABLE), 60, "copies")
+
+    def lose_unsent_wal(host):
+        for (pid,) in host.sql("select pid from pg_stat_replication"):
+            processes.send(pid, signal.SIGSTOP)
+        host.sql("insert into items values (-4)")
+        assert changes(host, "eager") == {-4}
+        copies(host)  # sends the position to the standbys
+        host.power_off()
+    new, report = promoted(lab, lose_unsent_wal)
+    assert report.startswith('"eager": consumer ahead by '), report
+    assert "eager" not in slot_names(new)
+    wait_for(lambda: not any("eager" in slot_names(host) for host in lab.data_hosts()), 30, "it is dropped everywhere")
+
+
+@with_all
+def test_a_ready_standby_wins_a_tie_and_a_cascade_has_copies(lab):
+    primary = lab.primary()
+    upstream, cascaded = standbys(lab)
+    cascaded.replctl("standby", "follow", "--upstream", upstream.name, limit=60)
+    primary.sql("select pg_create_logical_replication_slot('deep', 'test_decoding')")
+    with Load([primary], first=1_000_000):
+        wait_for(lambda: changes(primary, "deep") is not None and set(copies(primary).values()) <= set(USABLE), 60, "copies")
+        cascaded.replctl("node", "service", "--action", "restart", limit=90)
+        wait_for(lambda: changes(primary, "deep") is not None and copies(primary)["deep", cascaded.name] == "ready", 60, "ready")
+    cascaded.replctl("standby", "follow", "--upstream", primary.name, limit=60)
     lab.wait_healthy(60)
-    old, new = lab["n1"], lab["n2"]
-    old.sql("create database app")
-    old.sql("create table told (n int)", database="app")
-    old.sql("select pg_create_logical_replication_slot('consumer', 'test_decoding', false, false, true)", database="app")
-    consumer = Consumer(old)
-    written = 0
+    # The node with the lower id would win otherwise.
+    upstream.sql("alter system set hot_standby_feedback = off")
+    upstream.sql("select pg_reload_conf()")
+    wait_for(lambda: changes(primary, "deep") is not None and copies(primary) == {
+        ("deep", upstream.name): "feedback_off", ("deep", cascaded.name): "ready"}, 60, "only one standby is ready")
+    assert "hot_standby_feedback" in primary.replctl("cluster", "show", check=False).out
+    primary.sql("insert into items values (-5)")
+    new, report = promoted(lab, lambda host: host.replctl("node", "prepare-stop", limit=120))
+    assert new is cascaded and all_intact(report) and -5 in changes(new, "deep"), report
+    upstream.sql("alter system reset hot_standby_feedback")
+    upstream.sql("select pg_reload_conf()")
+    drop_everywhere(lab, "deep")
 
-    def write():
-        nonlocal written
-        lab.primary().sql(f"insert into told select generate_series({written + 1}, {written + 10})", database="app")
-        written += 10
 
-    def copied(host):
-        write()  # a copy is whole when its consumer has gone beyond where it began
-        return host.sql(COPY) == [(True,)]
-    try:
-        refused = new.replctl("standby", "switchover", "--dry-run", check=False)
-        assert refused.code == 2 and "consumer" in refused.out + refused.err, refused
-        for _ in range(2):
-            consumer.read_from(old)
-            wait_for(lambda: copied(new), 90, f"{new.name} has a copy of the slot")
-            new.replctl("standby", "switchover", limit=60)
-            consumer.read_from(new)
-            write()
-            wait_for(lambda: len(consumer.rows()) == written, 30, "the consumer has read every row")
-            lab.wait_healthy(60)
-            old, new = new, old
-    finally:
-        consumer.end()
-    assert "dropped logical slot" in lab["n1"].log_text()
-    host_is_lost(lab, old, new)
-    leaves_and_subscribes(new, old, written)
+@with_all
+def test_pglogical_gets_every_row(new_lab):
+    server = {"shared_preload_libraries": "'pglogical'", "track_commit_timestamp": "on"}
+    lab = new_lab()
+    if not os.path.exists(os.path.join(os.path.dirname(lab.bin_dir), "lib", "pglogical.so")):
+        pytest.skip("pglogical is not installed for this version")
+    primary = build(lab, server).primary()
+    subscriber, source = start_subscriber(lab, server), primary_of(lab.data_hosts())
+    for host, dsn in ((primary, source), (subscriber, primary_of([subscriber]))):
+        host.sql("create extension pglogical")
+        host.sql("select pglogical.create_node(%s, %s)", (host.name, dsn))
+    primary.sql("select pglogical.replication_set_add_table('default', 'items')")
+    subscriber.sql("select pglogical.create_subscription('reports', %s)", (source,), deadline=60)
+    with Load(lab.data_hosts()):
+        wait_for(lambda: items(subscriber), 60, "the first rows arrive")
+        wait_for_copies(primary, *USABLE)
+        primary, report = promoted(lab, Host.kill_postmaster)
+        assert all_intact(report), report
+    wait_for(lambda: items(subscriber) == items(primary), 60, "the subscriber has exactly the primary's rows")
+
+
+@with_all
+def test_two_clusters_subscribe_to_each_other(new_lab):
+    """Each is a publisher and a subscriber, and each fails over."""
+    lab = new_lab()
+    lab.bin_dir = versions.programs(least=16)[1]
+    sides = []
+    for letter, base in (("a", 0), ("b", 3)):
+        data = [lab.add(f"{letter}{number}", base + number, postgres=consumers.SERVER) for number in (1, 2)]
+        members = [*data, lab.add(f"{letter}w", base + 3, role="witness")]
+        lab.each(Host.initdb, data)
+        data[0].start_server()
+        for host in members:
+            lab.start_daemon(host)
+        lab.create(data[0].name, **SETTINGS, synchronous=1)
+        for host in members[1:]:
+            lab.join(host, data[0], replace=True)
+        lab.wait_healthy(60, members)
+        data[0].sql(consumers.TABLE)
+        data[0].sql("create publication everything for table items")
+        sides.append((data, members))
+    (a, _), (b, _) = sides
+    consumers.subscribe(a[0], b, "from_b", ", origin = none, copy_data = false")
+    consumers.subscribe(b[0], a, "from_a", ", origin = none, copy_data = false")
+    with Load(a), Load(b, first=1_000_000):
+        for data, members in sides:
+            wait_for_copies(data[0], "ready")
+            data[0].kill_postmaster()
+            wait_for(lambda: data[1].value("select not pg_is_in_recovery()"), 60, "the standby is promoted")
+            lab.wait_healthy(90, members)
+            assert all_intact(wait_for(lambda: failover_reports(data[1]), 20, "the slot is reported")[0])
+        before = items(a[1]) | items(b[1])
+        wait_for(lambda: {number > 1_000_000 for number in items(a[1]) - before} == {True, False}, 60, "both sides write")
+    wait_for(lambda: items(a[1]) == items(b[1]), 60, "both clusters have the same rows")
+
+
+@with_all
+def test_consumers_wait_for_the_standbys_but_not_for_long(new_lab):
+    """PostgreSQL 17 and later, where nobody may use ALTER SYSTEM. In the end a standby leaves and becomes a subscriber."""
+    lab = new_lab()
+    lab.bin_dir = versions.programs(least=17)[1]
+    primary = build(lab, {"allow_alter_system": "off"}, degrade_delay="4s").primary()
+    slow, leaving = standbys(lab)
+    primary.sql("select pg_create_logical_replication_slot('cdc', 'test_decoding', false, false, true)")
+
+    def listed():
+        return set(primary.value("show synchronized_standby_slots").split(",")) - {""}
+
+    def stalled_row(number):
+        wait_for(lambda: len(listed()) == 2, 30, "both standbys are listed")
+        receiver = slow.value("select pid from pg_stat_wal_receiver")
+        processes.send(receiver, signal.SIGSTOP)
+        primary.sql("insert into items values (%s)", (number,))
+        return receiver
+    with Decoder(lab["w"], primary_of(lab.data_hosts()), "cdc") as decoder:
+        with Load([primary]):
+            wait_for_copies(primary, "ready")
+        assert slow.value("select synced from pg_replication_slots where slot_name = 'cdc'")
+        receiver = stalled_row(-1)
+        holds_for(1, lambda: -1 not in decoder.items(), "the consumer does not get ahead of the standby")
+        wait_for(lambda: -1 in decoder.items(), 10, "the consumer resumes without it")
+        processes.send(receiver, signal.SIGCONT)
+        primary.replctl("cluster", "settings", "strict", "on")
+        receiver = stalled_row(-2)
+        holds_for(6, lambda: -2 not in decoder.items(), "in strict mode it waits")
+        processes.send(receiver, signal.SIGCONT)
+        wait_for(lambda: -2 in decoder.items(), 20, "the consumer resumes with the standby")
+    told = leaving.replctl("node", "leave", limit=90)
+    assert "synchronized_standby_slots" in told.out and listed() == {f"repld_{slow.node_id}"}, told
+    leaving.stop_server()
+    leaving.pg("pg_createsubscriber", "-D", leaving.data, "-P", f"{primary.dsn} dbname=postgres", "-d", "postgres", "-s",
+               leaving.run_dir, limit=120)
+    leaving.start_server()
+    primary.sql("insert into items values (-3)")
+    wait_for(lambda: items(leaving) == items(primary), 30, "it is subscribed")
+
+
+@with_all
+@pytest.mark.parametrize("version", [13, 15, 16, 17, 18])
+def test_endurance(new_lab, version):
+    """10 switchovers, 5 crashes and 3 lost hosts in synchronous mode, without an operator."""
+    lab = new_lab()
+    if version != VERSION:
+        lab.bin_dir = versions.programs(version)[1]
+    primary = build(lab, synchronous=1).primary()
+    subscriber = start_subscriber(lab)
+    consumers.subscribe(subscriber, lab.data_hosts(), "reports")
+    with Load(lab.data_hosts()) as load:
+        for number, fault in enumerate("sscsshsscsshscshcc"):
+            wait_for_copies(primary, *USABLE)
+            if fault == "s":
+                primary, report = switch_over(lab, standbys(lab)[number % 2])
+            else:
+                primary, report = promoted(lab, Host.kill_postmaster if fault == "c" else Host.power_off)
+            print(f"{time.strftime('%T')} {fault} -> {primary.name}: {report[:70]}")
+            # Before 17 nothing keeps the consumer behind the standbys, and a lost host cannot tell.
+            may_differ = fault == "h" and version < 17
+            assert all_intact(report) != may_differ or not report, report
+            with load.paused:
+                try:
+                    wait_for(lambda: items(subscriber) == items(primary), 30, "the subscriber has exactly the primary's rows")
+                except NotInTime:
+                    if not may_differ:
+                        raise
+                    resynchronize(subscriber, lab)
+
+
+def resynchronize(subscriber, lab):
+    """What an operator does after "unknown" or "consumer ahead", if the data differs."""
+    for statement in ("alter subscription reports disable", "alter subscription reports set (slot_name = none)",
+                      "drop subscription reports", "truncate items"):
+        subscriber.sql(statement, deadline=30)
+    if "reports" in slot_names(lab.primary()):
+        drop_everywhere(lab, "reports")
+    consumers.subscribe(subscriber, lab.data_hosts(), "reports")

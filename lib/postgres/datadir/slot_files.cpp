@@ -90,18 +90,13 @@ bool has_wal_at(const std::vector<std::string>& wal_files, lsn at, std::uint64_t
 }
 
 // PostgreSQL removes a directory named "*.tmp" at startup, so a crash leaves no partial slot.
-result<void> install_slot(const fs::path& directory, std::string_view state, mode_t mode) {
+bool install_slot(const fs::path& directory, std::string_view state, mode_t mode) {
     const fs::path staging = directory.string() + ".tmp";
     std::error_code failed;
     fs::create_directory(staging, directory.parent_path(), failed);
-    if (!failed) {
-        if (auto written = platform::write_file_durably(staging / "state", state, mode); !written)
-            return written;
-        fs::rename(staging, directory, failed);
-    }
-    if (!failed) return {};
-    return error{errc::io, fmt::format("could not create directory \"{}\": {}", directory.string(),
-                                       failed.message())};
+    if (failed || !platform::write_file_durably(staging / "state", state, mode)) return false;
+    fs::rename(staging, directory, failed);
+    return !failed;
 }
 
 }  // namespace
@@ -164,8 +159,8 @@ result<slot_files> read_slot_files(const fs::path& data_directory,
     return files;
 }
 
-result<std::vector<fs::path>> install_slot_files(const fs::path& data_directory,
-                                                 const slots_to_load& load) {
+std::vector<fs::path> install_slot_files(const fs::path& data_directory,
+                                         const slots_to_load& load) {
     std::vector<fs::path> installed;
     if (load.files.empty() || load.wal_segment_size == 0) return installed;
     std::error_code failed;
@@ -174,9 +169,7 @@ result<std::vector<fs::path>> install_slot_files(const fs::path& data_directory,
     const mode_t mode = S_IRUSR | S_IWUSR | (group_access ? S_IRGRP : 0);
     for (const auto& [path, bytes] : load.files) {
         if (!is_decoding_file(path) || fs::exists(data_directory / path, failed)) continue;
-        if (auto written = platform::write_file_durably(data_directory / path, bytes, mode);
-            !written)
-            return std::move(written).error();
+        if (!platform::write_file_durably(data_directory / path, bytes, mode)) return installed;
     }
     const fs::path slots = data_directory / "pg_replslot";
     const auto wal_files = entry_names(data_directory / "pg_wal");
@@ -188,12 +181,11 @@ result<std::vector<fs::path>> install_slot_files(const fs::path& data_directory,
         if (!state || used >= load.capacity || std::ranges::count(present, state->name) > 0 ||
             !has_wal_at(wal_files, state->restart, load.wal_segment_size))
             continue;
-        if (auto done = install_slot(slots / state->name, bytes, mode); !done)
-            return std::move(done).error();
+        if (!install_slot(slots / state->name, bytes, mode)) break;
         installed.push_back(slots / state->name);
         ++used;
     }
-    if (auto synced = platform::sync_directory(slots); !synced) return std::move(synced).error();
+    static_cast<void>(platform::sync_directory(slots));
     return installed;
 }
 

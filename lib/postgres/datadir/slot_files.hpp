@@ -16,6 +16,9 @@
 
 namespace repld::postgres {
 
+// A physical slot that keeps the WAL for the slots that the server has yet to load.
+inline constexpr const char* staged_wal_slot = "repld_staged";
+
 // Contents by path, relative to the data directory.
 using slot_files = std::map<std::string, std::string>;
 
@@ -44,8 +47,8 @@ struct slots_to_load {
 };
 
 // Precondition: the server is stopped. Skips slots that exist, whose WAL is gone, or for which
-// there is no room. Returns the directories that it has created. Errors: io.
-[[nodiscard]] result<std::vector<std::filesystem::path>> install_slot_files(
+// there is no room, and gives up at a write error. Returns the directories that it has created.
+[[nodiscard]] std::vector<std::filesystem::path> install_slot_files(
     const std::filesystem::path& data_directory, const slots_to_load& load);
 
 }  // namespace repld::postgres

@@ -32,9 +32,9 @@ private:
 
 struct slot_list {
     std::string kept{};                // the setting without the taken slots
-    std::vector<std::string> taken{};  // slots with repld's names that are none of `members`
+    std::vector<std::string> taken{};  // those of `unused` that it named
 };
-[[nodiscard]] slot_list without_strangers(std::string_view setting,
-                                          const std::vector<std::string>& members);
+[[nodiscard]] slot_list without_slots(std::string_view setting,
+                                      const std::vector<std::string>& unused);
 
 }  // namespace repld::postgres

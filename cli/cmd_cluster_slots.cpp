@@ -1,0 +1,106 @@
+// `replctl cluster slots`: the primary's replication slots, and which standbys could take them
+// over.
+#include <spdlog/fmt/fmt.h>
+
+#include <set>
+
+#include "api/slots.hpp"
+#include "commands.hpp"
+#include "text.hpp"
+
+namespace repld::cli {
+namespace {
+
+// The primary asks every standby.
+constexpr duration slots_limit = std::chrono::seconds(20);
+
+std::string copy_state_name(api::copy_state state) {
+    return wire_names(state).at(static_cast<std::size_t>(state));
+}
+
+cell consumer_cell(const api::slot_status& slot) {
+    if (slot.invalid) return {"invalidated", tint::bad};
+    if (!slot.consumer.empty()) return printable(slot.consumer);
+    return slot.active ? cell("active") : cell("inactive", tint::doubtful);
+}
+
+table slot_table(const api::slots_response& answer) {
+    std::vector<std::string> header{"Slot", "Type", "Database", "Consumer", "Lag", "Retained"};
+    const std::size_t standbys = answer.slots.front().standbys.size();
+    for (const api::slot_copy& copy : answer.slots.front().standbys)
+        header.push_back(printable(copy.node));
+    table rows(std::move(header));
+    for (const api::slot_status& slot : answer.slots) {
+        if (slot.standbys.size() != standbys) continue;
+        std::vector<cell> row{printable(slot.name),
+                              printable(slot.type),
+                              printable(slot.database),
+                              consumer_cell(slot),
+                              bytes_text(static_cast<double>(slot.lag_bytes)),
+                              bytes_text(static_cast<double>(slot.retained_bytes))};
+        for (const api::slot_copy& copy : slot.standbys)
+            row.emplace_back(copy_state_name(copy.state),
+                             copy.state == api::copy_state::ready ? tint::good : tint::doubtful);
+        rows.add(std::move(row));
+    }
+    return rows;
+}
+
+// Each state is explained once.
+std::string slot_legend(const api::slots_response& answer) {
+    std::set<std::string> seen;
+    std::string text;
+    for (const api::slot_status& slot : answer.slots)
+        for (const api::slot_copy& copy : slot.standbys) {
+            if (copy.detail.empty() || !seen.insert(copy.detail).second) continue;
+            text += fmt::format("\n{}: {}\n", copy_state_name(copy.state), printable(copy.detail));
+            if (!copy.hint.empty()) text += fmt::format("HINT: {}\n", printable(copy.hint));
+        }
+    return text;
+}
+
+// One row for each slot and standby.
+table slot_rows(const api::slots_response& answer) {
+    table rows({"slot", "type", "database", "plugin", "active", "consumer", "lag_bytes",
+                "retained_bytes", "standby", "state"});
+    for (const api::slot_status& slot : answer.slots) {
+        const auto add = [&](const std::string& standby, const std::string& state) {
+            rows.add({printable(slot.name), printable(slot.type), printable(slot.database),
+                      printable(slot.plugin), slot.active ? "t" : "f", printable(slot.consumer),
+                      fmt::to_string(slot.lag_bytes), fmt::to_string(slot.retained_bytes),
+                      printable(standby), state});
+        };
+        if (slot.standbys.empty()) add("", "");
+        for (const api::slot_copy& copy : slot.standbys)
+            add(copy.node, copy_state_name(copy.state));
+    }
+    return rows;
+}
+
+exit_code run_slots(session& s) {
+    auto [code, answer, result] = ask(s, api::slots_request(), effect::reads, {slots_limit});
+    if (!answer) return code;
+    if (s.out.format == output_format::as_json) {
+        s.out.print(pretty(result));
+    } else if (s.out.format == output_format::as_csv) {
+        s.out.print(slot_rows(*answer));
+    } else if (answer->slots.empty()) {
+        s.out.print(fmt::format("the primary \"{}\" has no replication slots besides repld's own\n",
+                                printable(answer->primary)));
+    } else {
+        s.out.print(slot_table(*answer));
+        s.out.print(slot_legend(*answer));
+    }
+    return code;
+}
+
+}  // namespace
+
+void add_cluster_slots(CLI::App* group, command& chosen) {
+    auto* slots = add_command(
+        group, "slots", "List the replication slots and the standbys that could take them over.",
+        "replctl cluster slots");
+    slots->callback([&chosen] { chosen = run_slots; });
+}
+
+}  // namespace repld::cli

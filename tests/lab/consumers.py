@@ -1,0 +1,158 @@
+"""Real consumers of replication slots that find the primary by their connection string, and a light load for them."""
+import itertools
+import os
+import re
+import subprocess
+import threading
+
+import psycopg2
+
+from . import processes, sandbox
+from .lab import wait_for
+
+SERVER = {"wal_level": "logical", "hot_standby_feedback": "on", "wal_receiver_status_interval": "1s",
+          "wal_retrieve_retry_interval": "300ms", "max_replication_slots": "16"}
+TABLE = "create table items (id bigint primary key)"
+
+
+def major_version(bin_dir):
+    said = subprocess.run([os.path.join(bin_dir, "postgres"), "--version"], check=True, capture_output=True, text=True)
+    return int(said.stdout.split()[2].split(".")[0])
+
+
+def has_library(host, name):
+    directory = os.path.join(os.path.dirname(host.lab.bin_dir), "lib")
+    return os.path.exists(os.path.join(directory, f"{name}.so"))
+
+
+def primary_of(hosts):
+    return (f"host={','.join(host.address for host in hosts)} port={','.join(str(host.port) for host in hosts)} user=postgres "
+            "dbname=postgres target_session_attrs=read-write connect_timeout=2 tcp_user_timeout=2000")
+
+
+def items(host):
+    return {row[0] for row in host.sql("select id from items")}
+
+
+def slot_names(host):
+    return {row[0] for row in host.sql("select slot_name from pg_replication_slots")}
+
+
+def copies(host):
+    """{(slot, standby): state}, as `cluster slots` lists them."""
+    listed = host.replctl("cluster", "slots", form="json").json["slots"]
+    return {(slot["name"], copy["node"]): copy["state"] for slot in listed for copy in slot["standbys"]}
+
+
+def wait_for_copies(host, *states, limit=90):
+    def settled():
+        seen = copies(host)
+        if not seen or set(seen.values()) - set(states):
+            raise RuntimeError(seen)
+        return seen
+    return wait_for(settled, limit, f"every copy is {' or '.join(states)}")
+
+
+def failover_reports(host):
+    return re.findall(r"replication slots after the promotion: (.*)", host.log_text())
+
+
+class Load:
+    """Inserts rows on whichever host is writable, and now and then changes and vacuums the catalog."""
+
+    def __init__(self, hosts, first=1):
+        self._hosts, self._ids = hosts, itertools.count(first)
+        self._ended, self.paused = threading.Event(), threading.Lock()
+        self._thread = threading.Thread(target=self._run)
+
+    def __enter__(self):
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self._ended.set()
+        self._thread.join()
+
+    def _run(self):
+        for host in itertools.cycle(self._hosts):
+            if self._ended.wait(0.1):
+                return
+            try:
+                self._write(host)
+            except psycopg2.Error:
+                pass
+
+    def _write(self, host):
+        connection = psycopg2.connect(host.local_dsn + " connect_timeout=2")
+        try:
+            connection.autocommit = True
+            cursor = connection.cursor()
+            while not self._ended.wait(0.1):
+                with self.paused:
+                    number = next(self._ids)
+                    cursor.execute("insert into items values (%s)", (number,))
+                    if number % 30 == 0:
+                        cursor.execute(f"alter table items alter id set statistics {number % 1000}")
+                        cursor.execute("vacuum pg_attribute")
+        finally:
+            connection.close()
+
+
+class Program:
+    """pg_recvlogical and pg_receivewal reconnect by themselves, but only every five seconds."""
+
+    def __init__(self, host, words):
+        self._host, self._words = host, [os.path.join(host.lab.bin_dir, words[0]), "--no-loop", *words[1:]]
+        self._process = None
+
+    def __enter__(self):
+        self.keep_running()
+        return self
+
+    def __exit__(self, *_):
+        processes.stop(self._process)
+
+    def keep_running(self):
+        if self._process is None or self._process.poll() is not None:
+            self._process = subprocess.Popen(self._host.words(self._words), cwd=self._host.dir, env=self._host.environment(),
+                                             stdin=subprocess.DEVNULL)
+
+
+class Decoder(Program):
+    """pg_recvlogical."""
+
+    def __init__(self, host, source, slot):
+        self._path = os.path.join(host.dir, "log", f"{slot}.changes")
+        super().__init__(host, ["pg_recvlogical", "--start", "--slot", slot, "--file", self._path, "--dbname", source,
+                                "--status-interval", "1", "--fsync-interval", "1"])
+
+    def items(self):
+        """In the output of test_decoding or of wal2json."""
+        self.keep_running()
+        with open(self._path, encoding="utf-8") as file:
+            return {int(number) for number in re.findall(r'(?:id\[bigint\]:|"columnvalues":\[)(\d+)', file.read())}
+
+
+class Archiver(Program):
+    """pg_receivewal."""
+
+    def __init__(self, host, source, slot):
+        self._directory = os.path.join(host.dir, "log", f"{slot}.wal")
+        os.mkdir(self._directory)
+        sandbox.give(self._directory)
+        super().__init__(host, ["pg_receivewal", "--slot", slot, "--directory", self._directory, "--dbname", source,
+                                "--synchronous"])
+
+    def has_everything_up_to(self, segment):
+        """No segment is missing between its first and that one."""
+        self.keep_running()
+        names = [name[:24] for name in os.listdir(self._directory) if not name.endswith(".history")]
+        numbers = {int(name[16:], 16) for name in names}
+        return segment in names and numbers == set(range(min(numbers), max(numbers) + 1))
+
+
+def subscribe(subscriber, publishers, name, options=""):
+    """Failover slots where the version has them."""
+    failover = ", failover = true" if major_version(subscriber.lab.bin_dir) >= 17 else ""
+    subscriber.sql(f"create subscription {name} connection '{primary_of(publishers)}' publication everything "
+                   f"with (synchronous_commit = on{failover}{options})", deadline=60)
