@@ -66,7 +66,8 @@ void slot_keeper::add_commands(command_table& table) {
 // A standby has nothing to do here: it acts on the primary's reports.
 task<void> slot_keeper::run_failover() {
     const auto is_serving = [this] {
-        return cluster_.leads() && server_->last().core.state == server_state::primary &&
+        return cluster_.is_member() && cluster_.leads() &&
+               server_->last().core.state == server_state::primary &&
                !server_->last().in_recovery && !server_->last().by_files && !host_.leaving() &&
                !host_.upgrading() && !cluster_.state()->switchover;
     };
