@@ -300,7 +300,8 @@ void slot_follower::report_drop(const slot_action& step) {
         case slot_action::cause::routine: return;
         case slot_action::cause::not_on_primary:
             dropped.text = fmt::format(
-                R"(dropped replication slot "{}" because the primary has no valid slot of that name)",
+                R"(dropped replication slot "{}" because the primary has no valid slot of )"
+                "that name",
                 step.slot);
             break;
         case slot_action::cause::over_retention:
@@ -312,7 +313,8 @@ void slot_follower::report_drop(const slot_action& step) {
             break;
         case slot_action::cause::replaced_by_sync:
             dropped.text = fmt::format(
-                R"(dropped logical slot "{}" so that PostgreSQL can synchronize it from the primary)",
+                R"(dropped logical slot "{}" so that PostgreSQL can synchronize it from the )"
+                "primary",
                 step.slot);
             break;
     }

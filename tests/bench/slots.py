@@ -2,11 +2,11 @@
 import os
 import time
 
-from bench import cost, switchover
+from bench import cost, phases, switchover
 from lab import consumers
 
 COUNT = 100
-SERVER = {**consumers.SERVER, "max_replication_slots": COUNT + 10}
+OPTIONS = {"log": phases.LOG, "postgres": {**consumers.SERVER, "max_replication_slots": str(COUNT + 10)}}
 
 
 def _cpu(lab, seconds):
