@@ -198,6 +198,14 @@ groups:
           summary: "Cluster {{ $labels.cluster }}: replication slot {{ $labels.slot }} on {{ $labels.node }} has lost WAL that its consumer needs."
           docs: docs/logical-slots.md
 
+      - alert: RepldSlotNotReady
+        expr: max without (standby) (repld_slot_ready) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }}: replication slot {{ $labels.slot }} is not ready on any standby. Run replctl cluster slots."
+          docs: docs/logical-slots.md
+
       # The slot repld_rewind grows with the slot of an unreachable member, and needs no alert of its own.
       - alert: RepldSlotGrows
         expr: repld_slot_kept_bytes{slot!="repld_rewind"} > 1024 * 1024 * 1024

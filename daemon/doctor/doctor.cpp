@@ -58,7 +58,7 @@ task<bool> collect_tablespaces(const doctor_context& c, api::node_report& report
 task<bool> collect_server(const doctor_context& c, api::node_report& report) {
     if (c.server == nullptr) co_return true;
     report.server = co_await collect_server_facts(c.host, c.server);
-    report.server.slots_coming = c.slots.coming();
+    c.slots.annotate(report.server);
     report.configuration = co_await collect_config_facts(c.host);
     co_return true;
 }
@@ -198,7 +198,7 @@ task<api::reply<api::node_check_response>> run_node_check(const doctor_context& 
     co_await c.inquiry.check_health();
     co_await c.peers.refresh_statuses();
     view.has_server = c.server != nullptr;
-    if (view.has_server) view.facts.slots_coming = c.slots.coming();
+    if (view.has_server) c.slots.annotate(view.facts);
     view.state = c.cluster.state();
     view.leader = c.cluster.leader();
     view.own = c.peers.own_status();

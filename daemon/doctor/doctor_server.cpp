@@ -106,6 +106,15 @@ bool is_synced_everywhere(const examined_node& n, const std::string& slot) {
 // A logical slot survives a failover only if the next primary has a copy.
 void check_logical_slots(const examined_node& n, finding_sink& out) {
     constexpr const char* check = "logical slots";
+    // daemon/slots reports the copies that are not ready.
+    if (n.state().settings.slot_failover) return;
+    const auto is_foreign = [](const api::slot_facts& slot) {
+        return !slot.name.starts_with("repld_") && !slot.name.starts_with("repmgr_slot_") &&
+               !slot.name.starts_with("pg_basebackup_");
+    };
+    if (n.leads() && std::ranges::any_of(n.report.server.slots, is_foreign))
+        out.warning("slots", "slot_failover is off, so repld does not keep slots on the standbys",
+                    "Run \"replctl cluster settings slot_failover on\".");
     std::vector<std::string> at_risk;
     std::vector<std::string> left_over;
     std::vector<std::string> synced;

@@ -60,6 +60,9 @@ struct node_hooks {
     std::function<void(node_id to, const net::hello& remote)> on_link;
     // Data nodes whose server refused this one as a standby.
     std::function<node_set()> cannot_follow;
+    std::function<unsigned()> slot_readiness;
+    std::function<postgres::slots_to_load()> slots_to_load;
+    std::function<task<result<void>>()> prepare_promotion;
     // Behind the poolers of all nodes, until a switchover is over.
     std::function<task<void>()> hold_clients;
     net::request_handler answer;

@@ -53,6 +53,8 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
     };
     context.hold_clients = hooks.hold_clients;
     context.cannot_follow = hooks.cannot_follow;
+    context.slot_readiness = hooks.slot_readiness;
+    context.prepare_promotion = hooks.prepare_promotion;
     context.enter_version = [this]() -> task<result<void>> {
         const bool upgraded = state() != nullptr && state()->upgraded;
         if (!upgraded) co_return result<void>();
@@ -64,6 +66,7 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
 
 void local_node::make_server(const node_hooks& hooks) {
     postgres::server_settings settings = server_settings_of(config, log);
+    settings.slots = hooks.slots_to_load;
     settings.membership = [this] { return mark_wish(); };
     settings.other_programs = [this](int version) { return program_places(version); };
     settings.archived_history = [this] { return archive->known(); };

@@ -40,10 +40,10 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
       http(
           loop.get_executor(),
           [this](const net::http_request& request) {
-              return answer_http(
-                  {services.cluster, services.peers, services.events, services.host,
-                   server ? &*server : nullptr, board, status, inquiry, proofs, joining},
-                  request);
+              return answer_http({services.cluster, services.peers, services.events, services.host,
+                                  server ? &*server : nullptr, board, status, inquiry, proofs,
+                                  joining, slots.publisher()},
+                                 request);
           },
           log, health),
       statuses(services,
@@ -77,6 +77,9 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
     add_secret_commands(commands, {services.cluster, services.peers, services.events, services.host,
                                    proofs, secret_changes, [this] { login.soon(); }});
     clients.add_commands(commands);
+    slots.add_commands(commands);
+    concern_sources.emplace_back(
+        [this](duration limit) { return slots.publisher().concerns(limit); });
     own_poolers.add_commands(commands);
     statuses.add_commands(commands);
     status.add_commands(commands);

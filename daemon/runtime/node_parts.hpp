@@ -77,7 +77,8 @@ public:
     pooler_keeper own_poolers{services};
     pooler_coordinator poolers{services};
     const switchover_context switching{
-        services, asked, poolers, foreign_slots, server ? &*server : nullptr, operations};
+        services,  asked, poolers, foreign_slots, slots.publisher(), server ? &*server : nullptr,
+        operations};
     std::optional<host_maintenance> maintenance;  // none on a witness
     restore_context restores{services, operations};
     http_host http;

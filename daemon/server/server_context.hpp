@@ -30,6 +30,9 @@ struct server_host_context {
     postgres::seed_source upgrade_seed{};
     // Data nodes whose server refused this one as a standby at the last probe.
     std::function<node_set()> cannot_follow{};
+    std::function<unsigned()> slot_readiness{};
+    // May restart the standby to load replication slots.
+    std::function<task<result<void>>()> prepare_promotion{};
     // In the poolers of all nodes, until a switchover is over.
     std::function<task<void>()> hold_clients{};
     // Before pg_wal is replaced: archives the rest of this server's WAL, as far as time allows.

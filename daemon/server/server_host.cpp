@@ -147,7 +147,7 @@ void server_host::observe_soon() {
 void server_host::postmaster_died() {
     if (stopped_) return;
     tasks_.note_death();
-    if (context_.operation_owns_server()) return;
+    if (context_.operation_owns_server() || !preparing_promotion_.expired()) return;
     // Nobody waits for a standby. It may have been stopped in order, to be started again soon.
     if (was_standby_) {
         quick_until_ = platform::boot_now() + std::chrono::seconds(1);
@@ -198,6 +198,7 @@ task<postgres::observation> server_host::look() {
     if (seen.core.start_deferred && seen.core.state == server_state::stopped)
         seen.core.reason = obstacle;
     seen.core.cannot_follow = context_.cannot_follow();
+    seen.core.slot_readiness = context_.slot_readiness();
     const bool operation_owns_server = context_.operation_owns_server();
     if (seen.core.state == server_state::orphaned && operation_owns_server) {
         seen.core.state = server_state::unknown;
@@ -230,6 +231,9 @@ task<postgres::observation> server_host::look() {
     // A node that was removed while it was away still believes to be a member. It would start the
     // server that the join has just stopped.
     if (told.state == server_state::stopped && operation_owns_server)
+        told.state = server_state::unknown;
+    // The server may be restarted then, which is no crash.
+    if (!preparing_promotion_.expired() && told.state != server_state::standby)
         told.state = server_state::unknown;
     if (!stopped_) context_.feed(server_seen{std::move(told)});
     co_return seen;
@@ -399,6 +403,13 @@ task<server_task_done> server_host::one(restart_server t) {
 task<server_task_done> server_host::one(promote_server t) {
     tasks_.progress().doing = server_activity::promoting;
     const timeline_id parent = last_.core.position ? last_.core.position->timeline : last_.timeline;
+    const boot_time begun = platform::boot_now();
+    auto preparing = std::make_shared<bool>();
+    preparing_promotion_ = preparing;
+    const auto prepared = co_await context_.prepare_promotion();
+    preparing.reset();
+    if (!prepared) co_return failed(prepared.error());
+    t.deadline += platform::boot_now() - begun;
     checkpoint_.promised(t.timeline);
     const auto promoted = co_await server_.promote(t.timeline, t.deadline);
     if (!promoted) co_return failed(promoted.error());

@@ -110,6 +110,7 @@ private:
     node_id wal_gone_at_ = 0;
     bool called_ = false;  // for a look, since the last one began
     bool stopped_ = false;
+    std::weak_ptr<bool> preparing_promotion_;  // also expires when the task is cancelled
     bool was_standby_ = false;  // until it leads, or is started or stopped through this daemon
 };
 

@@ -8,6 +8,7 @@
 #include "platform/host.hpp"
 #include "security/certificates.hpp"
 #include "services/reporting.hpp"
+#include "slots/slot_publisher.hpp"
 #include "status/http_answers.hpp"
 #include "status/metrics.hpp"
 #include "status/patroni_answers.hpp"
@@ -149,6 +150,7 @@ metrics_facts own_metrics(const http_context& c, const health_facts& own) {
     m.waiting_commits = seen.sync_waits.size();
     m.replay_paused = seen.replay_paused;
     m.slots = seen.slots;
+    m.foreign_slots = c.slots.status();
     m.wal_end = seen.wal_end;
     const server_inquiry::findings found = c.inquiry.last();
     m.pending_restart = found.pending_restart.is_object();

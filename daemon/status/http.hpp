@@ -11,6 +11,8 @@
 
 namespace repld {
 
+class slot_publisher;
+
 struct http_context {
     cluster_service& cluster;
     peer_service& peers;
@@ -22,6 +24,7 @@ struct http_context {
     const server_inquiry& inquiry;
     const host_proofs& proofs;
     const join_state& joining;
+    const slot_publisher& slots;
 };
 
 task<net::http_answer> answer_http(http_context c, net::http_request request);

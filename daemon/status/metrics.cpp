@@ -138,6 +138,17 @@ void add_kept_wal(exposition& to, const metrics_facts& f) {
     to.family("repld_slot_lost", "gauge", "1 if WAL required by the slot has been removed.");
     for (const postgres::slot_facts& slot : f.slots)
         to.sample(slot.wal_status == "lost" ? 1 : 0, {{"slot", slot.name}});
+    if (f.foreign_slots.empty()) return;
+    to.family("repld_slot_lag_bytes", "gauge",
+              "WAL that the consumer of a slot has not confirmed.");
+    for (const api::slot_status& slot : f.foreign_slots)
+        to.sample(slot.lag_bytes, {{"slot", slot.name}});
+    to.family("repld_slot_ready", "gauge", "1 if the standby could take the slot over.");
+    for (const api::slot_status& slot : f.foreign_slots)
+        for (const api::slot_copy& copy : slot.standbys)
+            if (copy.state != api::copy_state::excluded && copy.state != api::copy_state::disabled)
+                to.sample(copy.state == api::copy_state::ready ? 1 : 0,
+                          {{"slot", slot.name}, {"standby", copy.node}});
 }
 
 void add_primary(exposition& to, const metrics_facts& f) {

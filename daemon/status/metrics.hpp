@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "api/slots.hpp"
 #include "api/status.hpp"
 #include "core/node_view.hpp"
 #include "postgres/server/server_types.hpp"
@@ -42,6 +43,7 @@ struct metrics_facts {
     std::optional<std::size_t> unarchived;
     bool archive_fails = false;
     std::vector<postgres::slot_facts> slots;
+    std::vector<api::slot_status> foreign_slots;  // only on the primary
     lsn wal_end{};
     // For a standby: the reason against an automatic promotion now (obstacle_to_promotion()).
     std::optional<std::string_view> obstacle;

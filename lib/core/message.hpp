@@ -48,6 +48,7 @@ struct prevote_answer {
     std::optional<last_written> written{};  // by the last primary that the answering node heard of
     node_set cannot_follow{};               // as in server_observation
     std::uint64_t replay_ms = 0;            // replay_time of server_observation
+    unsigned slot_readiness = 0;            // as in server_observation
 };
 
 struct prepare {
@@ -115,6 +116,7 @@ struct grant_answer {
     std::uint64_t replay_ms = 0;    // replay_time of server_observation
     // R42: while the leader is not writable, the position of a standby that could take its place.
     std::optional<wal_position> position{};
+    unsigned slot_readiness = 0;  // as in server_observation
 };
 
 // R10: the sender's PostgreSQL is certainly dead under this ballot, and never again writes under

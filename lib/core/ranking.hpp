@@ -11,9 +11,10 @@ namespace repld {
 
 struct contender {
     node_id id = 0;
-    wal_position position{};  // the WAL that it would have as the primary
-    duration replay_time{};   // until it has replayed that WAL; an estimate
-    unsigned refuses = 0;     // the number of nodes that could not stream from it
+    wal_position position{};      // the WAL that it would have as the primary
+    duration replay_time{};       // until it has replayed that WAL; an estimate
+    unsigned refuses = 0;         // the number of nodes that could not stream from it
+    unsigned slot_readiness = 0;  // as in server_observation
 };
 
 // Whether a server that needs `replay_time` would be writable more than a lease before one that

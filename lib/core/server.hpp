@@ -82,6 +82,8 @@ struct server_observation {
     duration replay_time{};
     // R42: it is recovering from a crash or shutting down, and has advanced since the last look.
     bool advances = false;
+    // R47: the higher, the more replication slots of the primary this standby could take over.
+    unsigned slot_readiness = 0;
 };
 
 // As messages carry it.

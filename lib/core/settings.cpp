@@ -134,6 +134,17 @@ std::optional<std::string> read_margin(cluster_settings& s, std::string_view tex
     return std::nullopt;
 }
 
+std::optional<std::string> read_slot_patterns(cluster_settings& s, std::string_view text) {
+    constexpr std::size_t length_max = 1000;
+    std::string list(text);
+    std::erase(list, ' ');
+    if (list.size() > length_max ||
+        list.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_*,") != std::string::npos)
+        return "slot names separated by commas, such as audit,test_* (1000 characters at most)";
+    s.slot_exclude = std::move(list);
+    return std::nullopt;
+}
+
 std::string on_off(bool value) {
     return value ? "on" : "off";
 }
@@ -261,6 +272,12 @@ std::vector<key_entry> replication_keys() {
          "WAL retained for a disconnected standby; beyond that it must be re-cloned",
          [](S s) { return format_size(s.slot_retention_bytes); },
          size_key(&cluster_settings::slot_retention_bytes)},
+        {"slot_failover",
+         "keep the primary's replication slots on the standbys (on in new clusters)",
+         [](S s) { return on_off(s.slot_failover); }, bool_key(&cluster_settings::slot_failover)},
+        {"slot_exclude",
+         "slots that are not kept on the standbys, separated by commas; * is a wildcard",
+         [](S s) { return s.slot_exclude; }, read_slot_patterns},
         {"history", "record replication lag in monitoring_history",
          [](S s) { return on_off(s.history); }, bool_key(&cluster_settings::history)},
         {"history_retention", "how long rows are kept in monitoring_history",

@@ -48,6 +48,8 @@ struct cluster_settings {
     std::uint64_t slot_retention_bytes = 10ULL << 30U;
     bool history = false;
     duration history_retention = std::chrono::hours(24 * 7);
+    bool slot_failover = false;  // `cluster create` turns it on
+    std::string slot_exclude{};  // slot names, separated by commas; * is a wildcard
 
     bool operator==(const cluster_settings&) const = default;
 

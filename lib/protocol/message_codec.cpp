@@ -54,6 +54,7 @@ void fields(Codec c, typename Codec::template of<prevote_answer>& m) {
     c("written", m.written);
     c.if_set("cannot_follow", m.cannot_follow);
     c.if_set("replay_ms", m.replay_ms);
+    c.if_set("slot_readiness", m.slot_readiness);
 }
 
 template <class Codec>
@@ -140,6 +141,7 @@ void fields(Codec c, typename Codec::template of<grant_answer>& m) {
     c("voided", m.voided);
     c.if_set("wants_few_rounds", m.wants_few_rounds);
     c.if_set("replay_ms", m.replay_ms);
+    c.if_set("slot_readiness", m.slot_readiness);
     c("position", m.position);
 }
 

@@ -145,7 +145,7 @@ constexpr auto each = [](auto codec, auto& value) { fields(codec, value); };
 
 // Released daemons refuse an unknown key in "settings", so newer keys are fields beside it.
 bool is_newer(const setting_row& row) {
-    return row.key == "primary_wait";
+    return row.key == "primary_wait" || row.key == "slot_failover" || row.key == "slot_exclude";
 }
 
 void newer_settings(text_writer c, const cluster_settings& settings) {

@@ -15,6 +15,7 @@
     silent_host   how long an application waits for one, with the strings of `cluster dsn` and without their limits
     show    replctl cluster show, everything up and one host cut off
     idle    the cost of a data node's daemon when nothing happens
+    slots   what 100 logical slots add to an idle daemon and to a switchover
     witness one process as the witness of --clusters clusters: its cost, and a failover of all of them at once
     growth  idling, `cluster show`, `doctor` and a failover at 3, 10 and 30 data nodes, and with 10 times the tables
     major_upgrade   how long nobody can write during `cluster upgrade`, beside pg_upgrade alone on the same data
@@ -29,7 +30,7 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 from bench import (  # noqa: E402
-    bad_night, cost, failover, fencing, floor, growth, latency, major, phases, poolers, strings, switchover, synchronous,
+    bad_night, cost, failover, fencing, floor, growth, latency, major, phases, poolers, slots, strings, switchover, synchronous,
     witness)
 from bench.report import Report  # noqa: E402
 from lab import sandbox  # noqa: E402
@@ -41,7 +42,7 @@ MEASURES = {"floor": floor.crash, "by_hand": floor.by_hand, "kill": failover.kil
             "switchover": switchover.idle, "pgbench": switchover.loaded, "pooler": poolers.switchover,
             "proxy": poolers.behind_haproxy, "silent_host": strings.silent_host,
             "show": latency.show, "idle": cost.idle, "witness": witness.many, "growth": growth.growth,
-            "major_upgrade": major.upgrade, "bad_night": None}
+            "major_upgrade": major.upgrade, "slots": slots.hundred, "bad_night": None}
 # They make their own servers.
 WITHOUT_CLUSTER = {"floor", "by_hand", "kill_large", "witness", "growth", "major_upgrade"}
 # These measure their floor themselves, in turn with each run: a machine's speed changes from minute to minute.
@@ -64,6 +65,8 @@ def groups(names):
         yield "silent", fencing.settings("6s"), {"silent_host": strings.silent_host}
     if "idle" in names:
         yield "idle", {}, {"idle": cost.idle}
+    if "slots" in names:
+        yield "slots", {}, {"slots": slots.hundred}
 
 
 def run(arguments):
@@ -81,7 +84,7 @@ def run(arguments):
     for group, settings, measures in groups(names):
         with Lab(group) as lab:
             options = {"log": phases.LOG} if {"kill", "switchover", "pgbench"} & set(measures) else {}
-            lab.build(data=3, witness=True, settings_=settings, options=options)
+            lab.build(data=3, witness=True, settings_=settings, options=slots.OPTIONS if "slots" in measures else options)
             for name, measure in measures.items():
                 try:
                     measure(lab, report, arguments)

@@ -36,6 +36,7 @@ def test_switchover_checks(trio):
     refused = target.replctl("standby", "switchover", "--to", "w", check=False)
     assert refused.code == 2 and "witness" in refused.err, refused
     # All obstacles are found beforehand, and at once.
+    primary.replctl("cluster", "settings", "slot_exclude", "consumer")
     primary.sql("select pg_create_physical_replication_slot('consumer')")
     target.sql("select pg_wal_replay_pause()")
     refused = target.replctl("standby", "switchover", form="json", check=False)
@@ -271,7 +272,14 @@ def receives(host, slot):
         processes.stop(reader)
 
 
-def test_the_slot_of_another_tool_after_a_switchover(trio):
+@pytest.fixture
+def without_slot_failover(trio):
+    trio.primary().replctl("cluster", "settings", "slot_failover", "off")
+    yield
+    trio.primary().replctl("cluster", "settings", "slot_failover", "on")
+
+
+def test_the_slot_of_another_tool_after_a_switchover(trio, without_slot_failover):
     """The former primary has it still, and keeps WAL for it until its consumer reads from the new one."""
     old = trio.primary()
     new = others(trio, old)[0]
@@ -299,7 +307,7 @@ def test_the_slot_of_another_tool_that_reads_from_a_standby(trio):
     """Its reader is down while repld restarts there: the WAL that it has not read stays."""
     primary = trio.primary()
     standby = others(trio, primary)[0]
-    for host in (primary, standby):
+    for host in (standby, primary):  # or repld would copy the primary's
         host.sql("select pg_create_physical_replication_slot('barman', true)")
     place = "select restart_lsn from pg_replication_slots where slot_name = 'barman'"
     with receives(primary, "barman"):

@@ -217,6 +217,9 @@ tests:
       - {series: 'repld_archive_waiting_files{cluster="a",node="n2"}', values: 2x30}
       - {series: 'repld_archive_failing{cluster="a",node="n2"}', values: 1x30}
       - {series: 'repld_slot_lost{cluster="a",node="n1",slot="mine"}', values: 1x30}
+      - {series: 'repld_slot_ready{cluster="a",node="n1",slot="mine",standby="n2"}', values: 0x30}
+      - {series: 'repld_slot_ready{cluster="a",node="n1",slot="cdc",standby="n2"}', values: 0x30}
+      - {series: 'repld_slot_ready{cluster="a",node="n1",slot="cdc",standby="n3"}', values: 1x30}
       - {series: 'repld_slot_kept_bytes{cluster="a",node="n1",slot="repld_3"}', values: 2147483648x30}
       - {series: 'repld_slot_kept_bytes{cluster="a",node="n1",slot="repld_rewind"}', values: 2147483648x30}
       - {series: 'repld_synchronous_wanted{cluster="a",node="n1"}', values: 2x30}
@@ -272,6 +275,13 @@ tests:
           - exp_labels: {severity: warning, cluster: a, node: n1, slot: mine}
             exp_annotations:
               summary: "Cluster a: replication slot mine on n1 has lost WAL that its consumer needs."
+              docs: docs/logical-slots.md
+      - alertname: RepldSlotNotReady
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a, node: n1, slot: mine}
+            exp_annotations:
+              summary: "Cluster a: replication slot mine is not ready on any standby. Run replctl cluster slots."
               docs: docs/logical-slots.md
       - alertname: RepldSlotGrows
         eval_time: 30m

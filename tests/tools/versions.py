@@ -32,7 +32,7 @@ def suites(build):
                           ("schema", "unit_schema")):
         yield program, [os.path.join(build, "tests/unit", part, program)], build
     for topic, words in (("failover", []), ("synchronous", []), ("operations", ["-k", "switchover"]), ("rogue", []),
-                         ("logical_slots", []), ("archive", []), ("dead_ends", []), ("archive_tools", []),
+                         ("logical_slots", ["-k", "not endurance"]), ("archive", []), ("dead_ends", []), ("archive_tools", []),
                          ("slips", ["-k", "create"])):
         yield (f"integration.{topic}",
                [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "--tb=short",

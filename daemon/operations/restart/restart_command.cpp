@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/restart.hpp"
+#include "api/slots.hpp"
 #include "api/status.hpp"
 #include "checks/next_start.hpp"
 #include "checks/server_facts.hpp"
@@ -53,6 +54,19 @@ task<restart_node> examine_standby(const node_services& ctx, node_id id) {
     co_return node;
 }
 
+// Before PostgreSQL 16 a standby loads the copy of a logical slot only at startup.
+void add_pending_slots(const api::slots_response& listed, restart_view& view) {
+    for (const api::slot_status& slot : listed.slots)
+        for (const api::slot_copy& copy : slot.standbys)
+            if (const member* m = view.state->find(copy.node);
+                m != nullptr && view.nodes.contains(m->id) &&
+                copy.state == api::copy_state::restart_required)
+                view.nodes.at(m->id).next.pending.push_back(
+                    {.name = fmt::format("slot \"{}\"", slot.name),
+                     .running = "staged",
+                     .next = "loaded"});
+}
+
 // `state` of the view is valid until the next suspension.
 task<restart_view> examine_cluster(const node_services& ctx, bool pending_only) {
     std::vector<node_id> ids;
@@ -64,9 +78,12 @@ task<restart_view> examine_cluster(const node_services& ctx, bool pending_only) 
                                                      : examine_standby(ctx, m.id));
     }
     const auto answers = co_await all_of(std::move(questions));
+    const api::slots_request slots_request;
+    const auto slots = co_await ctx.peers.call_leader(slots_request);
     restart_view view{ctx.cluster.state(), ctx.cluster.id(), {}, pending_only};
     for (std::size_t i = 0; i < ids.size(); ++i)
         if (ctx.cluster.find(ids[i]) != nullptr) view.nodes[ids[i]] = answers[i];
+    if (slots) add_pending_slots(*slots, view);
     co_return view;
 }
 

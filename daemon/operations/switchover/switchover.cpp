@@ -15,6 +15,7 @@
 #include "poolers/pooler_coordinator.hpp"
 #include "server/server_host.hpp"
 #include "services/limits.hpp"
+#include "slots/slot_publisher.hpp"
 
 namespace repld {
 
@@ -269,8 +270,13 @@ task<switchover_reply> run_switchover(const switchover_context& ctx, switchover_
     const wait_limit limit(request);
     auto asked = track_request(ctx.asked, to, request);
     auto view = co_await examine_switchover(ctx, *asked, limit.at(), call);
-    if (view && !request.dry_run && !request.is_scheduled() && view->facts.contains(to) &&
-        should_catch_up(view->facts.at(to)) &&
+    const bool preview = request.dry_run || request.is_scheduled();
+    if (view && !preview && ctx.slots.should_wait_for(to) &&
+        !refusal_by(findings_for(purpose, *view), request.force)) {
+        co_await wait_for_slots(ctx, *asked, limit.at(), call);
+        view = co_await examine_switchover(ctx, *asked, limit.at(), call);
+    }
+    if (view && !preview && view->facts.contains(to) && should_catch_up(view->facts.at(to)) &&
         !refusal_by(findings_for(purpose, *view), request.force)) {
         std::string obstacle = co_await wait_for_replay(ctx, *asked, limit, call);
         view = co_await examine_switchover(ctx, *asked, limit.at(), call);
@@ -282,6 +288,7 @@ task<switchover_reply> run_switchover(const switchover_context& ctx, switchover_
                                       .from = ctx.host.config.node.name,
                                       .checks = findings_for(purpose, *view),
                                       .dry_run = request.dry_run};
+    ctx.slots.check_switchover(to, preview, response.checks);
     ctx.poolers.check(view->facts, response.checks);
     response.refused = refusal_by(response.checks, request.force,
                                   fmt::format("cannot switch over to \"{}\"", request.to));

@@ -13,11 +13,13 @@ class asked_switchovers;
 class foreign_slot_keeper;
 class pooler_coordinator;
 class server_host;
+class slot_publisher;
 
 struct switchover_context : node_services {
     asked_switchovers& asked;
     pooler_coordinator& poolers;
     foreign_slot_keeper& foreign_slots;
+    slot_publisher& slots;
     const server_host* server_tasks;  // null on a witness
     operation_lock& operations;
 };

@@ -53,7 +53,7 @@ public:
             sessions(*primary);
             backups(*primary);
             archiver(*primary);
-            slots(*primary);
+            if (!state_.settings.slot_failover) slots(*primary);
         }
         connections();
         files();

@@ -12,6 +12,7 @@
 #include "postgres/server/server_rule.hpp"
 #include "services/limits.hpp"
 #include "slots/foreign_slots.hpp"
+#include "slots/slot_publisher.hpp"
 
 namespace repld {
 
@@ -178,6 +179,7 @@ task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
     // A standby that came back since the last observation would be refused.
     co_await ctx.server->observe();
     co_await ctx.foreign_slots.remember();
+    co_await ctx.slots.refresh(asked.to);
     if (asked.is_aborted()) co_return aborted_error(cluster, asked);
     if (!cluster.leads() || cluster.find(asked.to) == nullptr)
         co_return error{errc::refused, fmt::format("cannot switch over to {}", name),
@@ -188,6 +190,20 @@ task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
     if (!as_standby.ok) view.to_refuses = as_standby.failure;
     if (configuration) view.file_errors = check_config_files(configuration->file_errors);
     co_return view;
+}
+
+task<void> wait_for_slots(const switchover_context& ctx, asked_switchover& asked,
+                          boot_time deadline, const request_context& call) {
+    boot_time reported_at{};
+    std::function<bool(const std::string&)> proceed = [&](const std::string& reason) {
+        if (platform::boot_now() - reported_at >= switchover_report_interval) {
+            reported_at = platform::boot_now();
+            report_wait(ctx, asked, call, "slots",
+                        fmt::format("the slots are ready ({}); writes continue", reason));
+        }
+        return !asked.is_aborted();
+    };
+    co_await ctx.slots.wait_for(asked.to, deadline, std::move(proceed));
 }
 
 // Bytes say little about time: each 60-byte record of a VACUUM may cost a random read. So replay is

@@ -33,6 +33,10 @@ task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
                                                  asked_switchover& asked, boot_time deadline,
                                                  const request_context& call);
 
+// Waits, while the primary serves, until the target could take over the replication slots (R47).
+task<void> wait_for_slots(const switchover_context& ctx, asked_switchover& asked,
+                          boot_time deadline, const request_context& call);
+
 // Waits, while the primary serves, until the target has next to nothing left to replay. Returns
 // why it has not caught up; empty: it has, or the checks that follow find the obstacle.
 task<std::string> wait_for_replay(const node_services& ctx, asked_switchover& asked,

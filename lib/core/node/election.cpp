@@ -409,12 +409,12 @@ std::optional<std::string> election::better_candidate(const candidacy& c) const 
     const cluster_state known = newest_known(c).value;
     const auto refuses = [&](node_id id) { return turned_away_by(id, server_.cannot_follow, c); };
     const contender me{config_.id, locate(known, c.position).counts, server_.replay_time,
-                       refuses(config_.id)};
+                       refuses(config_.id), server_.slot_readiness};
     std::vector<contender> all{me};
     for (const auto& [id, o] : c.opinions)
         if (could_lead(known, id, o) && o.position)
             all.push_back({id, measured(known, o.position, o.settled, o.ancestors),
-                           replay_time_of(o.replay_ms), refuses(id)});
+                           replay_time_of(o.replay_ms), refuses(id), o.slot_readiness});
     all = ranked(*durable_.state(), std::move(all));
     if (all.empty() || all.front().id == me.id) return std::nullopt;
     const contender& best = all.front();

@@ -177,6 +177,7 @@ bool eligibility::answer(const envelope& from, const prevote_request& m) {
     answer.written = durable_.written;
     answer.cannot_follow = server_.cannot_follow;
     answer.replay_ms = replay_ms_of(server_);
+    answer.slot_readiness = server_.slot_readiness;
     if (knows_less) answer.newer = durable_.accepted;
     if (voter_.lease_granted()) {
         answer.lease_of = voter_.lease()->to;

@@ -126,7 +126,7 @@ void rounds::check_committed() {
 
 bool rounds::hear(node_id from, const grant_answer& m) {
     lease_.hear(from, m, now_);
-    reports_[from] = {replay_time_of(m.replay_ms), m.position};
+    reports_[from] = {replay_time_of(m.replay_ms), m.position, m.slot_readiness};
     if (!left_out_.empty() && majority_answered_at() >= lease_.sent_at()) left_out_.clear();
     // A node that refuses gets the value again with the next round, not at once: it would refuse
     // again.

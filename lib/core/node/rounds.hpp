@@ -89,6 +89,7 @@ public:
     struct standby_report {
         duration replay_time{};
         std::optional<wal_position> position{};  // as in grant_answer
+        unsigned slot_readiness = 0;
     };
     [[nodiscard]] standby_report report_of(node_id id) const;
 

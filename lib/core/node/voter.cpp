@@ -515,6 +515,7 @@ void voter::fill_grant(grant_answer& answer, const ballot& under, round_number r
     answer.promised_to = durable_.promise.to;
     answer.wants_few_rounds = config_.wants_few_rounds;
     answer.replay_ms = replay_ms_of(server_);
+    answer.slot_readiness = server_.slot_readiness;
     if (others_.leader() && !others_.leader()->report.writable &&
         server_.state == server_state::standby && server_.held_back.empty() &&
         server_.start_again.empty() && !standing_.steps_back())

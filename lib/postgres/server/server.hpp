@@ -147,11 +147,14 @@ public:
     // destroys one written within a co_await expression twice.
     [[nodiscard]] task<result<void>> ensure_slots(std::vector<std::string> names);
 
-    // 17 and later: removes slots of repld's from synchronized_standby_slots that are not among
-    // `members`. Logical subscribers wait for every slot named there, and for ever if it is gone.
+    // 17 and later: removes the slots `unused` from synchronized_standby_slots.
+    // Logical subscribers wait for every slot named there, and for ever if it is gone.
     // Returns the removed names. Errors: those of a statement.
     [[nodiscard]] task<result<std::vector<std::string>>> forget_synchronized_slots(
-        std::vector<std::string> members);
+        std::vector<std::string> unused);
+    // Stores the parameters of slot synchronization and reloads; nothing resets one.
+    [[nodiscard]] task<result<void>> change_slot_settings(
+        std::map<std::string, std::optional<std::string>> changes);
 
     // Sets the application_name of each member. observation.core.standbys uses it from now on.
     void know_members(member_names names);

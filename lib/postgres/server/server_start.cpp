@@ -326,7 +326,23 @@ task<result<void>> local_server::start_as_standby(duration limit, upstream_targe
     const auto held = state_;
     auto work = async::job(prepare, held->settings.data_directory, std::move(upstream),
                            held->mark.owner(), held->settings.standby);
-    co_return co_await held->starter.start_standby(std::move(work), limit);
+    slots_to_load load = held->settings.slots ? held->settings.slots() : slots_to_load{};
+    const auto installed = std::make_shared<std::vector<fs::path>>();
+    std::function<result<void>()> with_slots = [work, installed, load = std::move(load),
+                                                directory = held->settings.data_directory] {
+        auto prepared = work();
+        if (prepared) *installed = install_slot_files(directory, load);
+        return prepared;
+    };
+    auto started = co_await held->starter.start_standby(std::move(with_slots), limit);
+    if (started || started.error().code != errc::io || installed->empty()) co_return started;
+    // max_replication_slots or wal_level may have been lowered. A copy must not prevent a start.
+    std::function<result<void>()> without_slots = [work, installed] {
+        std::error_code ignored;
+        for (const fs::path& slot : *installed) fs::remove_all(slot, ignored);
+        return work();
+    };
+    co_return co_await held->starter.start_standby(std::move(without_slots), limit);
 }
 
 // Not a default argument: g++ 12 destroys an unnamed aggregate of a co_await expression twice.

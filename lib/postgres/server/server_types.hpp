@@ -13,6 +13,7 @@
 
 #include "core/server.hpp"
 #include "core/types.hpp"
+#include "postgres/datadir/slot_files.hpp"
 #include "postgres/format/member_mark.hpp"
 
 namespace repld::postgres {
@@ -75,6 +76,8 @@ struct server_settings {
     // The timeline that recovery would find as the newest after `own` by this restore_command, if
     // the cluster does not go on with that one; 0: none. May be empty.
     std::function<task<timeline_id>(std::string restore_command, timeline_id own)> dead_end{};
+    // Logical slots to install before a start as a standby. May be empty.
+    std::function<slots_to_load()> slots{};
     // Written to postgresql.auto.conf before each start as a standby; see also keep_settings().
     std::map<std::string, std::string> standby{};
 };

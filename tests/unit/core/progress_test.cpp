@@ -70,6 +70,8 @@ TEST_CASE("R37: WAL comes first, then a replay that ends more than a lease soone
     // In pairs 2 would beat 4, 4 would beat 5, and 5 would beat 2.
     CHECK(order_of(state, {{2, same, 8s}, {4, same, 4s}, {5, same, 0s}}) == ids{4, 5, 2});
     CHECK(order_of(state, {{2, same, 0s, 1}, {4, same, 0s, 0}, {9, same}}) == ids{4, 2});
+    // R47: ready slots break a tie, and no more than that.
+    CHECK(order_of(state, {{4, same}, {5, same, 0s, 0, 2}, {2, same}}) == ids{2, 5, 4});
     state.switchover = switchover_plan{77, 1, 5, switchover_plan::phase::handing_over};
     CHECK(order_of(state, {{2, same, 0s}, {5, same, 1h}}) == ids{5, 2});
 }

@@ -30,7 +30,8 @@ TEST_CASE("every setting is listed with its documented default") {
         {"on_crash", "promote"},    {"recovery_limit", "1min"},   {"max_lag", "16MB"},
         {"primary_wait", "5min"},   {"synchronous", "0"},         {"strict", "off"},
         {"degrade_delay", "10s"},   {"hold_commits", "on"},       {"rejoin", "rewind"},
-        {"slot_retention", "10GB"}, {"history", "off"},           {"history_retention", "7d"}};
+        {"slot_retention", "10GB"}, {"slot_failover", "off"},     {"slot_exclude", ""},
+        {"history", "off"},         {"history_retention", "7d"}};
     const auto rows = list_settings({});
     REQUIRE(rows.size() == documented.size());
     for (std::size_t i = 0; i < rows.size(); ++i) {

@@ -46,6 +46,7 @@ repld_unit(daemon
   task_lane_test.cpp
   service_plan_test.cpp
   setting_checks_test.cpp
+  slot_failover_test.cpp
   status_board_test.cpp
   status_rounds_test.cpp
   switchover_checks_test.cpp

@@ -84,12 +84,12 @@ TEST_CASE("what repld has put into synchronous_standby_names is told from what i
 }
 
 TEST_CASE("synchronized_standby_slots loses the slots of nodes that are gone, and no others") {
-    const std::vector<std::string> members{"repld_1", "repld_2"};
-    const auto list = without_strangers("repld_1, \"repld_3\",barman ,repld_2,repld_x", members);
+    const std::vector<std::string> unused{"repld_3", "repld_4"};
+    const auto list = without_slots("repld_1, \"repld_3\",barman ,repld_2,repld_x", unused);
     CHECK(list.kept == "repld_1,barman,repld_2,repld_x");
     CHECK(list.taken == std::vector<std::string>{"repld_3"});
-    CHECK(without_strangers("", members).taken.empty());
-    CHECK(without_strangers("repld_4", members).kept.empty());
+    CHECK(without_slots("", unused).taken.empty());
+    CHECK(without_slots("repld_4", unused).kept.empty());
 }
 
 TEST_CASE("members are counted by name, once") {
