@@ -3,6 +3,7 @@ add_library(repld_core STATIC
   cluster_state.cpp
   edit_distance.cpp
   error.cpp
+  placement.cpp
   plain_text.cpp
   promises.cpp
   quorum.cpp

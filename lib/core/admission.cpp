@@ -2,6 +2,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
+
 #include "core/plain_text.hpp"
 
 namespace repld {
@@ -72,6 +74,49 @@ std::optional<error> membership_conflict(const cluster_state& state, const membe
                      fmt::format("the cluster already has {} members", state.members.size()),
                      fmt::format("The maximum is {}.", members_most)};
     return std::nullopt;
+}
+
+bool blocks_commits(const cluster_state& state) {
+    const auto standbys = std::count_if(
+        state.members.begin(), state.members.end(),
+        [&](const member& m) { return m.id != state.leader && m.may_be_synchronous(); });
+    return state.settings.strict &&
+           standbys < static_cast<std::ptrdiff_t>(state.settings.synchronous);
+}
+
+result<cluster_state> with_change(const cluster_state& state, const change_member& change) {
+    const auto refuse = [&](std::string why, std::string hint = {}) {
+        return error{errc::refused,
+                     fmt::format("cannot change node {}", quoted_name(&state, change.id)),
+                     std::move(why), std::move(hint)};
+    };
+    const member* before = state.find(change.id);
+    if (before == nullptr || before->leaving) return refuse("It is not a member.");
+    if (before->role == node_role::witness &&
+        (change.priority || change.drained || change.no_sync || change.no_reads))
+        return refuse("It is a witness, which has only a name and a location.");
+    if (state.switchover) return refuse("A switchover is in progress.", "Try again afterwards.");
+    member after = *before;
+    after.name = change.name.value_or(after.name);
+    after.location = change.location.value_or(after.location);
+    after.priority = change.priority.value_or(after.priority);
+    after.drained = change.drained.value_or(after.drained);
+    after.no_sync = change.no_sync.value_or(after.no_sync);
+    after.no_reads = change.no_reads.value_or(after.no_reads);
+    if (auto unfit = unfit_text(after, *before)) return std::move(*unfit);
+    if (const member* other = state.find(after.name); other != nullptr && other != before)
+        return refuse(fmt::format("The name \"{}\" is used by node {}.", after.name, other->id));
+    if (change.drained.value_or(false) && change.id == state.leader)
+        return refuse("It is the primary.", "Run \"replctl standby switchover\" first.");
+    cluster_state next = state;
+    std::replace(next.members.begin(), next.members.end(), *before, after);
+    const bool withdraws = before->may_be_synchronous() && !after.may_be_synchronous();
+    if (withdraws && change.id != state.leader && blocks_commits(next) && !change.force)
+        return refuse(
+            fmt::format("Commits would block, because \"synchronous\" is {} and \"strict\" is on.",
+                        state.settings.synchronous),
+            "Run \"replctl cluster settings strict off\" first, or use --force.");
+    return next;
 }
 
 const member* predecessor_of(const cluster_state& state, const member& added) {

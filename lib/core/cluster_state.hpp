@@ -33,7 +33,20 @@ struct member {
     bool leaving = false;  // removed as soon as neither a vote nor S depends on it
     // The upstream that people want for it as a standby (R27); 0: the primary.
     node_id upstream = 0;
+    bool drained = false;   // R46: out of service for maintenance
+    bool no_sync = false;   // never a synchronous standby
+    bool no_reads = false;  // load balancers send it no reads while it is a standby
     bool operator==(const member&) const = default;
+
+    [[nodiscard]] int effective_priority() const { return drained ? 0 : priority; }
+    // It may be promoted without an operator.
+    [[nodiscard]] bool electable() const {
+        return role == node_role::data && effective_priority() > 0 && !leaving;
+    }
+    [[nodiscard]] bool may_be_synchronous() const {
+        return role == node_role::data && !leaving && !drained && !no_sync;
+    }
+    [[nodiscard]] bool serves_reads() const { return !drained && !no_reads; }
 };
 
 // A timeline that the register gave out (R26): its owner, and where it leaves its parent. It is
@@ -167,6 +180,10 @@ struct cluster_state {
     [[nodiscard]] bool is_voter(node_id id) const {
         return voters.contains(id) || (next_voters && next_voters->contains(id));
     }
+    // R46: it is drained, and no commit or election depends on its data any more.
+    [[nodiscard]] bool is_out_of_service(node_id id) const;
+    // It has a setting or a member attribute that earlier releases would ignore and drop.
+    [[nodiscard]] bool uses_placement() const;
     [[nodiscard]] bool gave_out(timeline_id timeline) const;
     [[nodiscard]] timeline_id last_timeline() const {
         return timelines.empty() ? 0 : timelines.back().timeline;

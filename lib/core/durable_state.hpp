@@ -97,6 +97,9 @@ struct durable_state {
     [[nodiscard]] const member* self() const {
         return accepted ? accepted->value.find(id) : nullptr;
     }
+    [[nodiscard]] bool is_out_of_service() const {
+        return accepted && accepted->value.is_out_of_service(id);
+    }
     [[nodiscard]] std::string name_of(node_id member) const { return quoted_name(state(), member); }
     // This node was removed and knows it: the newest value that it accepted does not list it. repld
     // leaves its server alone as soon as the data have no mark (docs/decisions/0009).

@@ -77,6 +77,17 @@ struct choose_voter {  // R23
     node_id id = 0;
     voter_choice votes = voter_choice::automatic;
 };
+// `node set`, `node drain` and `node undrain`. Absent attributes stay as they are.
+struct change_member {
+    node_id id = 0;
+    std::optional<std::string> name{};
+    std::optional<std::string> location{};
+    std::optional<int> priority{};
+    std::optional<bool> drained{};
+    std::optional<bool> no_sync{};
+    std::optional<bool> no_reads{};
+    bool force = false;  // also if `strict` would block commits afterwards
+};
 struct choose_upstream_of {  // R27; to be given to the leader
     node_id id = 0;
     node_id upstream = 0;  // 0: the primary
@@ -152,7 +163,8 @@ struct operator_request {
     std::variant<create_cluster, enter_cluster, add_member, change_settings, remove_member,
                  choose_voter, pause_cluster, resume_cluster, acknowledge_failovers, switch_over,
                  plan_switchover, forget_planned, abort_switchover, stand_for_election,
-                 force_quorum, rejoin_now, adopt_node, step_down, choose_upstream_of, adopt_upgrade>
+                 force_quorum, rejoin_now, adopt_node, step_down, choose_upstream_of, adopt_upgrade,
+                 change_member>
         what;
 };
 

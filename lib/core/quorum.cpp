@@ -1,6 +1,11 @@
 #include "core/quorum.hpp"
 
+#include <map>
+#include <tuple>
 #include <vector>
+
+#include "core/placement.hpp"
+#include "core/rules.hpp"
 
 namespace repld {
 
@@ -46,7 +51,10 @@ std::optional<boot_time> majority_moment(
     return std::min(*present, *next);
 }
 
-voter_set wanted_voters(const cluster_state& state, const std::function<bool(node_id)>& answers) {
+namespace {
+
+voter_set voters_by_seniority(const cluster_state& state,
+                              const std::function<bool(node_id)>& answers) {
     voter_set voters;
     bool chosen = false;             // by a person; the number may be even then
     std::vector<node_id> additions;  // in the order of joining
@@ -87,6 +95,47 @@ voter_set wanted_voters(const cluster_state& state, const std::function<bool(nod
         leader->votes == voter_choice::automatic)
         return {state.leader};
     return voters;
+}
+
+// The largest odd set in which no location has a majority; nothing: there is none.
+std::optional<voter_set> voters_by_location(const cluster_state& state,
+                                            const std::function<bool(node_id)>& answers) {
+    std::vector<const member*> pool;
+    for (const member& m : state.members)
+        if (!m.leaving && m.votes != voter_choice::never &&
+            (m.votes == voter_choice::always || state.voters.contains(m.id) || answers(m.id)))
+            pool.push_back(&m);
+    // Present voters come before other members, so that the result is stable.
+    const auto rank = [&](const member* m) {
+        return std::tuple(m->votes != voter_choice::always, m->id != state.leader,
+                          !state.voters.contains(m->id), !answers(m->id),
+                          m->role != node_role::witness);
+    };
+    std::stable_sort(pool.begin(), pool.end(),
+                     [&](const member* a, const member* b) { return rank(a) < rank(b); });
+    for (std::size_t half = pool.empty() ? 0 : (pool.size() - 1) / 2; half > 0; --half) {
+        const std::size_t size = 2 * half + 1;
+        voter_set voters;
+        std::map<std::string, std::size_t> votes;
+        for (const member* m : pool) {
+            const bool fits = voters.size() < size && votes[m->location] < half;
+            if (!fits && m->votes != voter_choice::always) continue;
+            voters.insert(m->id);
+            ++votes[m->location];
+        }
+        if (voters.size() == size && votes_survive_location(state, voters)) return voters;
+    }
+    return std::nullopt;
+}
+
+}  // namespace
+
+voter_set wanted_voters(const cluster_state& state, const std::function<bool(node_id)>& answers) {
+    voter_set voters = voters_by_seniority(state, answers);
+    if (state.settings.survive == failure_domain::host || !in_force(rule::voters_by_location) ||
+        votes_survive_location(state, voters))
+        return voters;
+    return voters_by_location(state, answers).value_or(voters);
 }
 
 bool single_vote_is_moving(const cluster_state& state) {

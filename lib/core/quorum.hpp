@@ -32,6 +32,8 @@ enum class ballot_answer { none, yes, no };
 
 // Which members vote, R23: an odd number, the present voters kept, then the longest-standing
 // members that `answer`; a person's choice goes before both. Members that are leaving do not vote.
+// With `survive = location` they are chosen so that a majority outlasts any location, if the
+// members allow that (R44).
 [[nodiscard]] voter_set wanted_voters(
     const cluster_state& state,
     const std::function<bool(node_id)>& answers = [](node_id) { return true; });

@@ -23,7 +23,7 @@ std::vector<contender> ranked(const cluster_state& state, std::vector<contender>
     const auto rank = [&](const contender& c) {
         const member& m = *state.find(c.id);
         const bool slow = is_much_sooner(state.settings, fastest.at(c.position), c.replay_time);
-        return std::make_tuple(c.id != target, slow, c.refuses, -m.priority,
+        return std::make_tuple(c.id != target, slow, c.refuses, -m.effective_priority(),
                                -std::int64_t{c.slot_readiness},
                                old != nullptr && m.location != old->location, c.id);
     };

@@ -41,7 +41,13 @@ private:
         const member* m = value().find(id);
         const node_report& r = reports_.at(id);
         return m != nullptr && m->role == node_role::data && r.accepted && !r.position &&
-               !r.holds_nothing;
+               !r.holds_nothing && !abstains(id);
+    }
+    // R46: it votes, but says nothing about its WAL.
+    [[nodiscard]] bool abstains(node_id id) const {
+        const node_report* r = find(id);
+        return r != nullptr && r->accepted && r->accepted->value.is_out_of_service(id) &&
+               !r->position && !r->holds_nothing;
     }
     [[nodiscard]] bool can_vote(node_id id) const {
         const node_report* r = find(id);
@@ -78,7 +84,8 @@ step situation::step_with_majority(node_id at) const {
     bool insist = false;
     if (const auto& sync = value().sync) {
         const auto of_set = [&](node_id id) {
-            const bool yes = agrees(id) && (!reports_.at(id).unsure || asks_for_all(value()));
+            const bool yes =
+                agrees(id) && !abstains(id) && (!reports_.at(id).unsure || asks_for_all(value()));
             return yes ? ballot_answer::yes : ballot_answer::no;
         };
         const bool holds_everything = value().leader == at && !own.unsure;
@@ -90,16 +97,15 @@ step situation::step_with_majority(node_id at) const {
         if (asks_for_all(value()) && !leader_is_sure &&
             std::any_of(sync->members.begin(), sync->members.end(), unsure))
             for (const member& m : value().members) {
-                if (m.role != node_role::data || agrees(m.id)) continue;
-                if (find(m.id) != nullptr) return step::accept_data_loss;
+                if (m.role != node_role::data || (agrees(m.id) && !abstains(m.id))) continue;
+                if (find(m.id) != nullptr && !abstains(m.id)) return step::accept_data_loss;
                 insist = true;
             }
     }
     if (!insist && own.why_not_candidate.empty()) return step::wait;
     const member& self = *value().find(at);
     const member* as_known = own.accepted->value.find(at);
-    for (const member* m : {&self, as_known})
-        insist = insist || (m != nullptr && (m->priority <= 0 || m->leaving));
+    for (const member* m : {&self, as_known}) insist = insist || (m != nullptr && !m->electable());
     return insist ? step::promote_by_force : step::promote;
 }
 
@@ -142,7 +148,8 @@ void situation::describe_cost(remedy& found) const {
             written = r->written;
         if (m.id == found.at) continue;
         const bool hindered = found.hindered.contains(m.id);
-        if (m.role == node_role::data && (r == nullptr || hindered || counts(*r) > counts(own)))
+        if (m.role == node_role::data &&
+            (r == nullptr || hindered || abstains(m.id) || counts(*r) > counts(own)))
             found.may_have_more.insert(m.id);
         if (found.what != step::force_quorum || (r != nullptr && r->outdated)) continue;
         if (r == nullptr || hindered) found.lost.insert(m.id);

@@ -77,6 +77,10 @@ enum class rule {
     waits_for_primary,             // R36 Bounded loss: after a cold start or a shutdown
     eras,                          // R41 Eras
     old_era_data_kept,             // R41 Eras: no rewind without consent
+    voters_by_location,            // R44 Votes by location
+    standbys_by_location,          // R45 Synchronous standbys by location
+    drained_stands_back,           // R46 Drained members: not elected
+    drained_votes,                 // R46 Drained members: a vote without a running server
     count_
 };
 

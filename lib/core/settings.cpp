@@ -57,12 +57,6 @@ std::optional<std::uint32_t> parse_percent(std::string_view text) {
     return ppm;
 }
 
-std::optional<bool> parse_bool(std::string_view text) {
-    if (text == "on" || text == "true" || text == "yes") return true;
-    if (text == "off" || text == "false" || text == "no") return false;
-    return std::nullopt;
-}
-
 // One key, with its text and its reader. `read` changes the settings or returns the expected form.
 struct key_entry {
     const char* key;
@@ -246,6 +240,14 @@ std::vector<key_entry> replication_keys() {
         {"degrade_delay", "how long commits wait before continuing with fewer synchronous standbys",
          [](S s) { return format_duration(s.degrade_delay); },
          duration_key(&cluster_settings::degrade_delay)},
+        {"survive",
+         "the failure that votes and synchronous standbys are placed for: host or location",
+         [](S s) { return std::string(s.survive == failure_domain::host ? "host" : "location"); },
+         [](cluster_settings& s, std::string_view t) -> R {
+             if (t != "host" && t != "location") return "host or location";
+             s.survive = t == "host" ? failure_domain::host : failure_domain::location;
+             return std::nullopt;
+         }},
         {"hold_commits", "block commits after two heartbeats without a majority",
          [](S s) { return on_off(s.hold_commits); }, bool_key(&cluster_settings::hold_commits)},
         {"rejoin", "most drastic automatic way to rejoin a node: follow, rewind or clone",
@@ -296,6 +298,12 @@ const std::vector<key_entry>& keys() {
 }
 
 }  // namespace
+
+std::optional<bool> parse_bool(std::string_view text) {
+    if (text == "on" || text == "true" || text == "yes") return true;
+    if (text == "off" || text == "false" || text == "no") return false;
+    return std::nullopt;
+}
 
 duration cluster_settings::usable(duration figure) const {
     // Split so that a lease of days times a million does not overflow.

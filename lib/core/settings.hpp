@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,6 +16,7 @@ namespace repld {
 enum class failover_mode { automatic, manual };
 enum class crash_policy { promote, restart };
 enum class rejoin_policy { follow, rewind, clone };
+enum class failure_domain { host, location };
 
 // At most `count` automatic failovers in `window`; count 0 means no limit.
 struct failover_limit_setting {
@@ -50,6 +52,7 @@ struct cluster_settings {
     duration history_retention = std::chrono::hours(24 * 7);
     bool slot_failover = false;  // `cluster create` turns it on
     std::string slot_exclude{};  // slot names, separated by commas; * is a wildcard
+    failure_domain survive = failure_domain::host;  // R44, R45
 
     bool operator==(const cluster_settings&) const = default;
 
@@ -59,6 +62,9 @@ struct cluster_settings {
     // How long before the lease's end PostgreSQL is stopped.
     [[nodiscard]] duration demote_margin() const;
 };
+
+// "on", "true" or "yes", and their opposites.
+[[nodiscard]] std::optional<bool> parse_bool(std::string_view text);
 
 // One row of `replctl cluster settings`.
 struct setting_row {

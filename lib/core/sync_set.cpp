@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
+#include <iterator>
 
 #include "core/rules.hpp"
 
@@ -19,6 +20,42 @@ node_set united(const node_set& a, const node_set& b) {
     node_set all = a;
     all.insert(b.begin(), b.end());
     return all;
+}
+
+bool is_in(const std::optional<synchronous_set>& set, node_id id) {
+    return set.has_value() && set->members.contains(id);
+}
+
+// R45. Leaves at most `wanted` - 1 standbys of the primary's location in `order`, so that any
+// `wanted` confirmations include a remote one. Does nothing, and returns 0, if commits would then
+// wait for a remote standby that cannot confirm them. Otherwise returns the remote standby that
+// must be in S to be promoted.
+node_id prefer_remote(std::vector<standby_choice>& order, unsigned wanted, bool strict,
+                      const std::optional<synchronous_set>& present) {
+    const auto is_local_member = [&](const standby_choice& c) {
+        return !c.remote && is_in(present, c.id);
+    };
+    const bool in_effect =
+        static_cast<unsigned>(std::count_if(order.begin(), order.end(), is_local_member)) < wanted;
+    const auto electable = [](const standby_choice& c) { return c.remote && c.priority > 0; };
+    auto anchor = std::find_if(order.begin(), order.end(), [&](const standby_choice& c) {
+        const bool stays = in_effect && is_in(present, c.id) && (c.streaming || !c.gone);
+        return electable(c) && (stays || (c.streaming && !c.lags));
+    });
+    if (anchor == order.end() && strict)
+        anchor = std::find_if(order.begin(), order.end(), electable);
+    if (anchor == order.end() || !in_force(rule::standbys_by_location)) return 0;
+    const node_id id = anchor->id;
+    std::vector<standby_choice> local;
+    std::copy_if(order.begin(), order.end(), std::back_inserter(local),
+                 [](const standby_choice& c) { return !c.remote; });
+    std::stable_partition(local.begin(), local.end(), [&](const standby_choice& c) {
+        return c.streaming || (is_in(present, c.id) && !c.gone);
+    });
+    node_set excess;
+    for (std::size_t i = wanted - 1; i < local.size(); ++i) excess.insert(local[i].id);
+    std::erase_if(order, [&](const standby_choice& c) { return excess.contains(c.id); });
+    return id;
 }
 
 unsigned count(const node_set& set) {
@@ -111,9 +148,7 @@ sync_step next_step(const synchronous_set& set, const commit_rule& in_effect,
 sync_target choose_target(node_id primary, unsigned wanted, bool strict,
                           const std::vector<standby_choice>& others,
                           const std::optional<synchronous_set>& present) {
-    const auto member_now = [&](node_id id) {
-        return present.has_value() && present->members.contains(id);
-    };
+    const auto member_now = [&](node_id id) { return is_in(present, id); };
     std::vector<standby_choice> order = others;
     // S needs a standby that can be elected, even one that is to stream from another standby.
     const bool can_lead = std::any_of(order.begin(), order.end(), [&](const standby_choice& c) {
@@ -127,6 +162,14 @@ sync_target choose_target(node_id primary, unsigned wanted, bool strict,
         };
         return rank(a) < rank(b);
     });
+    node_id anchor = prefer_remote(order, wanted, strict, present);
+    if (anchor == 0) {
+        // Present members with priority 0 must not crowd out the only standby that can be elected.
+        const auto first = std::find_if(order.begin(), order.end(), [&](const auto& c) {
+            return !c.cascades && c.priority > 0 && (c.streaming || (member_now(c.id) && !c.gone));
+        });
+        if (first != order.end()) anchor = first->id;
+    }
     sync_target target{{primary}, 0};
     const std::size_t most = 1 + 2 * static_cast<std::size_t>(wanted);
     std::size_t confirming = 0;
@@ -134,6 +177,10 @@ sync_target choose_target(node_id primary, unsigned wanted, bool strict,
         if (target.members.size() >= most || (c.cascades && confirming >= wanted)) return;
         if (target.members.insert(c.id).second && c.streaming) ++confirming;
     };
+    for (auto c : order) {
+        c.cascades = false;
+        if (c.id == anchor) take(c);
+    }
     for (const auto& c : order)  // a member that is in and not gone stays, streaming or not
         if (!c.cascades && member_now(c.id) && (c.streaming || !c.gone)) take(c);
     for (const auto& c : order)

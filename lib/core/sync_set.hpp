@@ -53,6 +53,8 @@ struct standby_choice {
     bool streaming = false;  // one walsender of it is connected, and its data counts (R25)
     bool gone = false;       // away for degrade_delay, or its host is shutting down
     bool cascades = false;   // it is to stream from another standby (R27)
+    bool remote = false;     // R45: `survive = location`, and it is not in the primary's location
+    bool lags = false;       // it streams more than max_lag behind
 };
 
 // Does a connected standby still confirm? After its host falls silent PostgreSQL shows the
@@ -83,7 +85,8 @@ private:
 // as many failures as commits wait for standbys. With `strict` commits always wait for `wanted`
 // standbys, even if there are fewer. Otherwise they wait for those that are left, in the end for
 // none. A standby with another standby as its upstream is a member only while the others are too
-// few (R27).
+// few (R27). If any standby is `remote`, every commit needs a remote one while that is possible
+// (R45).
 [[nodiscard]] sync_target choose_target(node_id primary, unsigned wanted, bool strict,
                                         const std::vector<standby_choice>& others,
                                         const std::optional<synchronous_set>& present);

@@ -28,7 +28,8 @@ node_id wished_upstream(const cluster_state& state, node_id id) {
         own->upstream == state.leader)
         return 0;
     const member* wished = state.find(own->upstream);
-    const bool serves = wished != nullptr && wished->role == node_role::data && !wished->leaving;
+    const bool serves = wished != nullptr && wished->role == node_role::data && !wished->leaving &&
+                        !wished->drained;
     return serves ? wished->id : 0;
 }
 

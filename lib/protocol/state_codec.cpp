@@ -41,6 +41,9 @@ void fields(Codec c, typename Codec::template of<member>& m) {
     c("priority", m.priority);
     c.later("leaving", m.leaving);
     c.if_set("upstream", m.upstream);
+    c.if_set("drained", m.drained);
+    c.if_set("no_sync", m.no_sync);
+    c.if_set("no_reads", m.no_reads);
     c.name("role", m.role, roles, "is neither data nor witness");
     c.name_or_first("votes", m.votes, choices);
     c.require(m.id != 0, "field \"id\" is 0");
@@ -145,7 +148,8 @@ constexpr auto each = [](auto codec, auto& value) { fields(codec, value); };
 
 // Released daemons refuse an unknown key in "settings", so newer keys are fields beside it.
 bool is_newer(const setting_row& row) {
-    return row.key == "primary_wait" || row.key == "slot_failover" || row.key == "slot_exclude";
+    return row.key == "primary_wait" || row.key == "slot_failover" || row.key == "slot_exclude" ||
+           row.key == "survive";
 }
 
 void newer_settings(text_writer c, const cluster_settings& settings) {

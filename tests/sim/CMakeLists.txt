@@ -21,6 +21,7 @@ add_library(repld_sim_engine STATIC
   faults.cpp
   guard.cpp
   machines.cpp
+  members.cpp
   messages.cpp
   network.cpp
   observe.cpp
@@ -55,6 +56,7 @@ add_library(repld_sim_search STATIC
   generate_aimed_votes.cpp
   generate_disasters.cpp
   generate_faults.cpp
+  generate_members.cpp
   generate_mixes.cpp
   generate_mixes_aimed.cpp
   fingerprints.cpp
@@ -82,10 +84,13 @@ add_test(NAME sim.stories COMMAND repld_sim --stories ${CMAKE_CURRENT_SOURCE_DIR
 add_test(NAME sim.determinism COMMAND repld_sim --from 1 --seconds 4 --check-determinism --quiet)
 add_test(NAME sim.schedules COMMAND repld_sim --from 1 --schedules 15000 --quiet)
 add_test(NAME sim.disasters COMMAND repld_sim --from 1 --schedules 5000 --mix disasters --quiet)
+foreach(mix sites site_outage drained_outage)
+  add_test(NAME sim.${mix} COMMAND repld_sim --from 1 --schedules 1000 --mix ${mix} --quiet)
+endforeach()
 add_test(NAME sim.fingerprints
   COMMAND repld_sim --fingerprints ${CMAKE_CURRENT_SOURCE_DIR}/fingerprints)
 add_test(NAME sim.selection COMMAND repld_sim --seconds 10 --quiet)
 add_test(NAME sim.mutants COMMAND repld_sim --from 1 --mutants --quiet)
-foreach(test fingerprints stories determinism schedules disasters selection mutants)
+foreach(test fingerprints stories determinism schedules disasters sites site_outage drained_outage selection mutants)
   set_tests_properties(sim.${test} PROPERTIES LABELS sim TIMEOUT 600 RUN_SERIAL TRUE)
 endforeach()

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 
+#include "core/quorum.hpp"
 #include "world.hpp"
 
 namespace repld::sim {
@@ -27,6 +28,9 @@ bool has_wrong_voters(const cluster_state& value) {
         if (m.votes != voter_choice::automatic) return false;
         may += m.leaving ? 0 : 1;
     }
+    // R44: where the locations allow it, no location is needed for a majority.
+    if (value.settings.survive == failure_domain::location)
+        return value.voters.size() % 2 == 0 || wanted_voters(value) != value.voters;
     return value.voters.size() != (may % 2 == 1 ? may : may - 1);
 }
 
@@ -59,6 +63,7 @@ std::optional<std::string> world::why_not_healthy() {
     unsigned standbys = 0;
     for (const member& m : value.members) {
         if (m.role != node_role::data || m.id == leader->id) continue;
+        if (m.drained) continue;
         host* h = machine_of(m.id);
         if (h == nullptr) continue;
         // From the primary, or as people wish (R27).
@@ -69,7 +74,7 @@ std::optional<std::string> world::why_not_healthy() {
             return h->name + " lags behind";
         if (!h->pg.position_known || h->pg.replayed.value + lag_max < h->pg.place.end.value)
             return "replay of " + h->name + " does not move";
-        ++standbys;
+        if (!m.no_sync) ++standbys;
     }
     const names_setting& names = leader->pg.names;
     if (value.settings.synchronous == 0) {
@@ -148,7 +153,9 @@ bool world::only_a_person_can_heal() const {
         return h.is_copy || !h.setup.data || value.find(h.id) == nullptr || never_joined(h) ||
                went_by_hand(h);
     });
-    return all_by_hand || only_a_clone || (elected_by_hand && !somebody_left) ||
+    // The only nodes that could lead are drained or have priority 0.
+    return changed_member() != nullptr || all_by_hand || only_a_clone ||
+           (elected_by_hand && !somebody_left) ||
            (value.sync && value.sync->slack() > 0 && whole_of_s < value.sync->quorum) ||
            (by_hand_at_all && !somebody_left) ||
            (value.settings.strict && value.settings.synchronous > standbys);
@@ -163,8 +170,11 @@ bool world::seems_paused() const {
 }
 
 void world::look_at_health() {
+    restore_attributes();
     if (operator_acts_) return look_for_exit();
     auto why = why_not_healthy();
+    if (const member* m = changed_member(); m != nullptr && !why)
+        why = "the attributes of " + m->name + " are not restored";
     if (why && seems_paused()) resume_after_calm();
     if (result_.writes != writes_seen_) last_write_seen_ = now_;
     writes_seen_ = result_.writes;

@@ -37,6 +37,7 @@ void world::client_writes(host& h, const entry& e) {
 
 void world::acknowledge(host& h, lsn commit) {
     ++result_.writes;
+    last_acknowledged_ = now_;
     check_acknowledged(h, commit);
 }
 

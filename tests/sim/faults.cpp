@@ -78,6 +78,12 @@ void world::fault_begins(std::uint32_t index) {
         case fault_kind::fence_command:
         case fault_kind::choose_upstream: return begin_people(f);
         case fault_kind::lose_hosts: return lose_hosts(f);
+        case fault_kind::drain_node:
+        case fault_kind::demote_node:
+        case fault_kind::exclude_node:
+        case fault_kind::move_node: return set_attribute(f, true);
+        case fault_kind::stop_drained: return stop_drained(f);
+        case fault_kind::outage: return begin_outage(f);
         case fault_kind::lost_hosts_boot: lost_boot_ = &f; return;
         case fault_kind::count_: return;
     }
@@ -105,6 +111,11 @@ void world::fault_ends(std::uint32_t index) {
             });
             return;
         case fault_kind::storm: network_.storm(0); return;
+        case fault_kind::drain_node:
+        case fault_kind::demote_node:
+        case fault_kind::exclude_node:
+        case fault_kind::move_node: return set_attribute(f, false);
+        case fault_kind::outage: return end_outage();
         case fault_kind::delay_kind: network_.stop_delaying_kinds(); return;
         case fault_kind::pause_daemon:
         case fault_kind::pause_guard:

@@ -22,6 +22,7 @@ void put_hosts(schedule& s, topology which) {
         case topology::three_and_witness: add(3, true), add(1, false); return;
         case topology::three_and_two_witnesses: add(3, true), add(2, false); return;
         case topology::four: add(4, true); return;
+        case topology::four_and_witness: add(4, true), add(1, false); return;
         case topology::five: add(5, true); return;
         case topology::two_then_witness: add(2, true), add(1, false, false); return;
         case topology::one_grows: add(1, true), add(2, true, false); return;

@@ -23,6 +23,7 @@ enum class topology {
     five,
     two_then_witness,  // n3 is a spare witness that is added
     one_grows,         // n2 and n3 are spare data nodes that are added
+    four_and_witness,
 };
 
 struct weighted {
@@ -46,6 +47,7 @@ struct mix {
 [[nodiscard]] std::span<const mix> all_mixes();
 [[nodiscard]] std::vector<mix> aimed_mixes();     // the part of them that aims
 [[nodiscard]] std::vector<mix> disaster_mixes();  // the part that loses hosts for good
+[[nodiscard]] std::vector<mix> member_mixes();    // locations, drained nodes, changed attributes
 [[nodiscard]] const mix* find_mix(std::string_view name);
 // For "all": the mix that this seed takes.
 [[nodiscard]] const mix& mix_of_seed(std::uint64_t seed);

@@ -99,6 +99,10 @@ std::vector<node_id> candidates_for(fault_kind kind, const schedule& s) {
         case fault_kind::pause_guard:
         case fault_kind::kill_guard:
         case fault_kind::resume_by_force:
+        case fault_kind::drain_node:
+        case fault_kind::stop_drained:
+        case fault_kind::demote_node:
+        case fault_kind::exclude_node:
         case fault_kind::choose_upstream:
             return nodes_where(s, [](const host_setup& h) { return h.data; });
         default: return nodes_where(s, [](const host_setup&) { return true; });

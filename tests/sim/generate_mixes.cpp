@@ -234,7 +234,7 @@ const std::vector<mix>& mix_table() {
     static const std::vector<mix> all = [] {
         std::vector<mix> mixes;
         for (const auto& part : {mixes_of_hosts(), mixes_of_values(), mixes_of_people(),
-                                 aimed_mixes(), disaster_mixes()})
+                                 aimed_mixes(), disaster_mixes(), member_mixes()})
             mixes.insert(mixes.end(), part.begin(), part.end());
         return mixes;
     }();

@@ -15,9 +15,10 @@ namespace {
 const std::vector<mutant>& table() {
     static const std::vector<mutant> all = [] {
         std::vector<mutant> rows;
-        for (const auto& part : {ballot_mutants(), grant_mutants(), lease_mutants(),
-                                 closing_mutants(), server_mutants(), position_mutants(),
-                                 synchronous_mutants(), member_mutants(), guard_mutants()})
+        for (const auto& part :
+             {ballot_mutants(), grant_mutants(), lease_mutants(), closing_mutants(),
+              server_mutants(), position_mutants(), synchronous_mutants(), member_mutants(),
+              guard_mutants(), placement_mutants()})
             rows.insert(rows.end(), part.begin(), part.end());
         return rows;
     }();

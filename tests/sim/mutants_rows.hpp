@@ -25,5 +25,6 @@ inline const std::vector<checker> not_healed{checker::p5_not_healed};
 [[nodiscard]] std::vector<mutant> synchronous_mutants();
 [[nodiscard]] std::vector<mutant> member_mutants();
 [[nodiscard]] std::vector<mutant> guard_mutants();
+[[nodiscard]] std::vector<mutant> placement_mutants();
 
 }  // namespace repld::sim

@@ -56,6 +56,39 @@ std::vector<mutant> server_mutants() {
     };
 }
 
+std::vector<mutant> placement_mutants() {
+    return {
+        {"votes_in_one_location",
+         "R44: no location holds a majority of the votes",
+         {r::voters_by_location},
+         {},
+         {"site_outage"},
+         {checker::availability},
+         300},
+        {"local_confirmation",
+         "R45: a commit needs a standby in another location",
+         {r::standbys_by_location},
+         {},
+         {"site_outage"},
+         {checker::availability},
+         300},
+        {"drained_is_elected",
+         "R46: a drained node is not elected",
+         {r::drained_stands_back},
+         {},
+         {"drained_outage"},
+         {checker::availability},
+         300},
+        {"drained_has_no_vote",
+         "R46: a drained node votes while its server is stopped",
+         {r::drained_votes},
+         {},
+         {"drained_outage"},
+         {checker::availability},
+         300},
+    };
+}
+
 std::vector<mutant> position_mutants() {
     return {
         {"position_guessed",

@@ -77,6 +77,15 @@ enum class fault_kind {
     lose_hosts,       // those in the bit mask `amount`, but not the last one with usable data
     lost_hosts_boot,  // `amount` ms after a quorum is forced; for `lasts` they reach only each
                       // other
+    // Attributes of members. The operator reverts each of them at the end.
+    drain_node,    // a
+    stop_drained,  // the operator stops PostgreSQL on a, if a is out of service
+    demote_node,   // a gets priority 0
+    exclude_node,  // a may not be a synchronous standby
+    move_node,     // a moves to the location of b
+    // The hosts in the bit mask `amount` lose power together. If the cluster was healthy, it must
+    // accept writes again before they return.
+    outage,
     count_
 };
 
@@ -96,6 +105,7 @@ struct host_setup {
     int priority = 100;
     std::int64_t rate_ppm = 0;  // of its clock, against true time
     duration disk_delay = std::chrono::milliseconds(1);
+    std::string location = "default";
     bool operator==(const host_setup&) const = default;
 };
 
@@ -155,6 +165,7 @@ enum class checker {
     archive,
     era,      // R41: a node went back to an earlier era, or that era's data was discarded unasked
     no_exit,  // R43: the recommended commands do not lead to exactly one primary
+    availability,  // R44 to R46: an outage that the cluster was set up for needs an operator
     crash
 };
 

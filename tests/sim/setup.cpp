@@ -54,6 +54,7 @@ member world::member_of(const host& h) const {
     m.address = "10.0.0." + std::to_string(h.id) + ":7432";
     m.conninfo = h.setup.data ? "host=10.0.0." + std::to_string(h.id) : std::string();
     m.priority = h.setup.priority;
+    m.location = h.setup.location;
     return m;
 }
 

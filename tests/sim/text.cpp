@@ -91,6 +91,7 @@ std::string hosts_text(const std::vector<host_setup>& hosts) {
         if (host.data != usual.data) text += host.data ? " data" : " witness";
         if (!host.member) text += " spare";
         if (host.priority != usual.priority) text += " priority " + std::to_string(host.priority);
+        if (host.location != usual.location) text += " location " + host.location;
         if (host.rate_ppm != 0) text += " rate " + std::to_string(host.rate_ppm) + "ppm";
         if (host.disk_delay != usual.disk_delay)
             text += " disk " + format_duration(host.disk_delay);
@@ -156,6 +157,7 @@ std::string name_of(checker c) {
         case checker::archive: return "archive";
         case checker::era: return "era";
         case checker::no_exit: return "no exit";
+        case checker::availability: return "availability";
         case checker::crash: return "crash";
     }
     return "?";

@@ -66,6 +66,12 @@ constexpr std::array<fault_form, static_cast<std::size_t>(k::count_)> forms{{
     {k::choose_upstream, "choose_upstream", o::node, o::upstream, m::none, false},
     {k::lose_hosts, "lose_hosts", o::none, o::none, m::nodes, false},
     {k::lost_hosts_boot, "lost_hosts_boot", o::none, o::none, m::milliseconds, true},
+    {k::drain_node, "drain_node", o::node, o::none, m::none, true},
+    {k::stop_drained, "stop_drained", o::node, o::none, m::none, false},
+    {k::demote_node, "demote_node", o::node, o::none, m::none, true},
+    {k::exclude_node, "exclude_node", o::node, o::none, m::none, true},
+    {k::move_node, "move_node", o::node, o::node, m::none, true},
+    {k::outage, "outage", o::none, o::none, m::nodes, true},
 }};
 
 constexpr bool in_order() {

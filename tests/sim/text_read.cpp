@@ -143,6 +143,9 @@ result<void> schedule_reader::host(const words& line) {
         } else if (const auto priority = number<int>(value); word == "priority" && priority) {
             host.priority = *priority;
             ++i;
+        } else if (word == "location" && !value.empty()) {
+            host.location = value;
+            ++i;
         } else if (word == "rate" && value.ends_with("ppm")) {
             const auto rate = number<std::int64_t>(value.substr(0, value.size() - 3));
             if (!rate) return expected("a rate such as -4000ppm", value);
@@ -152,7 +155,8 @@ result<void> schedule_reader::host(const words& line) {
             host.disk_delay = *delay;
             ++i;
         } else {
-            return expected("data, witness, spare, priority N, rate Nppm or disk TIME", word);
+            return expected(
+                "data, witness, spare, priority N, location NAME, rate Nppm or disk TIME", word);
         }
     }
     return {};

@@ -82,6 +82,10 @@ constexpr std::array<rule_name, static_cast<std::size_t>(rule::count_)> rule_nam
     {rule::waits_for_primary, "waits_for_primary"},
     {rule::eras, "eras"},
     {rule::old_era_data_kept, "old_era_data_kept"},
+    {rule::voters_by_location, "voters_by_location"},
+    {rule::standbys_by_location, "standbys_by_location"},
+    {rule::drained_stands_back, "drained_stands_back"},
+    {rule::drained_votes, "drained_votes"},
 }};
 
 constexpr bool rules_in_order() {

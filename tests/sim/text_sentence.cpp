@@ -146,6 +146,14 @@ std::string people(const fault& f) {
         case fault_kind::switchover: return "a person asks for a switchover to " + a;
         case fault_kind::fence_command:
             return "from now on the fence_command of " + a + (f.b != 0 ? " works" : " fails");
+        case fault_kind::drain_node: return "an operator drains " + a;
+        case fault_kind::stop_drained:
+            return "an operator stops PostgreSQL on " + a + ", if it is drained";
+        case fault_kind::demote_node: return "an operator sets the priority of " + a + " to 0";
+        case fault_kind::exclude_node: return "an operator makes " + a + " asynchronous";
+        case fault_kind::move_node:
+            return "an operator moves " + a + " to the location of " + node(f.b);
+        case fault_kind::outage: return "several hosts lose power";
         case fault_kind::lose_hosts: return "hosts are lost for good";
         case fault_kind::lost_hosts_boot: return "lost hosts will boot after a forced quorum";
         case fault_kind::choose_upstream:

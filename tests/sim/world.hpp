@@ -251,6 +251,13 @@ private:
 
     // --- disasters.cpp
     void lose_hosts(const fault& f);
+    // members.cpp
+    void set_attribute(const fault& f, bool on);
+    void stop_drained(const fault& f);
+    void restore_attributes();
+    [[nodiscard]] const member* changed_member() const;
+    void begin_outage(const fault& f);
+    void end_outage();
     [[nodiscard]] bool has_usable_data(const host& h) const;
     void follow_recommendation();
     void carry_out(const remedy& advised);
@@ -328,6 +335,9 @@ private:
     std::optional<duration> healthy_since_;
     std::uint64_t writes_seen_ = 0;
     duration last_write_seen_{};
+    duration last_acknowledged_{};
+    duration restore_asked_{};
+    std::optional<cluster_state> before_outage_;  // nothing: the cluster was not healthy then
     std::string ill_because_;
     duration resume_asked_{};
     unsigned resume_tries_ = 0;

@@ -18,19 +18,25 @@ namespace {
 // A shorter lease waits so long for a round that is young enough for it.
 constexpr duration shrink_limit = std::chrono::seconds(2);
 
-// With `strict`, too few data nodes for a commit even if all of them confirm it.
-bool waits_for_ever(const cluster_state& state) {
-    if (!state.settings.strict || state.settings.synchronous == 0) return false;
-    const auto data = std::count_if(state.members.begin(), state.members.end(), [](const auto& m) {
-        return m.role == node_role::data && !m.leaving;
-    });
-    return data < static_cast<std::ptrdiff_t>(state.settings.synchronous) + 1;
+// "priority = 0, location = west"
+std::string describe_change(const member& before, const member& after) {
+    std::vector<std::string> parts;
+    const auto add = [&](const char* key, const auto& from, const auto& to) {
+        if (from != to) parts.push_back(fmt::format("{} = {}", key, to));
+    };
+    const auto unless = [](bool off) { return std::string_view(off ? "off" : "on"); };
+    add("name", before.name, after.name);
+    add("location", before.location, after.location);
+    add("priority", before.priority, after.priority);
+    add("synchronous", unless(before.no_sync), unless(after.no_sync));
+    add("reads", unless(before.no_reads), unless(after.no_reads));
+    return fmt::format("{}", fmt::join(parts, ", "));
 }
 
 }  // namespace
 
 changes::changes(const node_config& config, outbox& out, const own_server& postgres, rounds& rounds,
-                 reign& reign)
+                 reign& reign, const commit_rules& rules)
     : config_(config),
       out_(out),
       now_(out.now()),
@@ -38,7 +44,8 @@ changes::changes(const node_config& config, outbox& out, const own_server& postg
       postgres_(postgres),
       server_(postgres.seen()),
       rounds_(rounds),
-      reign_(reign) {}
+      reign_(reign),
+      rules_(rules) {}
 
 void changes::request(std::uint64_t id, const add_member& r) {
     if (!reign_.may_change(id, r)) return;
@@ -57,6 +64,10 @@ void changes::request(std::uint64_t id, const add_member& r) {
     }
     for (member& known : next.members) {
         if (known.id != added.id) continue;
+        // repld.yaml does not have these.
+        added.drained = known.drained;
+        added.no_sync = known.no_sync;
+        added.no_reads = known.no_reads;
         if (known == added) return out_.put(reply{id, {}});
         known = added;  // it moved, or its settings changed
         return rounds_.propose(std::move(next), {id});
@@ -96,7 +107,7 @@ void changes::request(std::uint64_t id, const remove_member& r) {
     if (!rounds_.majority_answered_lately(wanted))
         return refuse("A majority of the remaining voters is unreachable.",
                       "Wait until they are reachable, or remove the permanently lost nodes first.");
-    if (!r.force && it->role == node_role::data && waits_for_ever(next))
+    if (!r.force && it->role == node_role::data && blocks_commits(next))
         return refuse(fmt::format("Commits would block indefinitely, because \"synchronous\" is {} "
                                   "and \"strict\" is on.",
                                   next.settings.synchronous),
@@ -143,6 +154,33 @@ void changes::request(std::uint64_t id, const choose_voter& r) {
         return out_.put(reply{id, error{errc::refused, "cannot change the voters",
                                         "A majority of the new voters is unreachable."}});
     rounds_.propose(std::move(next), {id});
+}
+
+void changes::request(std::uint64_t id, const change_member& r) {
+    if (!reign_.may_change(id, r)) return;
+    const cluster_state& agreed = *rounds_.committed();
+    auto next = with_change(agreed, r);
+    if (!next) return out_.put(reply{id, std::move(next).error()});
+    if (*next == agreed) return out_.put(reply{id, {}});
+    const member& before = *agreed.find(r.id);
+    const member& after = *next->find(r.id);
+    // PostgreSQL would take this node's confirmations for those of the previous owner of the name.
+    if (rules_.lists_as_another(after.name, r.id))
+        return out_.put(reply{
+            id,
+            error{errc::refused, fmt::format("cannot rename \"{}\" yet", before.name),
+                  fmt::format("synchronous_standby_names may still contain \"{}\".", after.name),
+                  "Try again in a moment."}});
+    if (const std::string text = describe_change(before, after); !text.empty())
+        out_.say(severity::notice, "node_changed",
+                 fmt::format("changing node \"{}\": {}", before.name, text));
+    if (after.drained && !before.drained)
+        out_.say(severity::notice, "node_drained",
+                 fmt::format("taking node \"{}\" out of service", after.name));
+    if (before.drained && !after.drained)
+        out_.say(severity::notice, "node_undrained",
+                 fmt::format("returning node \"{}\" to service", after.name));
+    rounds_.propose(std::move(*next), {id});
 }
 
 // R22, R23: true when a change was proposed.
@@ -207,13 +245,14 @@ void changes::request(std::uint64_t id, const change_settings& r) {
     cluster_state next = *rounds_.committed();
     next.settings = settings;
     // A cluster that was created strict may still be waiting for its standbys to join.
-    const bool no_worse = waits_for_ever(*rounds_.committed()) &&
+    const bool no_worse = blocks_commits(*rounds_.committed()) &&
                           settings.synchronous <= rounds_.committed()->settings.synchronous;
-    if (waits_for_ever(next) && !no_worse)
+    if (blocks_commits(next) && !no_worse)
         return out_.put(reply{
             id, error{errc::refused, "commits would block indefinitely",
-                      fmt::format("\"strict\" is on, and the cluster has fewer than {} standbys.",
-                                  settings.synchronous),
+                      fmt::format(
+                          "\"strict\" is on, and fewer than {} nodes can be synchronous standbys.",
+                          settings.synchronous),
                       "Join more data nodes first."}});
     out_.say(severity::notice, "settings_changed",
              fmt::format("changing cluster settings: {}", text));

@@ -5,6 +5,7 @@
 
 #include <optional>
 
+#include "core/node/commit_rules.hpp"
 #include "core/node/reign.hpp"
 
 namespace repld {
@@ -12,11 +13,12 @@ namespace repld {
 class changes {
 public:
     changes(const node_config& config, outbox& out, const own_server& postgres, rounds& rounds,
-            reign& reign);
+            reign& reign, const commit_rules& rules);
 
     void request(std::uint64_t id, const add_member& r);
     void request(std::uint64_t id, const remove_member& r);
     void request(std::uint64_t id, const choose_voter& r);
+    void request(std::uint64_t id, const change_member& r);
     void request(std::uint64_t id, const choose_upstream_of& r);
     void request(std::uint64_t id, const change_settings& r);
     void request(std::uint64_t id, const pause_cluster& r);
@@ -47,6 +49,7 @@ private:
     const server_observation& server_;
     rounds& rounds_;
     reign& reign_;
+    const commit_rules& rules_;
     boot_time shrinking_since_{};  // a shorter lease waits for a young round; 0: none does
 };
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/placement.hpp"
 #include "core/upstream.hpp"
 
 namespace repld {
@@ -45,6 +46,8 @@ void commit_rules::begin(bool uncertain) {
     away_since_.clear();
     progress_.clear();
     not_before_ = {};
+    listed_.clear();
+    listing_.clear();
 }
 
 void commit_rules::wake(alarm& next) const {
@@ -70,6 +73,9 @@ void commit_rules::begin_change(const commit_rule& rule) {
     // From now on the old rule is uncertain, also if the change fails.
     in_effect_.reset();
     uncertain_ = true;
+    listing_.clear();
+    for (const member& m : rounds_.committed()->members)
+        if (rule.standbys.contains(m.id)) listed_[m.name] = listing_[m.name] = m.id;
     postgres_.run(set_commit_rule{rule, now_ + rule_limit});
 }
 
@@ -106,6 +112,7 @@ bool commit_rules::done(const set_commit_rule& task, const server_task_done& e) 
     }
     postgres_.explain({});
     in_effect_ = task.rule;
+    listed_ = listing_;
     uncertain_ = false;
     seen_since_ = false;
     if (e.position) since_ = e.position->end;
@@ -113,6 +120,19 @@ bool commit_rules::done(const set_commit_rule& task, const server_task_done& e) 
         out_.say(severity::warning, "commits_held",
                  "blocking commits because two consecutive heartbeats did not reach a majority");
     return true;
+}
+
+// A standby was renamed, and streams under its new name.
+bool commit_rules::has_outdated_names() const {
+    return std::any_of(listed_.begin(), listed_.end(), [this](const auto& entry) {
+        const member* m = rounds_.committed()->find(entry.second);
+        return m != nullptr && m->name != entry.first;
+    });
+}
+
+bool commit_rules::lists_as_another(const std::string& name, node_id id) const {
+    const auto found = listed_.find(name);
+    return found != listed_.end() && found->second != id;
 }
 
 // --- commit hold --------------------------------------------------------------------------------
@@ -175,13 +195,16 @@ std::vector<standby_choice> commit_rules::standby_choices() {
     const cluster_state& agreed = *rounds_.committed();
     std::vector<standby_choice> others;
     for (const member& m : agreed.members) {
-        if (m.id == config_.id || m.role != node_role::data || m.leaving) continue;
+        if (m.id == config_.id || !m.may_be_synchronous()) continue;
         const auto seen = std::find_if(server_.standbys.begin(), server_.standbys.end(),
                                        [&](const auto& s) { return s.id == m.id; });
         standby_choice c{m.id, m.priority, false, false};
         c.cascades = wished_upstream(agreed, m.id) != 0;
         c.streaming = seen != server_.standbys.end() && seen->connections == 1 &&
                       seen->flushed.valid() && rounds_.data_counts(m.id);
+        c.remote = agreed.settings.survive == failure_domain::location && is_remote(agreed, m);
+        c.lags = c.streaming && server_.position &&
+                 server_.position->end.value > seen->flushed.value + agreed.settings.max_lag_bytes;
         const auto progress = progress_.find(m.id);
         const bool silent = c.streaming && progress != progress_.end() &&
                             progress->second.silent_for(agreed.settings.degrade_delay);
@@ -307,7 +330,7 @@ void commit_rules::keep() {
     if (agreed.sync && (readmit_voided() || names_taken_away())) return;
     const synchronous_set alone{{config_.id}, 1, {}};
     const synchronous_set& set = agreed.sync ? *agreed.sync : alone;
-    if (!in_effect_)
+    if (!in_effect_ || has_outdated_names())
         return begin_change(agreed.sync ? matching_rule(set, config_.id, least_needed(agreed))
                                         : asynchronous_rule(false));
     const sync_target target =
@@ -351,11 +374,20 @@ void commit_rules::take_step(const sync_step& step, const sync_target& target) {
                            "only {} of {} synchronous standbys are available; commits wait for {}",
                            target.needed, next.settings.synchronous,
                            describe(matching_rule(*next.sync, config_.id), next)));
-    if (!fewer)
+    // R45. Where no other location could take over, `cluster show` says what is missing.
+    const bool local = !fewer && next.settings.survive == failure_domain::location &&
+                       topology_gaps(next).empty() && !commits_survive_location(next, *next.sync);
+    if (local && !degraded_told_)
+        out_.say(severity::warning, "synchronous_degraded",
+                 fmt::format("no synchronous standby is available outside location \"{}\"; commits "
+                             "wait for {}, and losing that location could lose them",
+                             next.find(config_.id)->location,
+                             describe(matching_rule(*next.sync, config_.id), next)));
+    if (!fewer && !local)
         out_.say(severity::notice, "synchronous",
                  fmt::format("synchronous replication is active: commits wait for {}",
                              describe(matching_rule(*next.sync, config_.id, target.needed), next)));
-    degraded_told_ = fewer;
+    degraded_told_ = fewer || local;
     rounds_.propose(std::move(next), {});
 }
 

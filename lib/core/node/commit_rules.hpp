@@ -32,6 +32,8 @@ public:
     void keep_asynchronous();
     // The next step towards the rule that fits the settings and the present standbys.
     void keep();
+    // Whether PostgreSQL's list may have this name for another node than `id`.
+    [[nodiscard]] bool lists_as_another(const std::string& name, node_id id) const;
     // R28: two rounds in a row have found no majority.
     [[nodiscard]] bool should_hold() const;
     // R38: whether a server that starts now may acknowledge commits. Where they are held without a
@@ -45,6 +47,7 @@ private:
     [[nodiscard]] bool holds_without_majority() const;
     [[nodiscard]] boot_time hold_due() const;
     bool readmit_voided();
+    [[nodiscard]] bool has_outdated_names() const;
     bool names_taken_away();
     [[nodiscard]] std::vector<standby_choice> standby_choices();
     void confirm_silence(const flush_progress& progress);
@@ -70,6 +73,8 @@ private:
     boot_time look_requested_{};
     boot_time not_before_{};  // after a failed change
     bool degraded_told_ = false;
+    // The names of the standbys in the last rule that was set, and in the one being set.
+    std::map<std::string, node_id> listed_, listing_;
 };
 
 }  // namespace repld

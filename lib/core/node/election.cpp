@@ -440,7 +440,7 @@ std::optional<std::string> election::ahead_of_forced(const candidacy& c) const {
     for (const auto& [id, o] : c.opinions) {
         const member* other = known.find(id);
         if (other == nullptr || other->role != node_role::data) continue;
-        if (!o.position && !o.unsure)
+        if (!o.position && !o.unsure && !known.is_out_of_service(id))
             return fmt::format("the WAL position of {} is unknown", durable_.name_of(id));
         if (o.can_serve && measured(known, o.position, o.settled, o.ancestors) > mine)
             return fmt::format("{} has more WAL", durable_.name_of(id));
@@ -622,6 +622,12 @@ namespace {
 // Older ones are forgotten: a directory that stands there is cloned, not rewound.
 constexpr std::ptrdiff_t timelines_max = 64;
 
+// R46: a drained node whose server is stopped gives its vote, but no word on its WAL.
+template <class Answer>
+bool abstains(const Answer& a) {
+    return !a.position && !a.unsure && in_force(rule::unsure_asks_everybody);
+}
+
 struct backing {
     ballot_answer says = ballot_answer::none;
     bool unsure = false;  // its data went back, or may have
@@ -711,7 +717,9 @@ ballot_answer election::counts_for_sync(const cluster_state& newest_value, const
     // A promise without a position comes from a half-rewound server, which only a leader can
     // complete. It holds no commit that others could lack (R25), even if its loss has been
     // forgotten meanwhile.
-    if (!p.position) return asks_for_all(newest_value) ? ballot_answer::yes : ballot_answer::no;
+    // A drained node may omit its position too, but its data still counts (R46).
+    if (!p.position)
+        return asks_for_all(newest_value) && !abstains(p) ? ballot_answer::yes : ballot_answer::no;
     const wal_position mine = locate(newest_value, c.position).counts;
     return measured(newest_value, p.position, p.settled, p.ancestors) > mine ? ballot_answer::no
                                                                              : ballot_answer::yes;
@@ -724,6 +732,7 @@ tally election::judge_unsure(const cluster_state& newest_value, const candidacy&
     const auto of = [&](node_id id) -> backing {
         if (id == config_.id) return {ballot_answer::yes, postgres_.is_unsure(), {}};
         const auto answered = [&](bool yes, bool unsure, const auto& a) {
+            if (yes && abstains(a)) return backing{};
             return backing{yes ? ballot_answer::yes : ballot_answer::no, unsure,
                            measured(newest_value, a.position, a.settled, a.ancestors)};
         };

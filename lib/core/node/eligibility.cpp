@@ -72,7 +72,11 @@ std::optional<std::string> eligibility::why_not_candidate(bool asked) const {
     if (leaving_.is_ending()) return "repld is shutting down";
     if (durable_.other_era && !standing_.waives_missing_wal()) return describe_other_era(durable_);
     const bool needed = is_needed(others_.newest().value) || standing_.is_insisted_on();
-    if (me->priority <= 0 && !needed) return "its priority is 0";
+    // An operator may have changed this node while it was away.
+    const member* latest = others_.newest().value.find(config_.id);
+    if (latest == nullptr) latest = me;
+    if (latest->drained && !needed && in_force(rule::drained_stands_back)) return "it is drained";
+    if (latest->priority <= 0 && !needed) return "its priority is 0";
     if (!server_.held_back.empty() && !needed && !asked && in_force(rule::delayed_stands_back))
         return server_.held_back;
     if (!server_.start_again.empty()) return server_.start_again;
@@ -110,8 +114,8 @@ bool eligibility::is_needed(const cluster_state& s) const {
     if (s.sync && s.sync->slack() == 0) return true;
     return others_.without_leader() >= s.settings.lease_duration + others_come ||
            std::none_of(s.members.begin(), s.members.end(), [&](const member& m) {
-               return m.id != config_.id && m.role == node_role::data && m.priority > 0 &&
-                      !m.leaving && (!s.sync || s.sync->members.contains(m.id));
+               return m.id != config_.id && m.electable() &&
+                      (!s.sync || s.sync->members.contains(m.id));
            });
 }
 

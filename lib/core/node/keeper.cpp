@@ -158,7 +158,7 @@ void keeper::time_passes() {
         case server_state::none:
         case server_state::unknown: return;
         case server_state::starting:
-            if (server_.wants_upstream) end_waiting();
+            if (server_.wants_upstream && !durable_.is_out_of_service()) end_waiting();
             return;
         case server_state::primary:
             if (durable_.state() != nullptr && leader_.reclaim_paused()) return;
@@ -167,6 +167,8 @@ void keeper::time_passes() {
         case server_state::stopped:
             if (durable_.self() == nullptr)
                 return;  // a node that is joining sees to its server itself
+            if (durable_.is_out_of_service())
+                return postgres_.explain("drained; PostgreSQL is stopped");
             // R34: a person may have stopped it for the pause, and will start it again.
             if (others_.pause_forbids(*durable_.accepted)) return;
             if ((postgres_.stays_down() || server_.lacks) && others_.leader_to_follow() == 0)
@@ -225,7 +227,8 @@ void keeper::finish_leaving() {
         durable_.has_left() || server_.state == server_state::standby ||
         (down && (leaving_.host_ends() || start_failures_ > 0 || server_.lacks ||
                   server_.start_deferred || identity_.is_copy() || durable_.self() == nullptr)) ||
-        ((down || unseen) && others_.pause_forbids(*durable_.accepted));
+        ((down || unseen) &&
+         (others_.pause_forbids(*durable_.accepted) || durable_.is_out_of_service()));
     if (quiet) leaving_.leave();
 }
 
@@ -266,6 +269,7 @@ void keeper::follow_leader() {
     if (others_.leader_to_follow() == 0 || !others_.knows_its_value())
         return stalled_since_.reset();
     const cluster_state* s = durable_.state();
+    if (durable_.is_out_of_service()) return follow_while_drained(upstream_.choose());
     if (!server_.start_again.empty()) {
         out_.say(severity::warning, "server_start",
                  fmt::format("restarting PostgreSQL: {}", server_.start_again));
@@ -353,6 +357,16 @@ void keeper::follow_leader() {
     out_.say(severity::notice, "node_rejoin_started",
              fmt::format("rejoining this node: {}", diverged(*server_.position, where.counts)));
     rejoin_.begin({followed_->leader, where.counts.end, *server_.position, s->settings.rejoin});
+}
+
+// R46: a reload is all that repld does to a drained server. Restarts, rewinds and clones wait.
+void keeper::follow_while_drained(const upstream_choice& chosen) {
+    upstream_.explain(chosen.reason);
+    const bool follows = server_.upstream == chosen.upstream;
+    postgres_.explain(follows && server_.streaming ? "" : "drained; PostgreSQL is not streaming");
+    if (follows || chosen.upstream == 0 || !server_.position || postgres_.strayed()) return;
+    if (locate(*durable_.state(), *server_.position).is == lineage::relation::on_branch)
+        postgres_.run(follow_upstream{chosen.upstream});
 }
 
 // Clones the server, if the setting `rejoin` allows that. `why`: the reason why only a clone helps.

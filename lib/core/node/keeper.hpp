@@ -47,6 +47,7 @@ private:
     void pointed(const follow_upstream& task, const server_task_done& e);
     void rejoined(const server_task_done& e);
     void follow_leader();
+    void follow_while_drained(const upstream_choice& chosen);
     bool leave_dead_end(const cluster_state& known);
     void clone_only(const cluster_state& known, const std::string& why);
     void end_waiting();

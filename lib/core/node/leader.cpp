@@ -39,7 +39,7 @@ leader::leader(const node_config& config, outbox& out, standing& role, own_serve
       next_(config, out, postgres, guard, votes, rounds, reign, identity),
       rules_(config, out, postgres, rounds, reign),
       switchover_(config, out, postgres, rounds, reign, rules_),
-      changes_(config, out, postgres, rounds, reign),
+      changes_(config, out, postgres, rounds, reign, rules_),
       primary_(config, out, role, postgres, guard, rounds, reign, rules_, switchover_) {}
 
 // --- its beginning ------------------------------------------------------------------------------

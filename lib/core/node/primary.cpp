@@ -228,8 +228,8 @@ void primary::yield_to_faster() {
 
 bool primary::is_available(const member& m) const {
     const auto& sync = rounds_.sent_value().sync;
-    return m.id != config_.id && m.role == node_role::data && m.priority > 0 && !m.leaving &&
-           (!sync || sync->members.contains(m.id)) && rounds_.answered_lately(m.id);
+    return m.id != config_.id && m.electable() && (!sync || sync->members.contains(m.id)) &&
+           rounds_.answered_lately(m.id);
 }
 
 std::optional<node_id> primary::fastest_alternative(

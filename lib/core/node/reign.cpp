@@ -95,8 +95,7 @@ bool reign::others_can_lead() const {
     };
     return count_votes(value, answers) == tally::won &&
            std::any_of(value.members.begin(), value.members.end(), [&](const member& m) {
-               return m.role == node_role::data && m.priority > 0 && !m.leaving &&
-                      answers(m.id) == ballot_answer::yes;
+               return m.electable() && answers(m.id) == ballot_answer::yes;
            });
 }
 

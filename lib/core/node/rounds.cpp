@@ -1,10 +1,12 @@
+#include "core/node/rounds.hpp"
+
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
 #include <utility>
 
 #include "core/few_rounds.hpp"
-#include "core/node/rounds.hpp"
+#include "core/placement.hpp"
 #include "core/quorum.hpp"
 #include "core/upstream.hpp"
 
@@ -297,17 +299,23 @@ bool rounds::lacks_standbys() const {
     const cluster_state& agreed = *committed_;
     unsigned confirming = 0;
     bool can_lead = false;
+    // R45: the standby that takes over has to outlast the primary's location.
+    const auto could_take_over = [&](const member& m) {
+        return m.priority > 0 &&
+               (agreed.settings.survive == failure_domain::host || is_remote(agreed, m));
+    };
     for (const auto& s : server_.standbys) {
         // PostgreSQL shows the walsender of a host that lost power for a while.
         if (!agreed.sync->members.contains(s.id) || !data_counts(s.id) || !answered_lately(s.id))
             continue;
         ++confirming;
         const member* m = agreed.find(s.id);
-        can_lead = can_lead || (m != nullptr && m->priority > 0);
+        can_lead = can_lead || (m != nullptr && could_take_over(*m));
     }
     const bool one_could =
         std::any_of(agreed.members.begin(), agreed.members.end(), [&](const member& m) {
-            return m.priority > 0 && !m.leaving && wished_upstream(agreed, m.id) != 0;
+            return could_take_over(m) && m.may_be_synchronous() &&
+                   wished_upstream(agreed, m.id) != 0;
         });
     return confirming < agreed.settings.synchronous || (!can_lead && one_could);
 }

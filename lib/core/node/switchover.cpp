@@ -46,6 +46,7 @@ std::optional<std::string> switchover::why_not_successor(node_id to) const {
     if (m == nullptr) return "it is not a member";
     if (to == config_.id) return "it is already the primary";
     if (m->role != node_role::data) return "it is a witness";
+    if (m->drained) return "it is drained";
     if (m->priority <= 0) return "its priority is 0";
     if (m->leaving) return "it is being removed";
     if (server_.shutting_down.contains(to)) return "its PostgreSQL server is about to be stopped";

@@ -119,11 +119,17 @@ wal_position voter::worth_as_shown(const wal_position& mine) const {
     return std::min(mine, place.counts);
 }
 
+// Its data is being replaced (R25), or no election depends on it (R46).
+bool voter::needs_no_position() const {
+    return postgres_.holds_nothing() ||
+           (durable_.is_out_of_service() && in_force(rule::drained_votes));
+}
+
 std::optional<std::string> voter::refuse_position(const wal_position& theirs,
                                                   const std::optional<waiver>& waived) {
     if (waived && waived->missing_wal) return std::nullopt;
     const member* me = durable_.self();
-    if (config_.role == node_role::witness || me == nullptr || postgres_.holds_nothing())
+    if (config_.role == node_role::witness || me == nullptr || needs_no_position())
         return std::nullopt;
     if (!server_.position) {
         if (!in_force(rule::position_known)) return std::nullopt;
@@ -194,7 +200,7 @@ void voter::hear(const envelope& from, const prepare& m) {
     if (!refusal) refusal = refuse_server();
     // R15: a former primary that may not be started has the position of its shutdown checkpoint.
     const bool position_on_disk = server_.start_deferred && server_.position;
-    if (!refusal && server_.state == server_state::stopped && !postgres_.holds_nothing() &&
+    if (!refusal && server_.state == server_state::stopped && !needs_no_position() &&
         !position_on_disk && !(m.waived && m.waived->missing_wal) && in_force(rule::position_known))
         refusal = "its PostgreSQL server is stopped, so its WAL position is unknown";
     if (refusal) return answer_prepare(from.from, m, std::move(refusal));

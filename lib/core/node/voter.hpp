@@ -98,6 +98,7 @@ private:
 
     [[nodiscard]] bool held_before_start(node_id candidate, nonce token) const;
     [[nodiscard]] bool shows_token(const prepare& m) const;
+    [[nodiscard]] bool needs_no_position() const;
     [[nodiscard]] wal_position worth_as_shown(const wal_position& mine) const;
     void answer_prepare(node_id to, const prepare& m, std::optional<std::string> refusal,
                         std::uint64_t after = 0);
