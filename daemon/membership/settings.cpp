@@ -1,6 +1,8 @@
 #include "membership/settings.hpp"
 
 #include "api/settings.hpp"
+#include "core/placement.hpp"
+#include "membership/attributes.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
@@ -24,8 +26,8 @@ std::string setting_text(const cluster_settings& settings, const std::string& ke
     return {};
 }
 
-task<result<api::settings_response>> run_settings(cluster_service& cluster,
-                                                  api::settings_request request) {
+task<api::reply<api::settings_response>> run_settings(cluster_service& cluster,
+                                                      api::settings_request request) {
     const cluster_settings before = cluster.state()->settings;
     if (request.is_read_only()) co_return show_settings(before, request.key);
     const auto after = with_setting(before, request.key, *request.value);
@@ -45,13 +47,26 @@ task<result<api::settings_response>> run_settings(cluster_service& cluster,
     changed.old_value = setting_text(before, request.key);
     changed.new_value = value;
     changed.dry_run = dry_run;
-    co_return changed;
+    api::reply<api::settings_response> reply = std::move(changed);
+    cluster_state next = *cluster.state();
+    next.settings = *after;
+    for (const placement_gap& gap : topology_gaps(next)) reply.notices.push_back(gap.text);
+    co_return reply;
+}
+
+std::optional<error> check_supported(const cluster_service& cluster, const peer_service& peers,
+                                     const api::settings_request& request) {
+    if (request.key != "survive" || request.value != "location") return std::nullopt;
+    return check_all_upgraded(cluster, peers, "survive = location");
 }
 
 }  // namespace
 
-void add_settings_command(command_table& table, cluster_service& cluster) {
+void add_settings_command(command_table& table, cluster_service& cluster,
+                          const peer_service& peers) {
     table.add<api::settings_request>(run_settings, std::ref(cluster));
+    table.before_forwarding<api::settings_request>(check_supported, std::ref(cluster),
+                                                   std::ref(peers));
 }
 
 }  // namespace repld

@@ -3,9 +3,11 @@
 
 #include "commands/table.hpp"
 #include "services/cluster.hpp"
+#include "services/peers.hpp"
 
 namespace repld {
 
-void add_settings_command(command_table& table, cluster_service& cluster);
+void add_settings_command(command_table& table, cluster_service& cluster,
+                          const peer_service& peers);
 
 }  // namespace repld

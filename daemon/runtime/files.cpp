@@ -61,7 +61,12 @@ duration shared_pause(std::size_t nodes) {
 
 file_watch::file_watch(local_node& here, http_host& http, secrets_writer& secrets,
                        std::function<std::vector<host_trouble>()> all)
-    : here_(here), http_(http), secrets_(secrets), all_(std::move(all)), timer_(here.loop) {}
+    : here_(here),
+      http_(http),
+      secrets_(secrets),
+      all_(std::move(all)),
+      timer_(here.loop),
+      stated_(here.config.node) {}
 
 // Off the loop.
 task<result<files_found>> file_watch::look(bool keep) {
@@ -147,6 +152,7 @@ task<void> file_watch::run() {
         const bool mended = found && !troubles_.empty() && found->troubles.empty();
         if (found) {
             kept_as = now;
+            if (const auto& config = found->config) stated_ = config->node;
             troubles_ = std::move(found->troubles);
         }
         const auto is_of_files = [this](const host_trouble& t) {
@@ -197,8 +203,13 @@ void file_watch::take(const result<config::host_config>& fresh) {
     http_.use(here_.config.http);
     config::host_config comparable = *fresh;
     comparable.log = here_.config.log;
-    if (here_.is_member())
-        comparable.node.name = here_.config.node.name;  // as the cluster knows it
+    stated_ = fresh->node;
+    if (here_.is_member()) {
+        // No restart applies these; a difference from the cluster is reported instead.
+        comparable.node.name = here_.config.node.name;
+        comparable.node.location = here_.config.node.location;
+        comparable.node.priority = here_.config.node.priority;
+    }
     const std::string later = config::differences(here_.config, comparable);
     here_.log.log(
         later.empty() ? logging::level::info : logging::level::warning,

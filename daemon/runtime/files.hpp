@@ -28,6 +28,8 @@ public:
     // Reads the changed configuration.
     task<void> reload(std::filesystem::path file);
     [[nodiscard]] const std::vector<host_trouble>& troubles() const { return troubles_; }
+    // The section `node` of the last valid repld.yaml, whether or not it was reloaded.
+    [[nodiscard]] const config::node_section& stated() const { return stated_; }
 
 private:
     task<result<files_found>> look(bool keep);
@@ -40,6 +42,7 @@ private:
     std::function<std::vector<host_trouble>()> all_;
     asio::steady_timer timer_;
     std::vector<host_trouble> troubles_;
+    config::node_section stated_;
 };
 
 }  // namespace repld

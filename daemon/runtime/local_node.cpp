@@ -230,7 +230,8 @@ result<void> local_node::admit(const net::hello& caller, const net::link_origin&
         return error{errc::refused, "system identifier mismatch",
                      fmt::format("This cluster has {}, but the caller has {}.", d.system_identifier,
                                  caller.system_identifier)};
-    if (auto old = why_too_old(state(), caller.knows_upgrades)) return std::move(*old);
+    if (auto old = why_too_old(state(), caller.knows_upgrades, caller.knows_placement))
+        return std::move(*old);
     const cluster_state* s = state();
     if (s == nullptr) return {};  // about to be told the members
     const member* m = s->find(caller.node);

@@ -7,6 +7,7 @@
 #include "events/event_commands.hpp"
 #include "failover/explain.hpp"
 #include "failover/promotion.hpp"
+#include "membership/attributes.hpp"
 #include "membership/entry.hpp"
 #include "membership/leave.hpp"
 #include "membership/members.hpp"
@@ -99,7 +100,8 @@ void node_parts::add_cluster_commands() {
     const auto acknowledge = [this]() -> task<void> {
         co_await acknowledge_everywhere(services.cluster, services.peers);
     };
-    add_settings_command(commands, services.cluster);
+    add_settings_command(commands, services.cluster, services.peers);
+    add_attribute_commands(commands, services);
     add_create_command(commands, creation);
     add_member_commands(commands, services);
     add_leave_command(commands, {services, proofs, slots, peers, joining, pause});
@@ -166,6 +168,9 @@ task<bool> node_parts::needs_pause(nonce work) {
 
 std::vector<host_trouble> node_parts::host_troubles() const {
     std::vector<host_trouble> all = files.troubles();
+    if (const member* own = services.cluster.find(id()))
+        for (host_trouble& t : find_disagreements(files.stated(), *own))
+            all.push_back(std::move(t));
     for (host_trouble& t : peers.troubles()) all.push_back(std::move(t));
     if (!listening.trouble().text.empty()) all.push_back(listening.trouble());
     if (!login.trouble().text.empty()) all.push_back(login.trouble());
