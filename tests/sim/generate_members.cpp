@@ -59,6 +59,10 @@ void aim_at_drained_outage(schedule& s, dice& d) {
     const node_id drained = other_than(1, data_nodes(s), d);
     put(s, d.ms(1000, 1500), fault_kind::drain_node, drained);
     if (d.percent(50)) put(s, d.ms(3000, 3500), fault_kind::stop_drained, drained);
+    // Without a rival, nothing but the rule keeps the drained node from being elected.
+    if (d.percent(20))
+        for (node_id id = 2; id <= data_nodes(s); ++id)
+            if (id != drained) put(s, 1500ms + id * 300ms, fault_kind::demote_node, id);
     put_outage(s, d.ms(4000, 5000), 1);
 }
 

@@ -1,5 +1,7 @@
 // Attributes that an operator changes, and outages that the cluster must survive by itself (R44 to
 // R46).
+#include <algorithm>
+
 #include "world.hpp"
 
 namespace repld::sim {
@@ -75,7 +77,10 @@ void world::begin_outage(const fault& f) {
 
 void world::end_outage() {
     if (!before_outage_) return;
-    if (now_ - last_acknowledged_ > writes_flow_within)
+    const bool has_successor = std::ranges::any_of(before_outage_->members, [&](const member& m) {
+        return m.electable() && m.id != before_outage_->leader;
+    });
+    if (has_successor && now_ - last_acknowledged_ > writes_flow_within)
         return find(checker::availability,
                     "no writes are acknowledged: " + why_not_healthy().value_or("all looks well"));
     const member* primary = before_outage_->find(register_.committed()->value.leader);

@@ -7,6 +7,7 @@ add_executable(unit_core
   cluster_state_test.cpp
   quick_election_test.cpp
   quorum_test.cpp
+  placement_test.cpp
   sync_set_test.cpp
   sync_change_test.cpp
   lone_node.cpp

@@ -29,8 +29,9 @@ TEST_CASE("every setting is listed with its documented default") {
         {"demote_margin", "20%"},   {"failover", "automatic"},    {"failover_limit", "5/10min"},
         {"on_crash", "promote"},    {"recovery_limit", "1min"},   {"max_lag", "16MB"},
         {"primary_wait", "5min"},   {"synchronous", "0"},         {"strict", "off"},
-        {"degrade_delay", "10s"},   {"hold_commits", "on"},       {"rejoin", "rewind"},
-        {"slot_retention", "10GB"}, {"slot_failover", "off"},     {"slot_exclude", ""},
+        {"degrade_delay", "10s"},   {"survive", "host"},          {"hold_commits", "on"},
+        {"rejoin", "rewind"},       {"slot_retention", "10GB"},   {"slot_failover", "off"},
+  {"slot_exclude", ""},
         {"history", "off"},         {"history_retention", "7d"}};
     const auto rows = list_settings({});
     REQUIRE(rows.size() == documented.size());
@@ -71,6 +72,7 @@ TEST_CASE("values are read, and shown in their shortest form") {
         {"hold_commits", "false", "off"},
         {"rejoin", "clone", "clone"},
         {"rejoin", "follow", "follow"},
+        {"survive", "location", "location"},
         {"slot_retention", "1TB", "1TB"},
         {"history_retention", "48h", "2d"},
     }));
