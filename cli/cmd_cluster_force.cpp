@@ -37,6 +37,9 @@ void add_cluster_force(CLI::App* group, command& chosen) {
     auto options = std::make_shared<force_options>();
     app->add_option("--lost", options->lost, "a node that is permanently lost; may be repeated")
         ->type_name("NAME");
+    app->add_option("--lost-location", options->lost_locations,
+                    "a location whose nodes are all permanently lost; may be repeated")
+        ->type_name("NAME");
     app->add_flag("--yes", options->yes, "do not ask for confirmation");
     app->add_flag("--dry-run", options->dry_run, "show the consequences without changing anything");
     app->callback(

@@ -19,6 +19,7 @@ cell status_of(const member_report& node, const std::optional<std::string>& lead
     if (!node.reachable || node.state == member_report::unreachable)
         return {"? unreachable", tint::bad};
     if (node.state.empty()) return {"? unknown", tint::bad};
+    if (node.drained) return {"  drained, " + node.state, tint::doubtful};
     if (node.state == member_report::failed || node.state == member_report::stopped)
         return {"- " + node.state, tint::bad};
     if (node.state != member_report::running) return {"! " + node.state, tint::doubtful};

@@ -141,6 +141,7 @@ void add_node_commands(CLI::App& root, command& chosen) {
     add_node_prepare_stop(group, chosen);
     add_node_check(group, chosen);
     add_node_members(group, chosen);
+    add_node_attributes(group, chosen);
     add_node_rejoin(group, chosen);
     add_node_service(group, chosen);
 }

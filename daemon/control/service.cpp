@@ -44,6 +44,7 @@ service_view service_view_of(const control_context& ctx, const api::service_requ
               : ctx.host.upgrading() ? "upgrading"
                                      : ctx.server->doing();
     v.leads = ctx.cluster.leads();
+    v.drained = ctx.cluster.durable().is_out_of_service();
     v.paused = ctx.cluster.state()->paused.has_value();
     v.failover_meant = request.failover;
     v.forced = request.force;
@@ -102,8 +103,8 @@ task<result<void>> shut_down(postgres::local_server& server, bool may_abort) {
     error why = stopped.error();
     if (why.code == errc::timed_out)
         why.hint =
-            "Repeat the command with --force for an immediate shutdown; the next start "
-            "then runs crash recovery.";
+            "Repeat the command with --force for an immediate shutdown; the next start then runs "
+            "crash recovery.";
     co_return why;
 }
 

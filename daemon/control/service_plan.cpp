@@ -27,6 +27,9 @@ void add_start(service_plan& plan, const service_view& v) {
     if (v.leads && v.may_start_as_it_is) {
         plan.start = service_plan::start_as::primary;
         plan.steps.push_back("start PostgreSQL as the primary");
+    } else if (v.drained) {
+        plan.start = service_plan::start_as::standby;
+        plan.steps.push_back("start PostgreSQL as a standby");
     } else if (v.primary_known) {
         plan.start = service_plan::start_as::by_daemon;
         plan.steps.push_back("start PostgreSQL as a standby of the primary");
@@ -45,10 +48,11 @@ std::optional<service_plan> objection(service_action action, const service_view&
                               "or \"replctl cluster pause\" first, or add --failover."
                             : "Run \"replctl standby switchover\" first, or \"replctl cluster "
                               "pause\" for maintenance of the whole cluster, or add --failover.");
-    if (!v.leads && !v.paused && !back)
+    if (!v.leads && !v.paused && !v.drained && !back)
         return refused(action,
                        "This node is a standby, and repld would start it again immediately.",
-                       "Run \"replctl cluster pause\" first, or use --action restart.");
+                       "Run \"replctl node drain\" or \"replctl cluster pause\" first, or use "
+                       "--action restart.");
     if (!v.leads && !back && !v.holds_commits.empty() && !v.forced)
         return refused(action, v.holds_commits, "Use --force to stop it anyway.");
     if (back && !v.file_errors.empty() && !v.forced)
@@ -79,7 +83,7 @@ service_plan plan_stop(service_action action, const service_view& v) {
             "leave the cluster without a primary until this one is started; a paused cluster does "
             "not fail over");
     if (action != service_action::restart) return plan;
-    if (v.paused) {
+    if (v.paused || v.drained) {
         add_start(plan, v);
     } else {
         plan.start = service_plan::start_as::by_daemon;

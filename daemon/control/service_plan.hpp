@@ -27,6 +27,7 @@ struct service_view {
     std::vector<server_remark> file_errors{};  // with which it would not start again
     bool forced = false;                       // --force
     bool shutting_down = false;
+    bool drained = false;  // repld does not start it (R46)
 };
 
 struct service_plan {

@@ -99,8 +99,7 @@ std::vector<std::string> force_consequences(const cluster_state& state, const st
                         "cannot verify this.",
                         lost),
             "If enough of them are still running where this node cannot reach them, there may be "
-            "two primaries, and "
-            "the commits on one of them will be lost.",
+            "two primaries, and the commits on one of them will be lost.",
             state.sync
                 ? fmt::format("Commits on {} that no remaining standby has received will be lost, "
                               "even though the cluster is synchronous.",
@@ -112,6 +111,21 @@ std::vector<std::string> force_consequences(const cluster_state& state, const st
                 "writes as soon as it reaches this cluster, unless it runs an older release of "
                 "repld. It keeps its data until you run \"replctl node join\" there.",
                 lost)};
+}
+
+// The nodes that the request names, by name or by location.
+result<std::vector<std::string>> named_as_lost(const cluster_state& state,
+                                               const api::force_quorum_request& request) {
+    std::vector<std::string> names = request.lost;
+    for (const std::string& location : request.lost_locations) {
+        if (std::ranges::count(state.members, location, &member::location) == 0)
+            return error{errc::usage, fmt::format("there is no node in location \"{}\"", location),
+                         "", "Run \"replctl cluster show\" to list the locations."};
+        for (const member& m : state.members)
+            if (m.location == location && std::ranges::count(names, m.name) == 0)
+                names.push_back(m.name);
+    }
+    return names;
 }
 
 // Fills `order.lost`, and returns the lost nodes as a phrase.
@@ -156,7 +170,10 @@ task<promotion_reply> run_force_quorum(const promotion_context& ctx,
     force_quorum order;
     order.newest = remedy_for(cluster.id(), found.reports).newest;
     order.by = call.by;
-    const auto lost = resolve_lost(cluster, request.lost, order);
+    const auto named =
+        named_as_lost(order.newest ? order.newest->value : *cluster.state(), request);
+    if (!named) co_return named.error();
+    const auto lost = resolve_lost(cluster, *named, order);
     if (!lost) co_return lost.error();
     for (const auto& link : ctx.peers.links()) {
         if (!link.up || !order.lost.contains(link.peer)) continue;
@@ -166,7 +183,7 @@ task<promotion_reply> run_force_quorum(const promotion_context& ctx,
     if (const auto why = cluster.core().why_not_force(order)) co_return *why;
     api::promotion_response response{ctx.host.config.node.name, request.dry_run,
                                      force_consequences(*cluster.state(), *lost)};
-    response.lost = request.lost;
+    response.lost = *named;
     std::vector<std::string> warnings;
     for (const auto& [id, report] : found.reports) {
         if (!report.outdated) continue;

@@ -44,7 +44,7 @@ struct successor_count {
 successor_count count_successors(const maintenance_context& node) {
     successor_count count;
     for (const member& m : node.cluster.state()->members)
-        if (m.id != node.cluster.id() && m.role == node_role::data && m.priority > 0)
+        if (m.id != node.cluster.id() && m.electable())
             ++(node.has_announced_stop(m.id) ? count.stopping : count.staying);
     return count;
 }

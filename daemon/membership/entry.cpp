@@ -16,21 +16,16 @@ namespace repld {
 
 namespace {
 
-// This node's entry as it should be; nothing if it is so already. Name, vote and upstream stay as
-// the cluster has decided.
+// This node's entry with the addresses in repld.yaml; nothing if it has them already. Everything
+// else stays as the cluster has decided.
 std::optional<member> changed_entry(const cluster_service& cluster) {
     const member* known = cluster.find(cluster.id());
     if (known == nullptr || known->leaving || known->identity != cluster.durable().identity)
         return std::nullopt;
-    member wanted = cluster.own_member();
-    wanted.name = known->name;
-    wanted.role = known->role;
-    wanted.machine_id = known->machine_id;
-    wanted.votes = known->votes;
-    // Earlier versions ignored a change of these two: an upgrade must not bring it to the cluster.
-    wanted.location = known->location;
-    wanted.priority = known->priority;
-    wanted.upstream = known->upstream;
+    const member configured = cluster.own_member();
+    member wanted = *known;
+    wanted.address = configured.address;
+    wanted.conninfo = configured.conninfo;
     if (wanted == *known) return std::nullopt;
     return wanted;
 }

@@ -107,11 +107,11 @@ std::vector<host_trouble> peer_list::troubles() const {
     if (auto moved = unrecorded_address()) all.push_back(std::move(*moved));
     for (const auto& link : mesh_.links())
         for (const std::string& host : link.copies)
-            all.push_back(
-                {fmt::format("refused a second repld at {} that claims to be node {}; it is "
-                             "probably a copy of that node's machine",
-                             host, cluster_.quoted_name(link.peer)),
-                 fmt::format("Stop repld and PostgreSQL on the copy at {}.", host), "daemon"});
+            all.push_back({fmt::format("refused a second repld at {} that claims to be node {}; it "
+                                       "is probably a copy of that node's machine",
+                                       host, cluster_.quoted_name(link.peer)),
+                           fmt::format("Stop repld and PostgreSQL on the copy at {}.", host),
+                           "daemon"});
     return all;
 }
 
@@ -167,12 +167,7 @@ task<void> peer_list::write(std::string content) {
 // now.
 void peer_list::take_agreed_name(const cluster_state& s) {
     const member* known = s.find(cluster_.id());
-    if (known == nullptr || known->name == own_name_) return;
-    log_.warning(
-        fmt::format("repld.yaml names this node \"{}\", but the cluster knows it as \"{}\"; "
-                    "keeping the cluster's name",
-                    own_name_, known->name));
-    own_name_ = known->name;
+    if (known != nullptr) own_name_ = known->name;
 }
 
 }  // namespace repld

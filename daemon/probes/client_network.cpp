@@ -182,7 +182,7 @@ task<void> client_network_watch::switch_over(interface_address lost) {
         std::erase_if(other.listening, [&](const auto& a) { return a.address == lost.address; });
     const auto priority = [this](const member_addresses& of) {
         const member* found = cluster_.state()->find(of.id);
-        return found != nullptr ? found->priority : 0;
+        return found != nullptr ? found->effective_priority() : 0;
     };
     std::stable_sort(others.begin(), others.end(),
                      [&](const auto& a, const auto& b) { return priority(a) > priority(b); });

@@ -445,7 +445,8 @@ task<server_task_done> server_host::one(follow_upstream t) {
     const auto done =
         co_await server_.follow(std::move(bounded), postgres::slot_name(context_.cluster.id()));
     const bool is_member = had != 0 && had != UINT32_MAX;
-    if (done && is_member && before.core.upstream == UINT32_MAX)
+    const bool own_slot = before.primary_slot_name == postgres::slot_name(context_.cluster.id());
+    if (done && is_member && before.core.upstream == UINT32_MAX && !own_slot)
         context_.events.record(was_copied(before));
     quick_until_ = platform::boot_now() + std::chrono::seconds(3);
     co_return outcome(done);

@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/doctor.hpp"
+#include "core/placement.hpp"
 #include "core/units.hpp"
 #include "core/upstream.hpp"
 #include "logging/redact.hpp"
@@ -84,6 +85,9 @@ api::member_report describe_member(const cluster_picture& c, const member& m) {
     }
     line.location = m.location;
     line.priority = m.priority;
+    line.drained = m.drained;
+    line.no_sync = m.no_sync;
+    line.no_reads = m.no_reads;
     line.voter = c.state.is_voter(m.id);
     if (known) line.last_seen_seconds = rounded(seconds(age), 0.001);
     // Earlier versions put the password of a client key into the agreed value.
@@ -265,10 +269,28 @@ void warn_of_redundancy(const cluster_picture& c, api::cluster_report& report) {
         .advisory = true};  // a standby that is down has a warning of its own
     for (const api::member_report& node : report.nodes) {
         if (node.role != api::member_role::standby) continue;
-        if (node.streaming == true) return;
+        if (node.streaming == true && !node.drained) return;
         w.peer = node.name;
     }
     report.warnings.push_back(std::move(w));
+}
+
+void warn_of_placement(const cluster_picture& c, api::cluster_report& report) {
+    for (const member& m : c.state.members) {
+        if (m.drained)
+            report.warnings.push_back(
+                {.node = m.name,
+                 .check = "drain",
+                 .text = fmt::format("node \"{}\" is drained", m.name),
+                 .hint = fmt::format(
+                     "Run \"replctl node undrain {}\" when the maintenance is done.", m.name),
+                 .advisory = true});  // an operator's choice
+        if (m.no_sync)
+            report.notes.push_back(fmt::format("node \"{}\" has synchronous=off", m.name));
+        if (m.no_reads) report.notes.push_back(fmt::format("node \"{}\" has reads=off", m.name));
+    }
+    for (const placement_gap& gap : placement_gaps(c.state))
+        report.warnings.push_back({.check = "survive", .text = gap.text, .hint = gap.hint});
 }
 
 void warn_of_failover_suspended(const cluster_picture& c, api::cluster_report& report) {
@@ -345,11 +367,15 @@ api::cluster_report describe_cluster(const status_board& board, const cluster_st
             report.warnings.push_back(warn_unreachable(c, m, line));
         if (!line.voter)
             report.notes.push_back(fmt::format(
-                "node \"{}\" is a spare: it does not vote, which keeps the number of voters odd",
-                m.name));
+                "node \"{}\" is a spare: it does not vote, which keeps the number of voters odd{}",
+                m.name,
+                state.settings.survive == failure_domain::location
+                    ? " and balanced between locations"
+                    : ""));
     }
     warn_of_primary(c, report);
     warn_of_redundancy(c, report);
+    warn_of_placement(c, report);
     warn_of_failover_suspended(c, report);
     const std::size_t voters = state.voters.size();
     if (2 * reached <= voters) {

@@ -35,6 +35,7 @@ health_facts own_health(const http_context& c) {
     f.cluster = c.cluster.durable().cluster;
     f.witness = !c.server;
     f.paused = s != nullptr && s->paused;
+    if (const member* own = c.cluster.durable().self()) f.serves_reads = own->serves_reads();
     if (const member* m = s != nullptr ? s->find(v.leader) : nullptr) f.leader = m->name;
     if (!c.cluster.leads()) {
         f.no_leader = f.no_primary =

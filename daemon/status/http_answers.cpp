@@ -24,6 +24,8 @@ using refusal = std::optional<std::string>;
 constexpr std::array<std::pair<std::string_view, double>, 6> lag_units{
     {{"", 1}, {"B", 1}, {"kB", 0x1p10}, {"MB", 0x1p20}, {"GB", 0x1p30}, {"TB", 0x1p40}}};
 
+constexpr const char* no_reads_reason = "this node is drained, or has reads=off";
+
 // Further conditions that a request has for a standby.
 struct standby_conditions {
     std::optional<std::uint64_t> lag_bytes_max;
@@ -65,6 +67,7 @@ refusal is_standby(const health_facts& f, const standby_conditions& wanted) {
     if (f.witness) return "this node is a witness and has no PostgreSQL";
     if (auto down = is_up(f)) return down;
     if (!f.standby()) return "PostgreSQL is not a standby";
+    if (!f.serves_reads) return no_reads_reason;
     if (wanted.tagged) return "repld does not support tags";
     if (wanted.replication_state && (*wanted.replication_state != "streaming" || !f.streaming))
         return fmt::format("replication state is not \"{}\"", *wanted.replication_state);
@@ -88,6 +91,7 @@ refusal is_ready(const health_facts& f, const standby_conditions& wanted) {
     if (f.witness) return std::nullopt;
     if (auto down = is_up(f)) return down;
     if (!f.no_leader) return std::nullopt;
+    if (!f.serves_reads) return no_reads_reason;
     if (!f.streaming)
         return f.server_reason.empty()
                    ? "standby is not streaming"

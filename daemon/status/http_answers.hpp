@@ -34,6 +34,7 @@ struct health_facts {
     std::string leader;   // the holder of the lease that it knows of; empty: none
     bool witness = false;
     bool paused = false;
+    bool serves_reads = true;               // as a standby: not drained, and `reads` is on
     std::optional<std::string> no_leader;   // why it does not hold the lease; nothing: it does
     std::optional<std::string> no_primary;  // why clients may not write here; nothing: they may
     server_state server = server_state::none;

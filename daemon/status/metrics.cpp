@@ -247,6 +247,7 @@ std::string_view obstacle_to_promotion(const health_facts& own, const node_view&
     if (state.settings.failover == failover_mode::manual) return "manual";
     if (view.failovers_rest > duration::zero()) return "failover_limit";
     if (me == nullptr || me->leaving) return "leaving";
+    if (me->drained) return "drained";
     if (me->priority <= 0) return "priority";
     if (!own.standby()) return "server_down";
     if (!seen.held_back.empty()) return "held_back";

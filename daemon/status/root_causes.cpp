@@ -29,6 +29,7 @@ struct causation {
     cause_scope scope;
     std::vector<std::string_view> effects;
     effect_is treatment = effect_is::dropped;
+    bool intended = false;  // an operator asked for the cause, so it also explains graver findings
 };
 
 // Applied from top to bottom, and a finding that has been removed explains nothing. So a row must
@@ -37,6 +38,9 @@ const std::vector<causation>& causations() {
     using enum cause_scope;
     using enum effect_is;
     static const std::vector<causation> table{
+        {{"drain"}, peer, {"slots", "connections", "replication connections"}, dropped, true},
+        {{"drain"}, same_node, {"upstream"}, dropped, true},
+        {{"drain"}, same_node, {"server", "streaming"}, mentioned, true},
         {{"daemon", "server", "streaming"}, peer, {"slots"}},
         {{"daemon"}, peer, {"links", "peer ports"}},
         {{"daemon", "server", "lease"},
@@ -94,7 +98,8 @@ bool lists_check(const std::vector<std::string_view>& checks, std::string_view c
 
 template <class Finding>
 bool explains(const causation& rule, const Finding& cause, const Finding& effect) {
-    if (&cause == &effect || gravity_of(cause) < gravity_of(effect)) return false;
+    if (&cause == &effect) return false;
+    if (!rule.intended && gravity_of(cause) < gravity_of(effect)) return false;
     if (!rule.causes.empty() && !lists_check(rule.causes, cause.check)) return false;
     switch (rule.scope) {
         case cause_scope::same_node: return subject_of(cause) == subject_of(effect);

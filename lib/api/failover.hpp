@@ -123,11 +123,13 @@ struct force_quorum_request {
     using response = promotion_response;
 
     std::vector<std::string> lost{};
+    std::vector<std::string> lost_locations{};
     std::optional<std::chrono::seconds> wait{};
     bool dry_run = false;
 
     void fields(auto& field) {
         API_FIELDS(lost, dry_run);
+        API_FIELDS_IF_SET(lost_locations);
         field.if_set("wait_seconds", wait);
     }
 };

@@ -128,11 +128,12 @@ struct join_begin_request {
     std::string certificate{};
     bool replace_member = false;
     bool knows_upgrades = false;
+    bool knows_placement = false;
     bool dry_run = false;
 
     void fields(auto& field) {
         API_FIELDS(from, replace_member, knows_upgrades, dry_run);
-        API_FIELDS_IF_SET(upstream, certificate);
+        API_FIELDS_IF_SET(upstream, certificate, knows_placement);
         field.required("member", joiner);
     }
 };

@@ -110,9 +110,13 @@ struct member_report {
     bool former_primary = false;
     std::string repld_version{};
     int postgres_version = 0;  // server_version_num
+    bool drained = false;
+    bool no_sync = false;
+    bool no_reads = false;
 
     void fields(auto& field) {
-        API_FIELDS_IF_SET(former_primary, repld_version, postgres_version);
+        API_FIELDS_IF_SET(former_primary, repld_version, postgres_version, drained, no_sync,
+                          no_reads);
         API_FIELDS(id, name, role, state, reachable, reason, upstream, upstream_wished, streaming,
                    timeline, receive_lsn, replay_lsn, lag_bytes, lag_seconds, location, priority,
                    voter, last_seen_seconds, conninfo, address);

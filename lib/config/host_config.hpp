@@ -24,6 +24,9 @@ struct node_section {
     node_role role = node_role::data;
     std::string location = "default";
     int priority = 100;  // 0: never elected by itself
+    // False: the file leaves the value to the cluster, where `node set` may have changed it.
+    bool states_location = false;
+    bool states_priority = false;
 };
 
 // Commands that replace pg_ctl, run by the process adapter. Empty: pg_ctl.

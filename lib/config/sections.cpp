@@ -283,8 +283,8 @@ private:
         const bool data = config_.node.role == node_role::data;
         if (data && !postgres.present())
             root_.complain("postgres",
-                           "missing, expected a section with data_directory and conninfo, "
-                           "or node.role \"witness\" on a host without PostgreSQL");
+                           "missing, expected a section with data_directory and conninfo, or "
+                           "node.role \"witness\" on a host without PostgreSQL");
         if (!data && postgres.present())
             root_.complain("postgres", "not allowed if node.role is \"witness\"");
         if (!data && guard.present())
@@ -326,7 +326,15 @@ private:
 
 host_config read_sections(const yaml_node& root, const conninfo_check& check,
                           std::vector<problem>& problems) {
-    return sections(root, check, problems).read();
+    host_config config = sections(root, check, problems).read();
+    for (const yaml_entry& section : root.entries) {
+        if (section.key != "node") continue;
+        for (const yaml_entry& entry : section.value.entries) {
+            config.node.states_location |= entry.key == "location";
+            config.node.states_priority |= entry.key == "priority";
+        }
+    }
+    return config;
 }
 
 std::vector<pooler_section> read_poolers(

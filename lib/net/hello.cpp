@@ -29,6 +29,7 @@ void hello_fields(Hello& h, Codec& codec) {
     codec("protocol", h.protocol);
     codec.later("protocol_oldest", h.protocol_oldest, h.protocol);
     codec.later("knows_upgrades", h.knows_upgrades, false);
+    codec.later("knows_placement", h.knows_placement, false);
     codec.later("asks_for_status", h.asks_for_status, false);
     codec.later("quiet_seconds", h.quiet_seconds, std::optional<int>());
     codec("client", h.client);

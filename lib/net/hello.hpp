@@ -34,6 +34,8 @@ struct hello {
     int protocol_oldest = peer_protocol_oldest;  // a hello that does not name it speaks only one
     // R40: keeps the register's field `upgraded`. Earlier daemons drop it, and do not name this.
     bool knows_upgrades = true;
+    // R44 to R46: the same for the setting `survive` and the newer attributes of members.
+    bool knows_placement = true;
     // Takes a member for alive while anything comes over its link, and asks for a status that has
     // grown old. Earlier daemons expect one in each heartbeat interval, and do not name this.
     bool asks_for_status = true;

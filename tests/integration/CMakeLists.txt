@@ -94,6 +94,7 @@ foreach(topic
     ways_out
     layouts
     force
+    sites
     exits
     own_way
     footprint

@@ -74,6 +74,12 @@ def test_node_by_node_without_a_failed_write(lab):
             wait_writes(record, primary)
     assert record.refused() == [] and record.lost(primary) == []
 
+    # The older daemons would ignore these, whichever version leads.
+    for words in (["cluster", "settings", "survive", "location"], ["node", "drain", first.name],
+                  ["node", "set", first.name, "synchronous=off"]):
+        refused = first.replctl(*words, check=False)
+        assert refused.code == 2 and "not supported by the older version of repld" in refused.err, refused
+
     # Half old, half new: each leads the other, and carries out the other's decisions.
     old = next(host for host in lab.data_hosts() if host.programs and host is not primary)
     old.replctl("cluster", "settings", "max_lag", "32MB")

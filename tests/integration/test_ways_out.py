@@ -134,11 +134,12 @@ def test_a_new_name_in_the_file(trio):
     renamed.stop_daemon()
     settings.write_file(renamed.config, text.replace(f"name: {renamed.node_name}", "name: another"))
     trio.start_daemon(renamed)
-    wait_for(lambda: 'names this node "another"' in renamed.log_text(), 10, "the log tells of the name")
+    wait_for(lambda: 'node.name is "another" in repld.yaml' in renamed.log_text(), 20, "the log reports the name")
     reconnects(trio)
     wait_for(lambda: {row[0] for row in primary.sql("select application_name from pg_stat_replication")}
              == {host.node_name for host in others}, 20, "they stream under their names")
     settings.write_file(renamed.config, text)
+    wait_for(lambda: "repld.yaml" not in warnings(trio, primary), 20, "the warning is gone")
 
 
 def test_a_data_directory_moves(trio):

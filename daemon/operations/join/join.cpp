@@ -108,6 +108,7 @@ api::join_begin_request admission_request(const join_context& ctx,
                                   .from = request.copy.from,
                                   .replace_member = request.replace_member,
                                   .knows_upgrades = true,
+                                  .knows_placement = true,
                                   .dry_run = request.dry_run};
     if (ctx.proofs.certificate()) begin.certificate = ctx.proofs.certificate()->texts.certificate;
     if (!request.upstream.empty()) begin.upstream = request.upstream;

@@ -33,6 +33,10 @@ task<restart_node> examine_primary(const node_services& ctx) {
 
 task<restart_node> examine_standby(const node_services& ctx, node_id id) {
     restart_node node;
+    if (const member* m = ctx.cluster.find(id); m != nullptr && m->drained) {
+        node.unavailable = "it is drained";
+        co_return node;
+    }
     const api::server_facts_request facts_request;
     const auto facts = co_await ctx.peers.call(id, facts_request, restart_facts_limit);
     node.facts = facts.value_or(api::server_facts{});

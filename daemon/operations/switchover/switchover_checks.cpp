@@ -128,6 +128,9 @@ private:
         if (m->role != node_role::data) return refuse(fmt::format("{} is a witness", to_));
         if (v_.to == v_.from) return refuse(fmt::format("{} is already the primary", to_));
         if (m->leaving) return refuse(fmt::format("{} is being removed", to_));
+        if (m->drained)
+            return refuse(fmt::format("{} is drained", to_),
+                          fmt::format("Run \"replctl node undrain {}\" first.", m->name));
         if (!v_.to_reachable)
             return refuse(fmt::format("{} is unreachable", to_), "See \"replctl cluster show\".");
         add("target", grade::good, fmt::format("{} is a reachable data node", to_));
@@ -167,8 +170,8 @@ private:
         if (facts.long_transactions > 0)
             add("transactions", grade::warning,
                 fmt::format(
-                    "{} been open for more than a minute (the longest for {} s) and will be "
-                    "rolled back",
+                    "{} been open for more than a minute (the longest for {} s) and will be rolled "
+                    "back",
                     count_text(facts.long_transactions, "transaction has", "transactions have"),
                     static_cast<long long>(facts.longest_seconds.value_or(0))));
         else
@@ -363,8 +366,7 @@ private:
 bool may_come_back(const switchover_view& view, duration leading_for) {
     const cluster_state& state = *view.state;
     const member* to = state.find(view.to);
-    const bool possible = to != nullptr && view.to != view.from && to->role == node_role::data &&
-                          !to->leaving && to->priority > 0 &&
+    const bool possible = to != nullptr && view.to != view.from && to->electable() &&
                           wished_upstream(state, view.to) == 0 && !state.paused &&
                           !state.switchover;
     const bool ready = view.from_writable && 2 * view.voters_reached > state.voters.size() &&
