@@ -1,0 +1,617 @@
+#include "lost_script.hpp"
+
+#include <openssl/sha.h>
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <map>
+#include <set>
+
+#include "text.hpp"
+
+namespace repld::cli {
+namespace {
+
+using api::row_operation;
+using key_values = std::vector<api::db_text>;
+
+// Of one request for present rows. The control socket limits both.
+constexpr std::size_t request_values_max = 1500;
+constexpr std::size_t request_bytes_max = std::size_t{128} << 10U;
+
+// Triggers are off, and with them the foreign keys. Only the current transaction can have broken
+// one, and only between tables that it has written.
+constexpr const char* final_checks = R"(DO $checks$
+DECLARE
+  fk record;
+  orphan text;
+  applied bigint := (SELECT sum(n_tup_ins + n_tup_upd + n_tup_del) FROM pg_stat_xact_user_tables);
+BEGIN
+  FOR fk IN
+    SELECT c.conname, c.conrelid::regclass AS child, c.confrelid::regclass AS parent,
+      (SELECT CASE relkind WHEN 'r' THEN 'ONLY' END FROM pg_class WHERE oid = c.conrelid) AS c_only,
+      (SELECT CASE relkind WHEN 'r' THEN 'ONLY' END FROM pg_class WHERE oid = c.confrelid) AS p_only,
+      string_agg(format('c.%I', ca.attname), ', ' ORDER BY k) AS columns,
+      string_agg(format('p.%I OPERATOR(%s.%s) c.%I', pa.attname, o.oprnamespace::regnamespace,
+                        o.oprname, ca.attname), ' AND ') AS matches
+    FROM pg_constraint c CROSS JOIN generate_subscripts(c.conkey, 1) k
+      JOIN pg_attribute ca ON ca.attrelid = c.conrelid AND ca.attnum = c.conkey[k]
+      JOIN pg_attribute pa ON pa.attrelid = c.confrelid AND pa.attnum = c.confkey[k]
+      JOIN pg_operator o ON o.oid = c.conpfeqop[k]
+    WHERE c.contype = 'f' AND c.convalidated AND c.conparentid = 0 AND EXISTS (
+      SELECT FROM pg_stat_xact_user_tables s
+      WHERE (n_tup_ins + n_tup_upd > 0
+             AND c.conrelid IN (SELECT s.relid UNION SELECT pg_partition_ancestors(s.relid)))
+         OR (n_tup_del + n_tup_upd > 0
+             AND c.confrelid IN (SELECT s.relid UNION SELECT pg_partition_ancestors(s.relid))))
+    GROUP BY c.oid, c.conname, c.conrelid, c.confrelid
+  LOOP
+    EXECUTE format('SELECT ROW(%1$s)::text FROM %2$s %3$s c WHERE num_nulls(%1$s) = 0 '
+                   'AND NOT EXISTS (SELECT FROM %4$s %5$s p WHERE %6$s) LIMIT 1',
+                   fk.columns, fk.c_only, fk.child, fk.p_only, fk.parent, fk.matches) INTO orphan;
+    IF orphan IS NOT NULL THEN
+      RAISE 'conflict: key % of table % would violate foreign key "%"', orphan, fk.child, fk.conname
+        USING HINT = 'Nothing was changed in this database. Remove the statements for that key.';
+    END IF;
+  END LOOP;
+  IF applied < current_setting('repld.statements')::bigint THEN
+    RAISE WARNING 'only % of % statements found their row as expected; the others were skipped',
+      applied, current_setting('repld.statements')
+      USING HINT = 'Run "replctl cluster lost --sql" again to see the new conflicts.';
+  END IF;
+END $checks$;
+)";
+
+// The code point of the control character at the start of `text`, and its length. A line end would
+// end a comment, and the others are commands to a terminal.
+std::optional<std::pair<unsigned, std::size_t>> control_character(std::string_view text) {
+    const auto first = static_cast<unsigned char>(text[0]);
+    if (first < 0x20 || first == 0x7F) return {{first, 1}};
+    if (first == 0xC2 && api::utf8_length(text) == 2 && static_cast<unsigned char>(text[1]) < 0xA0)
+        return {{static_cast<unsigned char>(text[1]), 2}};
+    return std::nullopt;
+}
+
+// Always one line.
+std::string sql_literal(const std::optional<api::db_text>& value, bool sql_ascii) {
+    if (!value) return "NULL";
+    std::string text;
+    for (std::string_view rest = value->bytes; !rest.empty();) {
+        std::size_t length = api::utf8_length(rest);
+        const auto control = control_character(rest);
+        if (rest[0] == '\n') {
+            text += "\\n";
+        } else if (control && control->second == 2 && !sql_ascii) {
+            text += fmt::format("\\u{:04x}", control->first);
+        } else if (control || length == 0) {
+            text += fmt::format("\\x{:02x}", static_cast<unsigned char>(rest[0]));
+            length = 1;
+        } else {
+            if (rest[0] == '\'' || rest[0] == '\\') text += rest[0];
+            text += rest.substr(0, length);
+        }
+        rest.remove_prefix(length);
+    }
+    return fmt::format("{}'{}'", text.find('\\') == std::string::npos ? "" : "E", text);
+}
+
+// Always one line.
+std::string sql_identifier(const api::db_text& name) {
+    std::string text;
+    for (std::string_view rest = name.bytes; !rest.empty();) {
+        const auto control = control_character(rest);
+        if (control) text += fmt::format("\\{:04x}", control->first);
+        if (!control) text.append(rest[0] == '"' || rest[0] == '\\' ? 2 : 1, rest[0]);
+        rest.remove_prefix(control ? control->second : 1);
+    }
+    return fmt::format("{}\"{}\"", text.find('\\') == std::string::npos ? "" : "U&", text);
+}
+
+// psql would read a name with "=" as a connection string, and run one in backquotes.
+std::string connect_command(const api::db_text& database) {
+    std::string encoded;
+    for (const char c : database.bytes) {
+        const bool plain = (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
+        encoded += plain ? std::string(1, c) : fmt::format("%{:02X}", static_cast<std::uint8_t>(c));
+    }
+    if (encoded == database.bytes) return fmt::format("\\connect {}\n", encoded);
+    return fmt::format("\\connect -reuse-previous=on postgresql:///{}\n", encoded);
+}
+
+std::string digest_of(const std::optional<api::db_text>& literal) {
+    if (!literal) return {};
+    std::array<std::uint8_t, SHA256_DIGEST_LENGTH> digest{};
+    SHA256(reinterpret_cast<const unsigned char*>(literal->bytes.data()), literal->bytes.size(),
+           digest.data());
+    return to_hex(digest);
+}
+
+// Nothing if there is no such version or a column is NULL: no constraint applies then.
+std::optional<key_values> key_of(const row_values& row, const std::vector<std::size_t>& columns) {
+    key_values key;
+    for (const std::size_t column : columns) {
+        const std::optional<api::db_text> value = column < row.size() ? row[column] : std::nullopt;
+        if (!value) return std::nullopt;
+        key.push_back(*value);
+    }
+    return key;
+}
+
+struct planned_row {
+    const api::lost_row* row = nullptr;
+    row_values before{};
+    row_values after{};
+    std::string conflict{};
+    bool in_effect = false;
+    std::size_t waits_for = 0;              // rows that must first give up one of its keys
+    std::vector<std::size_t> successors{};  // rows that take one of its keys
+    std::vector<std::size_t> children{};    // rows that reference it
+
+    // The values of these columns, if the change gives the row new ones.
+    [[nodiscard]] std::optional<key_values> acquired(const std::vector<std::size_t>& columns) const {
+        auto key = key_of(after, columns);
+        return key == key_of(before, columns) ? std::nullopt : key;
+    }
+};
+
+// The changes to one database.
+class restore_plan {
+public:
+    restore_plan(const api::lost_report& report, const std::vector<api::lost_row>& all,
+                 const api::db_text& database)
+        : tables_(report.tables) {
+        for (const api::lost_row& row : all) {
+            const api::lost_table& table = tables_.at(row.table);
+            if (table.name.database != database) continue;
+            planned_row& planned = rows.emplace_back(planned_row{&row});
+            if (row.before) planned.before = parse_record(*row.before, table.columns.size());
+            if (row.after) planned.after = parse_record(*row.after, table.columns.size());
+        }
+        std::stable_sort(rows.begin(), rows.end(), [](const auto& a, const auto& b) {
+            return std::tie(a.row->operation, a.row->committed_at) <
+                   std::tie(b.row->operation, b.row->committed_at);
+        });
+        for (std::size_t i = 0; i < rows.size(); ++i) by_table_[rows[i].row->table].push_back(i);
+    }
+
+    void check(const present_data& present) {
+        for (const auto& [table, members] : by_table_) {
+            for (const std::size_t i : members)
+                if (rows[i].row->operation == row_operation::update && !rows[i].row->before)
+                    rows[i].conflict = "the row has changed again, or its old version is unknown";
+            const auto checked = check_table(tables_[table], members, present);
+            if (!checked)
+                unchecked.push_back(fmt::format("could not check {} for conflicts: {}",
+                                                display_name(tables_[table].name),
+                                                printable(checked.error().message)));
+        }
+        link_references();
+        sort_by_keys();
+        spread_conflicts();
+    }
+
+    std::vector<planned_row> rows;
+    std::vector<std::size_t> order;
+    std::vector<std::string> unchecked;
+
+private:
+    using holders = std::map<key_values, std::string>;  // digests; empty: no row has the key
+
+    // False: the table is missing.
+    static result<bool> fetch(const api::lost_table& table, const api::lost_key& key,
+                              holders& found, const present_data& present) {
+        api::present_rows_request wanted{table.name, {}, key.columns};
+        for (const api::lost_column& column : table.columns) wanted.columns.push_back(column.name);
+        auto next = found.begin();
+        do {
+            auto first = next;
+            wanted.values.clear();
+            for (std::size_t bytes = 0;
+                 next != found.end() && bytes < request_bytes_max &&
+                 wanted.values.size() * (key.columns.size() + 1) < request_values_max;
+                 ++next) {
+                wanted.values.push_back(next->first);
+                for (const api::db_text& value : next->first) bytes += value.bytes.size();
+            }
+            const auto answer = present(wanted);
+            if (!answer) return answer.error();
+            if (!answer->table_exists) return false;
+            if (answer->digests.size() != wanted.values.size())
+                return error{errc::protocol, "the primary sent an invalid number of rows"};
+            for (const std::string& digest : answer->digests) (first++)->second = digest;
+        } while (next != found.end());
+        return true;
+    }
+
+    result<void> check_table(const api::lost_table& table, const std::vector<std::size_t>& members,
+                             const present_data& present) {
+        // An empty key only checks that the table exists.
+        const auto keys = table.keys.empty() ? std::vector<api::lost_key>(1) : table.keys;
+        for (const api::lost_key& key : keys) {
+            const bool identifies = table.has_key && &key == &keys.front();
+            holders found;
+            std::map<std::string, std::size_t> vacating;  // by the digest of the old version
+            for (const std::size_t i : members) {
+                const auto old_key = key_of(rows[i].before, key.columns);
+                const auto new_key = key_of(rows[i].after, key.columns);
+                if (old_key && old_key != new_key) vacating[digest_of(rows[i].row->before)] = i;
+                if (old_key && identifies) found[*old_key];
+                if (new_key && new_key != old_key) found[*new_key];
+            }
+            const auto exists = fetch(table, key, found, present);
+            if (!exists) return exists.error();
+            for (const std::size_t i : members) {
+                if (!*exists) rows[i].conflict = "the table or one of its columns does not exist";
+                if (*exists && identifies) check_old_version(rows[i], key, found);
+                if (*exists) check_new_key(i, key, found, vacating);
+            }
+        }
+        return {};
+    }
+
+    static void check_old_version(planned_row& planned, const api::lost_key& key, holders& found) {
+        const auto old_key = key_of(planned.before, key.columns);
+        if (!old_key || found[*old_key] == digest_of(planned.row->before)) return;
+        const std::string& holder = found[*old_key];
+        planned.in_effect = holder == digest_of(planned.row->after);
+        planned.conflict = holder.empty() ? "the row has been deleted" : "the row has changed again";
+    }
+
+    void check_new_key(std::size_t i, const api::lost_key& key, holders& found,
+                       const std::map<std::string, std::size_t>& vacating) {
+        planned_row& planned = rows[i];
+        const auto new_key = planned.acquired(key.columns);
+        if (!new_key || found[*new_key].empty()) return;
+        const std::string& holder = found[*new_key];
+        if (const auto other = vacating.find(holder); other != vacating.end()) {
+            if (other->second == i) return;  // another spelling of an equal key, such as 1.0
+            rows[other->second].successors.push_back(i);
+            ++planned.waits_for;
+        } else if (holder == digest_of(planned.row->after)) {
+            planned.in_effect = true;
+        } else if (planned.conflict.empty()) {
+            planned.conflict = "another row has its key now";
+        }
+    }
+
+    // The children of a row whose key was reused must not be attached to the other row.
+    void link_references() {
+        using target = std::pair<std::uint32_t, std::vector<api::db_text>>;
+        std::map<target, std::map<key_values, std::size_t>> parents;
+        for (const auto& [table, members] : by_table_) {
+            for (const api::lost_reference& reference : tables_[table].references) {
+                const auto [entry, is_new] =
+                    parents.try_emplace({reference.parent, reference.parent_columns});
+                if (is_new) entry->second = parent_rows(reference);
+                for (const std::size_t i : members) {
+                    const auto key = rows[i].acquired(reference.columns);
+                    const auto parent = key ? entry->second.find(*key) : entry->second.end();
+                    if (parent != entry->second.end()) rows[parent->second].children.push_back(i);
+                }
+            }
+        }
+    }
+
+    [[nodiscard]] std::map<key_values, std::size_t> parent_rows(
+        const api::lost_reference& reference) const {
+        std::map<key_values, std::size_t> found;
+        for (const auto& [position, members] : by_table_) {
+            const api::lost_table& table = tables_[position];
+            if (table.root != reference.parent) continue;
+            std::vector<std::size_t> columns;
+            for (const api::db_text& name : reference.parent_columns)
+                columns.push_back(static_cast<std::size_t>(
+                    std::ranges::find(table.columns, name, &api::lost_column::name) -
+                    table.columns.begin()));
+            for (const std::size_t i : members) {
+                // An update whose old version is unknown has most likely kept its key.
+                if (rows[i].row->operation == row_operation::update && rows[i].before.empty())
+                    continue;
+                if (const auto key = rows[i].acquired(columns)) found[*key] = i;
+            }
+        }
+        return found;
+    }
+
+    void sort_by_keys() {
+        std::set<std::size_t> ready;
+        for (std::size_t i = 0; i < rows.size(); ++i)
+            if (rows[i].waits_for == 0) ready.insert(i);
+        while (!ready.empty()) {
+            order.push_back(ready.extract(ready.begin()).value());
+            for (const std::size_t next : rows[order.back()].successors)
+                if (--rows[next].waits_for == 0) ready.insert(next);
+        }
+        for (std::size_t i = 0; i < rows.size(); ++i) {
+            if (rows[i].waits_for == 0) continue;
+            rows[i].conflict = "rows exchange unique keys, which takes a temporary value";
+            order.push_back(i);
+        }
+    }
+
+    void spread_conflicts() {
+        std::vector<std::size_t> pending;
+        for (std::size_t i = 0; i < rows.size(); ++i) {
+            if (rows[i].in_effect) rows[i].conflict.clear();
+            if (!rows[i].conflict.empty()) pending.push_back(i);
+        }
+        const auto mark = [&](std::size_t i, const char* reason) {
+            if (rows[i].in_effect || !rows[i].conflict.empty()) return;
+            rows[i].conflict = reason;
+            pending.push_back(i);
+        };
+        while (!pending.empty()) {
+            const planned_row& blocked = rows[pending.back()];
+            pending.pop_back();
+            for (const std::size_t i : blocked.successors) mark(i, "another row keeps its key");
+            for (const std::size_t i : blocked.children)
+                mark(i, "it references a row that is in conflict");
+        }
+    }
+
+    const std::vector<api::lost_table>& tables_;
+    std::map<std::size_t, std::vector<std::size_t>> by_table_;
+};
+
+void append_item(std::string& list, std::string_view separator, const std::string& item) {
+    if (!list.empty()) list += separator;
+    list += item;
+}
+
+std::string table_sql(const api::lost_table& table) {
+    return fmt::format("{}.{}", sql_identifier(table.name.schema), sql_identifier(table.name.table));
+}
+
+std::string key_sql(const api::lost_table& table, const api::lost_key& key, const row_values& row) {
+    std::string sql;
+    for (std::size_t i = 0; i < key.columns.size(); ++i)
+        append_item(sql, " AND ",
+                    fmt::format("t.{} {} {}", sql_identifier(table.columns.at(key.columns[i]).name),
+                                printable(key.equals.at(i).bytes),
+                                sql_literal(row.at(key.columns[i]), table.sql_ascii)));
+    return sql;
+}
+
+// Matches the row only while it is exactly the version that the lost transaction replaced.
+std::string old_version_sql(const api::lost_table& table, const planned_row& planned) {
+    if (!planned.row->before) return key_sql(table, table.keys.at(0), planned.after);
+    std::string columns;
+    for (const api::lost_column& column : table.columns)
+        append_item(columns, ", ", "t." + sql_identifier(column.name));
+    return fmt::format("{} AND ROW({})::text = {}", key_sql(table, table.keys.at(0), planned.before),
+                       columns, sql_literal(planned.row->before, table.sql_ascii));
+}
+
+std::string insert_sql(const api::lost_table& table, const planned_row& planned) {
+    std::string columns;
+    std::string values;
+    for (std::size_t i = 0; i < table.columns.size(); ++i) {
+        if (table.columns[i].generated) continue;
+        append_item(columns, ", ", sql_identifier(table.columns[i].name));
+        append_item(values, ", ", sql_literal(planned.after.at(i), table.sql_ascii));
+    }
+    if (columns.empty()) return fmt::format("INSERT INTO {} DEFAULT VALUES;", table_sql(table));
+    std::string conditions;
+    if (planned.row->prepared != 0)
+        conditions =
+            fmt::format("pg_xact_status('{}') IS DISTINCT FROM 'committed'", planned.row->prepared);
+    for (const api::lost_key& key : table.keys)
+        if (table.deferrable)
+            append_item(conditions, " AND ",
+                        fmt::format("NOT EXISTS (SELECT FROM ONLY {} t WHERE {})", table_sql(table),
+                                    key_sql(table, key, planned.after)));
+    return fmt::format("INSERT INTO {} ({}) OVERRIDING SYSTEM VALUE {}{};", table_sql(table), columns,
+                       conditions.empty() ? fmt::format("VALUES ({})", values)
+                                          : fmt::format("SELECT {} WHERE {}", values, conditions),
+                       table.deferrable ? "" : " ON CONFLICT DO NOTHING");
+}
+
+std::string statement_sql(const api::lost_table& table, const planned_row& planned) {
+    if (planned.row->operation == row_operation::insert) return insert_sql(table, planned);
+    if (planned.row->operation == row_operation::remove)
+        return fmt::format("DELETE FROM ONLY {} t WHERE {};", table_sql(table),
+                           old_version_sql(table, planned));
+    std::string assignments;
+    for (std::size_t i = 0; i < table.columns.size(); ++i) {
+        if (!planned.before.empty() && planned.before.at(i) == planned.after.at(i)) continue;
+        append_item(assignments, ", ",
+                    fmt::format("{} = {}", sql_identifier(table.columns[i].name),
+                                table.columns[i].generated
+                                    ? "DEFAULT"
+                                    : sql_literal(planned.after.at(i), table.sql_ascii)));
+    }
+    return fmt::format("UPDATE ONLY {} t SET {} WHERE {};", table_sql(table), assignments,
+                       old_version_sql(table, planned));
+}
+
+// What the statements of one database need before and after them.
+struct script_needs {
+    std::size_t statements = 0;
+    std::size_t conflicts = 0;
+    bool sql_ascii = false;
+    std::set<std::uint64_t> prepared{};
+    std::set<std::string> keyless{};
+    std::map<api::db_text, std::int64_t> sequences{};  // the highest restored value
+
+    void add(const api::lost_table& table, const planned_row& planned) {
+        sql_ascii = table.sql_ascii;
+        if (planned.row->prepared != 0) prepared.insert(planned.row->prepared);
+        if (!planned.conflict.empty()) ++conflicts;
+        if (!planned.conflict.empty() || planned.in_effect) return;
+        ++statements;
+        if (!table.has_key) keyless.insert(display_name(table.name));
+        for (std::size_t i = 0; i < planned.after.size(); ++i) {
+            if (table.columns[i].sequence.bytes.empty()) continue;
+            const std::string text = planned.after[i].value_or(api::db_text{}).bytes;
+            std::int64_t value = 0;
+            std::from_chars(text.data(), text.data() + text.size(), value);
+            std::int64_t& highest = sequences[table.columns[i].sequence];
+            highest = std::max(highest, value);
+        }
+    }
+};
+
+std::string prologue_sql(const api::db_text& database, const script_needs& needs) {
+    std::string sql = fmt::format(
+        "\n{}SET client_encoding = '{}';\n{}BEGIN;\n"
+        "SET LOCAL session_replication_role = replica; SET LOCAL track_counts = on;\n"
+        "SET LOCAL repld.statements = {};\n",
+        connect_command(database), needs.sql_ascii ? "SQL_ASCII" : "UTF8", api::row_text_settings,
+        needs.statements);
+    for (const std::uint64_t xid : needs.prepared)
+        sql += fmt::format(
+            "DO $$ BEGIN IF pg_xact_status('{}') = 'in progress' THEN\n"
+            "  RAISE 'transaction {} is still prepared on this server' USING HINT =\n"
+            "    'It was committed on the former primary. Find it in pg_prepared_xacts, run COMMIT "
+            "PREPARED, and generate this script again.';\nEND IF; END $$;\n",
+            xid, static_cast<std::uint32_t>(xid));
+    for (const std::string& name : needs.keyless)
+        sql += fmt::format("-- WARNING: {} has no key; every run inserts its rows again.\n", name);
+    return sql;
+}
+
+std::string epilogue_sql(const script_needs& needs) {
+    std::string sql = final_checks;
+    for (const auto& [sequence, highest] : needs.sequences)
+        sql += fmt::format(
+            "SELECT setval(seqrelid, {0}) FROM pg_sequence WHERE seqrelid = to_regclass({1}) AND "
+            "{0} BETWEEN coalesce(pg_sequence_last_value(seqrelid) + 1, seqstart) AND seqmax;\n",
+            highest, sql_literal(sequence, needs.sql_ascii));
+    return sql + "COMMIT;\n";
+}
+
+// What the count of an omission counts, and why that is missing; in the order of omission_kind.
+constexpr std::array<std::pair<const char*, const char*>, 13> omission_words{{
+    {"change", "that could not be read"},
+    {"transaction", "with DDL"},
+    {"TRUNCATE or rewrite", "of the whole table"},
+    {"transaction", "on large objects"},
+    {"old row version", "no longer on the primary"},
+    {"updated or deleted row", "in a table without a key"},
+    {"row", "in a table that was then dropped, truncated or rewritten"},
+    {"transaction", "on a materialized view or a table with another access method"},
+    {"transaction", "that may have begun before the oldest available WAL"},
+    {"prepared transaction", "with an open outcome"},
+    {"fork", "before which the two servers may differ too"},
+    {"row", "beyond lost_rows_max_size or the free disk space"},
+    {"row", "not read within lost_rows_timeout"},
+}};
+static_assert(omission_words.size() == wire_names(api::omission_kind{}).size());
+
+std::string counted(std::uint64_t count, const char* noun) {
+    return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
+}
+
+// "2027-01-10T02:30:00.123456Z" as "2027-01-10 02:30:00.123"
+std::string short_time(const std::string& iso) {
+    std::string text = printable(iso.substr(0, 23));
+    std::ranges::replace(text, 'T', ' ');
+    return text;
+}
+
+}  // namespace
+
+row_values parse_record(const api::db_text& literal, std::size_t count) {
+    row_values values(1);
+    const std::string& text = literal.bytes;
+    bool quoted = false;
+    for (std::size_t i = 1; i + 1 < text.size(); ++i) {
+        if (text[i] == ',' && !quoted) {
+            values.emplace_back();
+            continue;
+        }
+        std::optional<api::db_text>& value = values.back();
+        if (!value) value.emplace();
+        const bool escape = text[i] == '\\' || (quoted && text[i] == '"' && text[i + 1] == '"');
+        if (escape || text[i] != '"')
+            value->bytes += text[escape ? ++i : i];
+        else
+            quoted = !quoted;
+    }
+    values.resize(count);
+    return values;
+}
+
+std::string display_name(const api::table_name& name) {
+    std::string text;
+    for (const api::db_text* part : {&name.database, &name.schema, &name.table})
+        if (!part->bytes.empty()) append_item(text, ".", printable(part->bytes));
+    return text;
+}
+
+std::string omission_text(const api::lost_omission& omission) {
+    const auto& [noun, reason] = omission_words.at(static_cast<std::size_t>(omission.kind));
+    std::string text = display_name(omission.where);
+    append_item(text, ": ", fmt::format("{} {}", counted(omission.count, noun), reason));
+    if (omission.detail.bytes.empty()) return text;
+    return fmt::format("{} ({})", text, printable(omission.detail.bytes));
+}
+
+std::vector<std::string> incident_lines(const api::lost_report& report) {
+    std::vector<std::string> lines{fmt::format(
+        "Incident {}: {} lost on node \"{}\", after {} on timeline {}", printable(report.id),
+        report.transactions == 0 ? "an unknown number of transactions"
+                                 : counted(report.transactions, "transaction"),
+        printable(report.node), to_string(report.fork), report.timeline)};
+    if (!report.first_commit.empty())
+        lines.push_back(fmt::format("Committed from {} to {} UTC", short_time(report.first_commit),
+                                    short_time(report.last_commit)));
+    if (report.status == api::report_status::failed)
+        lines.push_back(fmt::format("The extraction failed: {}", printable(report.failure.bytes)));
+    if (report.status == api::report_status::interrupted)
+        lines.emplace_back("The extraction is still running, or was interrupted.");
+    return lines;
+}
+
+std::string script_header() {
+    return R"(-- Restores rows that a failover discarded. repld never applies this script: review it, then run it
+-- once with psql on the primary, as a superuser.
+--
+-- The last commits may never have been acknowledged, so clients may have retried them on the new
+-- primary. Restoring such a commit repeats it.
+--
+-- Each statement is the net change of one row, and does nothing if that row or its key has changed
+-- since. Known conflicts are commented out, but the rest of their transactions is not.
+-- Triggers do not fire, because their effects are among the rows. Foreign keys are checked at the end.
+\set ON_ERROR_STOP on
+)";
+}
+
+std::size_t write_script(const api::lost_report& report, const std::vector<api::lost_row>& rows,
+                         const present_data& present,
+                         const std::function<void(const std::string&)>& print) {
+    print("\n");
+    for (const std::string& line : incident_lines(report)) print(fmt::format("-- {}\n", line));
+    for (const api::lost_omission& omission : report.omissions)
+        print(fmt::format("-- OMITTED: {}\n", omission_text(omission)));
+    std::set<api::db_text> databases;
+    for (const api::lost_table& table : report.tables) databases.insert(table.name.database);
+    std::size_t conflicts = 0;
+    for (const api::db_text& database : databases) {
+        restore_plan plan(report, rows, database);
+        plan.check(present);
+        script_needs needs;
+        for (const planned_row& each : plan.rows) needs.add(report.tables[each.row->table], each);
+        conflicts += needs.conflicts;
+        // Without statements the database may not even exist.
+        const bool connects = needs.statements > 0;
+        print(connects ? prologue_sql(database, needs)
+                       : fmt::format("\n-- Nothing to apply in database \"{}\".\n",
+                                     printable(database.bytes)));
+        for (const std::string& line : plan.unchecked) print(fmt::format("-- WARNING: {}\n", line));
+        for (const std::size_t i : plan.order) {
+            const planned_row& each = plan.rows[i];
+            if (!each.conflict.empty())
+                print(fmt::format("-- CONFLICT: {} (transaction {})\n-- ", each.conflict,
+                                  each.row->xid));
+            if (each.in_effect) print("-- already in effect: ");
+            print(statement_sql(report.tables[each.row->table], each) + "\n");
+        }
+        if (connects) print(epilogue_sql(needs));
+    }
+    return conflicts;
+}
+
+}  // namespace repld::cli

@@ -1,0 +1,441 @@
+#include "lost/extraction.hpp"
+
+#include <fcntl.h>
+#include <spdlog/fmt/fmt.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "core/restored.hpp"
+#include "lost/report_builder.hpp"
+#include "lost/report_store.hpp"
+#include "platform/unique_fd.hpp"
+#include "postgres/rewind/rewind_branch.hpp"
+#include "postgres/rewind/rewind_source.hpp"
+#include "postgres/server/server_base.hpp"
+#include "postgres/server/server_files.hpp"
+
+namespace repld::lost {
+namespace {
+
+namespace fs = std::filesystem;
+
+// If the extraction itself brings the daemon down, the rejoin must still get past it.
+constexpr int attempts_max = 2;
+constexpr duration history_limit = std::chrono::seconds(5);
+// A row takes about this much in memory, and more in the report.
+constexpr std::uint64_t bytes_per_entry = 100;
+constexpr std::uint64_t entries_least = 100'000;
+constexpr std::size_t lookup_files_max = 1000;
+
+// The files in pg_wal of one timeline and its ancestors. Blocks on the disk.
+class wal_files {
+public:
+    wal_files(fs::path directory, postgres::server_history history, std::uint64_t segment_size)
+        : directory_(std::move(directory)),
+          history_(std::move(history)),
+          segment_size_(segment_size) {}
+
+    bool open(lsn at) {
+        const postgres::segment_number number = at.value / segment_size_;
+        if (number == number_) return file_.valid();
+        number_ = number;
+        // The first segment of a timeline begins with a copy of its parent's last one.
+        timeline_id timeline = history_.timeline;
+        for (auto parent = history_.earlier.rbegin(); parent != history_.earlier.rend(); ++parent)
+            if (parent->end.value / segment_size_ > number) timeline = parent->timeline;
+        const fs::path path = directory_ / postgres::segment_name({timeline, number}, segment_size_);
+        file_ = platform::unique_fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+        return file_.valid();
+    }
+
+    bool read(lsn at, postgres::wal_page& into) {
+        const auto offset = static_cast<off_t>(at.value % segment_size_);
+        return open(at) && ::pread(file_.get(), into.data(), into.size(), offset) ==
+                               static_cast<ssize_t>(into.size());
+    }
+
+private:
+    fs::path directory_;
+    postgres::server_history history_;
+    std::uint64_t segment_size_;
+    std::optional<postgres::segment_number> number_;
+    platform::unique_fd file_;
+};
+
+result<lost_changes> find_shared_changes(const wal_source& wal,
+                                         const std::shared_ptr<lost_commits>& lost) {
+    return find_changes(wal, *lost);
+}
+
+// Where two promotions were given one number, the histories part at its beginning.
+std::optional<lsn> fork_of(const postgres::server_history& own,
+                           const postgres::server_history& source) {
+    if (const timeline_id twice = postgres::other_promotion(own, source); twice != 0)
+        for (auto parent = own.earlier.rbegin(); parent != own.earlier.rend(); ++parent)
+            if (parent->timeline < twice && parent->end.valid()) return parent->end;
+    const auto fork = postgres::find_fork(own, source);
+    return fork ? std::optional(fork->at) : std::nullopt;
+}
+
+note report_event(const api::lost_report& report) {
+    std::uint64_t rows = 0;
+    for (const api::lost_table& table : report.tables)
+        rows += table.inserted + table.updated + table.deleted;
+    const char* const status = wire_names(report.status).at(static_cast<std::size_t>(report.status));
+    return {severity::warning,
+            "lost_rows",
+            fmt::format("saved {} rows of {} transactions that the primary does not have (report "
+                        "{}: {}); run \"replctl cluster lost\"",
+                        rows, report.transactions, report.id, status),
+            {{"incident", report.id},
+             {"status", status},
+             {"transactions", fmt::to_string(report.transactions)},
+             {"rows", fmt::to_string(rows)}}};
+}
+
+// One attempt to write the report of one incident.
+class extraction {
+public:
+    extraction(const node_services& services, temporary_server& temporary,
+               async::disk_worker& worker, const rejoin_server& rejoin,
+               const cluster_settings& settings)
+        : services_(services),
+          server_(services.server->instance()),
+          temporary_(temporary),
+          worker_(worker),
+          rejoin_(rejoin),
+          settings_(settings),
+          deadline_(begun_ + settings.lost_rows_timeout),
+          directory_(report_directory(services.host.config.paths.state)) {}
+
+    task<void> run(bool strayed) {
+        const auto control = co_await postgres::read_control_data(
+            server_.settings().bin_directory, server_.settings().data_directory,
+            postgres::file_limit);
+        if (!control) co_return;  // a clone is replacing a missing or destroyed data directory
+        control_ = *control;
+        result<void> done = co_await find_lost_commits(strayed);
+        if (done && lost_->commits.empty() && report_.omissions.empty()) co_return;
+        report_.id = fmt::format("{}-{:X}", report_.timeline, report_.fork.value);
+        const bool reported = co_await is_reported();
+        if (reported) co_return;
+        if (done) done = co_await find_lost_changes();
+        if (done && needs_server()) {
+            done = co_await extract_rows();
+        } else {
+            declare_remaining(done);
+            if (done && report_.transactions == 0 && report_.omissions.empty()) co_return;
+        }
+        co_await finish(done);
+    }
+
+private:
+    task<result<void>> locate_fork() {
+        const fs::path data = server_.settings().data_directory;
+        branch_.own.timeline = report_.timeline = std::max(
+            {control_.timeline, control_.min_recovery_end_timeline, rejoin_.own.timeline});
+        branch_.own_end = std::max(control_.checkpoint, control_.min_recovery_end);
+        branch_.segment_size = control_.wal_segment_size;
+        if (report_.timeline > 1) {
+            auto own = co_await worker_.run(
+                async::job(postgres::timeline_history, data, report_.timeline),
+                postgres::file_limit);
+            if (!own) co_return own.error();
+            branch_.own.earlier = std::move(*own);
+        }
+        const cluster_state* const state = services_.cluster.state();
+        branch_.source.timeline = state != nullptr ? state->last_timeline() : 1;
+        auto source =
+            co_await postgres::read_history(primary_login(), branch_.source.timeline, history_limit);
+        if (source) {
+            branch_.source.earlier = std::move(*source);
+            report_.fork = fork_of(branch_.own, branch_.source).value_or(lsn{});
+        } else if (rejoin_.fork.valid()) {
+            report_.fork = rejoin_.fork;
+            branch_.source.earlier = branch_.own.earlier;
+            branch_.source.earlier.push_back({report_.timeline, rejoin_.fork});
+        } else if (!rejoin_.afresh && !rejoin_.clone_only) {
+            co_return source.error();
+        }
+        branch_.fork = report_.fork;
+        co_return result<void>();
+    }
+
+    wal_source own_wal(int major_version) const {
+        postgres::server_history history = branch_.own;
+        std::erase_if(history.earlier, [](const auto& line) { return !line.end.valid(); });
+        const auto files = std::make_shared<wal_files>(
+            server_.settings().data_directory / "pg_wal", history, control_.wal_segment_size);
+        wal_source wal;
+        wal.pages = [files](lsn at, postgres::wal_page& into) { return files->read(at, into); };
+        wal.has_segment = [files](lsn at) { return files->open(at); };
+        wal.fork = {report_.timeline, report_.fork};
+        wal.segment_size = control_.wal_segment_size;
+        wal.major_version = major_version;
+        wal.entries_max = std::max(entries_least, settings_.lost_rows_max_bytes / bytes_per_entry);
+        wal.out_of_time = std::bind_front(postgres::passed, deadline_);
+        // The same WAL is read again in the other direction, and the rows are still to be read.
+        wal.stop_going_back =
+            std::bind_front(postgres::passed, begun_ + settings_.lost_rows_timeout / 3);
+        return wal;
+    }
+
+    task<result<void>> find_lost_commits(bool strayed) {
+        report_.node = services_.host.config.node.name;
+        const auto located = co_await locate_fork();
+        if (strayed || !located) report_.fork = report_.wal_end = branch_.own_end;
+        if (strayed)
+            co_return error{errc::refused,
+                            "the server wrote without a promotion, so its fork is not known"};
+        if (!located || !report_.fork.valid()) co_return located;
+        const auto version = co_await worker_.run(
+            async::job(postgres::data_directory_version, server_.settings().data_directory),
+            postgres::file_limit);
+        if (!version) co_return version.error();
+        wal_ = own_wal(*version);
+        auto found = co_await worker_.run(async::job(find_commits, wal_), scan_limit());
+        if (!found) co_return found.error();
+        *lost_ = std::move(*found);
+        report_.wal_end = lost_->end;
+        if (lost_->end < branch_.own_end)
+            add_omission(report_, api::omission_kind::unreadable, 1, {},
+                         fmt::format("the WAL from {} to at least {} is missing or damaged",
+                                     to_string(lost_->end), to_string(branch_.own_end)));
+        add_omission(report_, api::omission_kind::prepared, lost_->still_prepared, {},
+                     "prepared after the fork and not yet committed");
+        add_omission(report_, api::omission_kind::size_limit, lost_->skipped, {},
+                     "whole transactions, not rows");
+        co_return result<void>();
+    }
+
+    // A rewind that is refused is tried again and again.
+    task<bool> is_reported() {
+        const auto earlier = co_await worker_.run(async::job(read_report, directory_, report_.id),
+                                                  postgres::file_limit);
+        report_.attempts = 1;
+        if (!earlier) co_return false;
+        report_.attempts += earlier->attempts;
+        // WAL before a checkpoint may have been recycled since.
+        if (earlier->wal_end < report_.wal_end) co_return false;
+        co_return earlier->status != api::report_status::interrupted ||
+            earlier->attempts >= attempts_max;
+    }
+
+    // A transaction that was prepared before the fork may have been committed on both sides.
+    task<void> resolve_prepared() {
+        api::lost_lookup_request wanted;
+        for (const commit& each : lost_->commits)
+            if (each.prepared_before_fork) wanted.prepared.push_back(each.xid);
+        if (wanted.prepared.empty()) co_return;
+        const auto answer = co_await ask_primary(wanted);
+        const bool known = answer && answer->prepared.size() == wanted.prepared.size();
+        std::size_t next = 0;
+        for (commit& each : lost_->commits) {
+            if (!each.prepared_before_fork) continue;
+            each.excluded = !known || answer->prepared[next].committed;
+            if (known) each.xid8 = answer->prepared[next++].xid8;
+        }
+        if (!known)
+            add_omission(report_, api::omission_kind::prepared, wanted.prepared.size(), {},
+                         "committed after the fork, and the outcome on the primary is not known");
+    }
+
+    // The relations that satisfy `wanted`, in batches of one database each.
+    template <class Predicate>
+    std::vector<std::vector<api::relation_file>> batches(Predicate wanted) const {
+        std::vector<std::vector<api::relation_file>> all;
+        for (const auto& [file, relation] : changes_.relations) {
+            if (!wanted(relation)) continue;
+            if (all.empty() || all.back().front().database != file.database ||
+                all.back().size() == lookup_files_max)
+                all.emplace_back();
+            all.back().push_back(file);
+        }
+        return all;
+    }
+
+    task<result<void>> find_lost_changes() {
+        co_await resolve_prepared();
+        auto found =
+            co_await worker_.run(async::job(find_shared_changes, wal_, lost_), scan_limit());
+        if (!found) co_return found.error();
+        changes_ = std::move(*found);
+        for (const auto& entry : changes_.relations) identities_[entry.first] = {};
+        // The primary can tell that only repld's own tables have changed, which saves a start.
+        for (auto& files : batches([](const auto& r) { return !r.created_after_fork; })) {
+            const api::lost_lookup_request wanted{std::move(files)};
+            const auto answer = co_await ask_primary(wanted);
+            if (!answer.answered) break;
+            if (!answer || answer->relations.size() != wanted.relations.size()) continue;
+            for (std::size_t i = 0; i < wanted.relations.size(); ++i)
+                identities_[wanted.relations[i]] = answer->relations[i];
+        }
+        co_return result<void>();
+    }
+
+    [[nodiscard]] bool needs_server() const {
+        return std::ranges::any_of(identities_, [](const auto& entry) {
+            return entry.second.kind == api::relation_kind::table ||
+                   entry.second.kind == api::relation_kind::unknown;
+        });
+    }
+
+    // Declares the rows that no row_collector has dealt with.
+    void declare_remaining(const result<void>& outcome) {
+        summarize(report_, *lost_, changes_, identities_);
+        if (!outcome && changes_.relations.empty()) report_.transactions += lost_->commits.size();
+        for (const auto& [file, relation] : changes_.relations) {
+            const api::relation_identity& identity = identities_.at(file);
+            const bool has_rows = identity.kind == api::relation_kind::table ||
+                                  identity.kind == api::relation_kind::unknown;
+            if (has_rows && !handled_.contains(file))
+                add_omission(report_, api::omission_kind::unreadable,
+                             relation.rows.size() + relation.skipped, identity.name);
+        }
+    }
+
+    // Returns the tables that the former primary has.
+    task<std::vector<api::relation_file>> identify_locally(table_reader& reader) {
+        std::vector<api::relation_file> tables;
+        for (const auto& files : batches([](const auto&) { return true; })) {
+            const auto found = co_await reader.identify(files);
+            for (std::size_t i = 0; found && i < files.size(); ++i) {
+                api::relation_identity& identity = identities_[files[i]];
+                const relation_changes& relation = changes_.relations.at(files[i]);
+                if ((*found)[i].kind != api::relation_kind::unknown) {
+                    identity = (*found)[i];
+                    if (identity.kind == api::relation_kind::table) tables.push_back(files[i]);
+                } else if (identity.kind == api::relation_kind::table ||
+                           identity.kind == api::relation_kind::unknown) {
+                    handled_.insert(files[i]);
+                    add_omission(report_, api::omission_kind::dropped_table,
+                                 relation.rows.size() + relation.skipped, identity.name);
+                }
+            }
+        }
+        co_return tables;
+    }
+
+    // Why a tuple on the primary cannot be proved to be the one that a lost transaction replaced.
+    task<std::string> why_no_old_versions() {
+        if (changes_.first_unshared_xid == 0) co_return "the WAL before the fork is missing";
+        const auto same =
+            co_await postgres::check_same_branch(server_, primary_login(), branch_, deadline_);
+        if (same) co_return "";
+        add_omission(report_, api::omission_kind::unverified_history, 1, {},
+                     postgres::words_of(same.error()));
+        co_return "the history before the fork could not be verified";
+    }
+
+    task<result<void>> read_tables() {
+        const wal_position needed{report_.timeline, lost_->last_commit_end};
+        const auto login = co_await temporary_.start(needed, wal_.major_version, deadline_);
+        if (!login) co_return login.error();
+        const auto room =
+            co_await worker_.run(async::job(room_for_rows, directory_), postgres::file_limit);
+        if (!room) co_return room.error();
+        table_reader reader(*login, metadata_database(services_.host), deadline_);
+        const std::vector<api::relation_file> tables = co_await identify_locally(reader);
+        row_collector::context c{report_, *lost_, services_.peers, worker_, directory_};
+        c.primary = rejoin_.upstream;
+        c.first_unshared_xid = changes_.first_unshared_xid;
+        c.bytes_max = std::min(settings_.lost_rows_max_bytes, *room);
+        c.deadline = deadline_;
+        c.primary_unusable = co_await why_no_old_versions();
+        row_collector collector(std::move(c), reader);
+        for (const api::relation_file& file : tables) {
+            co_await collector.add_table(file, identities_.at(file), changes_.relations.at(file));
+            handled_.insert(file);
+        }
+        co_return result<void>();
+    }
+
+    task<result<void>> extract_rows() {
+        // Stays in place if the daemon dies or the rejoin is cancelled.
+        api::lost_report interrupted = report_;
+        summarize(interrupted, *lost_, changes_, identities_);
+        auto done = co_await worker_.run(async::job(write_report, directory_, interrupted),
+                                         postgres::file_limit);
+        if (done) done = co_await read_tables();
+        declare_remaining(done);
+        co_return done;
+    }
+
+    task<void> finish(result<void> outcome) {
+        report_.status = !outcome                    ? api::report_status::failed
+                         : report_.omissions.empty() ? api::report_status::complete
+                                                     : api::report_status::partial;
+        if (!outcome) report_.failure = {postgres::words_of(outcome.error())};
+        report_.seconds = std::chrono::duration<double>(platform::boot_now() - begun_).count();
+        const auto written = co_await worker_.run(async::job(write_report, directory_, report_),
+                                                  postgres::file_limit);
+        if (!written)
+            co_return services_.events.record(
+                {severity::error, "lost_rows",
+                 fmt::format("could not save the rows of {} transactions that the primary does "
+                             "not have: {}",
+                             report_.transactions, written.error().message)});
+        if (!outcome || report_.transactions > 0 || !report_.omissions.empty())
+            services_.events.record(report_event(report_));
+    }
+
+    task<api::reply_to<api::lost_lookup_request>> ask_primary(
+        const api::lost_lookup_request& wanted) {
+        return services_.peers.call(
+            rejoin_.upstream, wanted,
+            std::min(api::lost_lookup_request::command.limit, postgres::until(deadline_) / 3));
+    }
+    [[nodiscard]] std::string primary_login() const {
+        return services_.host.conninfo.upstream(rejoin_.upstream);
+    }
+    // A scan ends by itself at the deadline, unless the disk hangs.
+    [[nodiscard]] duration scan_limit() const {
+        return postgres::until(deadline_) + std::chrono::seconds(1);
+    }
+
+    const node_services& services_;
+    postgres::local_server& server_;
+    temporary_server& temporary_;
+    async::disk_worker& worker_;
+    const rejoin_server rejoin_;
+    const cluster_settings settings_;
+    const boot_time begun_ = platform::boot_now();
+    const boot_time deadline_;
+    const fs::path directory_;
+
+    postgres::control_data control_;
+    postgres::branch_question branch_;
+    wal_source wal_;
+    const std::shared_ptr<lost_commits> lost_ = std::make_shared<lost_commits>();
+    lost_changes changes_;
+    relation_identities identities_;
+    std::set<api::relation_file> handled_;
+    api::lost_report report_;
+};
+
+}  // namespace
+
+std::string metadata_database(const host_service& host) {
+    const auto own = postgres::conninfo::parse(host.config.postgres->conninfo);
+    return own ? own->get("dbname").value_or("repld") : "repld";
+}
+
+task<void> extractor::run(rejoin_server rejoin, bool strayed) {
+    const cluster_state* const state = services_.cluster.state();
+    // "cluster restore" discards later changes on purpose.
+    if (state == nullptr || !state->settings.lost_rows || left_by_restore(*state, rejoin.own))
+        co_return;
+    extraction attempt(services_, server_, worker_, rejoin, state->settings);
+    co_await attempt.run(strayed);
+    co_await clean_up();
+}
+
+task<void> extractor::clean_up() {
+    const auto removed = co_await server_.remove();
+    if (!removed)
+        services_.events.log.warning(fmt::format("could not clean up after reading lost rows: {}",
+                                                 postgres::words_of(removed.error())));
+}
+
+}  // namespace repld::lost

@@ -1,0 +1,430 @@
+// A row is read as ROW(columns)::text, which calls only the output functions of the types: no cast
+// can be defined on the type record, and only a superuser can define an output function.
+#include "lost/table_reader.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+
+#include "postgres/server/server_base.hpp"
+
+namespace repld::lost {
+namespace {
+
+using postgres::quote_identifier;
+using postgres::quote_literal;
+using postgres::row_set;
+
+// Of one answer. It is encoded on the event loop, which also renews the lease.
+constexpr std::uint64_t answer_bytes_max = std::uint64_t{1} << 20U;
+constexpr std::uint32_t first_normal_xid = 3;
+
+// A transaction that was open at the end of the WAL holds its exclusive locks for ever. Constraint
+// exclusion would evaluate check constraints.
+constexpr const char* reader_settings =
+    "SET default_transaction_read_only = on; SET lock_timeout = '1s'; "
+    "SET constraint_exclusion = off; SET enable_tidscan = on; SET enable_seqscan = off; "
+    "SET max_parallel_workers_per_gather = 0; SET client_encoding = ";
+
+// The cases are in the order of api::relation_kind.
+constexpr const char* identify_sql = R"(
+SELECT c.oid, n.nspname, c.relname,
+  CASE WHEN c.oid IS NULL THEN 0
+    WHEN c.relkind NOT IN ('r', 'm') OR (n.nspname = 'repld' AND {})
+      OR c.oid IN ('pg_statistic'::regclass, 'pg_statistic_ext_data'::regclass) THEN 1
+    WHEN c.oid IN ('pg_largeobject'::regclass, 'pg_largeobject_metadata'::regclass) THEN 5
+    WHEN n.nspname = 'pg_catalog' THEN 4
+    WHEN c.relkind = 'm' OR a.amhandler <> 'heap_tableam_handler'::regproc THEN 3
+    ELSE 2 END AS kind
+FROM (VALUES {}) f(position, tablespace, number)
+  LEFT JOIN pg_class c ON c.oid = pg_filenode_relation(f.tablespace::oid, f.number::oid)
+  LEFT JOIN pg_namespace n ON n.oid = c.relnamespace
+  LEFT JOIN pg_am a ON a.oid = c.relam
+ORDER BY f.position)";
+
+// For any query on a table the planner simplifies the expressions of its indexes and statistics,
+// and so may call their functions.
+constexpr const char* table_sql = R"(
+SELECT n.nspname, c.relname, coalesce(pg_partition_root(c.oid)::oid, c.oid) AS root,
+  EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND NOT indimmediate) AS deferrable,
+  (SELECT min(p.proname::text)
+   FROM (SELECT 'pg_class'::regclass, indexrelid FROM pg_index WHERE indrelid = c.oid
+         UNION ALL
+         SELECT 'pg_statistic_ext'::regclass, oid FROM pg_statistic_ext WHERE stxrelid = c.oid
+        ) e(catalog, id)
+     JOIN pg_depend d ON d.classid = e.catalog AND d.objid = e.id
+     LEFT JOIN pg_operator o ON d.refclassid = 'pg_operator'::regclass AND o.oid = d.refobjid
+     JOIN pg_proc p ON p.oid = CASE WHEN d.refclassid = 'pg_proc'::regclass THEN d.refobjid
+                                    ELSE o.oprcode::oid END
+     JOIN pg_roles r ON r.oid = p.proowner
+     JOIN pg_language l ON l.oid = p.prolang
+   WHERE NOT r.rolsuper AND l.lanname NOT IN ('c', 'internal')) AS untrusted
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+WHERE c.oid = {} AND c.relkind = 'r')";
+
+constexpr const char* columns_sql = R"(
+SELECT a.attname, a.attnum, a.atttypid, a.attgenerated <> '' AS generated,
+  (SELECT min(s.seqrelid::regclass::text)
+   FROM pg_attribute o
+     JOIN pg_depend d ON d.refclassid = 'pg_class'::regclass AND d.refobjid = o.attrelid
+       AND d.refobjsubid = o.attnum AND d.classid = 'pg_class'::regclass
+     JOIN pg_sequence s ON s.seqrelid = d.objid AND s.seqincrement > 0
+   WHERE o.attrelid = {1} AND o.attname = a.attname) AS sequence
+FROM pg_attribute a
+WHERE a.attrelid = {0} AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated <> 'v'
+ORDER BY a.attnum)";
+
+// One row for each column of each key; a key that identifies every row comes first.
+constexpr const char* keys_sql = R"(
+SELECT i.indexrelid AS id, a.attnum, bool_and(a.attnotnull) OVER whole AS identifies,
+  CASE WHEN n.nspname = 'pg_catalog' THEN o.oprname::text
+    ELSE format('OPERATOR(%I.%s)', n.nspname, o.oprname) END AS equals
+FROM pg_index i
+  CROSS JOIN generate_series(0, i.indnkeyatts - 1) k
+  JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = i.indkey[k]
+  JOIN pg_opclass c ON c.oid = i.indclass[k]
+  JOIN pg_amop m ON m.amopfamily = c.opcfamily AND m.amopstrategy = 3
+    AND m.amoplefttype = c.opcintype AND m.amoprighttype = c.opcintype
+  JOIN pg_operator o ON o.oid = m.amopopr
+  JOIN pg_namespace n ON n.oid = o.oprnamespace
+WHERE i.indrelid = {} AND i.indisunique AND NOT i.indisexclusion AND i.indisvalid
+  AND i.indpred IS NULL AND i.indexprs IS NULL
+WINDOW whole AS (PARTITION BY i.indexrelid)
+ORDER BY i.indisprimary DESC, identifies DESC, i.indexrelid, k)";
+
+constexpr const char* references_sql = R"(
+SELECT c.oid AS id, c.conkey[k] AS attnum, a.attname,
+  coalesce(pg_partition_root(c.confrelid)::oid, c.confrelid) AS parent
+FROM pg_constraint c
+  CROSS JOIN generate_subscripts(c.conkey, 1) k
+  JOIN pg_attribute a ON a.attrelid = c.confrelid AND a.attnum = c.confkey[k]
+WHERE c.conrelid = {} AND c.contype = 'f'
+ORDER BY c.oid, k)";
+
+std::uint32_t number32(const row_set& rows, std::size_t row, std::string_view column) {
+    return static_cast<std::uint32_t>(rows.number(row, column).value_or(0));
+}
+
+// Splits rows by their column "id", and translates "attnum" to positions in the table's columns.
+// A group with a virtual generated column, which the table does not list, is left out.
+struct column_group {
+    std::size_t first_row = 0;
+    std::vector<std::size_t> columns{};
+    std::vector<api::db_text> texts{};
+};
+std::vector<column_group> column_groups(const row_set& rows, const api::lost_table& table,
+                                        std::string_view text_column) {
+    std::vector<column_group> groups;
+    for (std::size_t i = 0; i < rows.size(); ++i) {
+        if (i == 0 || rows.text(i, "id") != rows.text(i - 1, "id")) groups.push_back({i});
+        groups.back().texts.push_back({rows.text(i, text_column)});
+        for (std::size_t position = 0; position < table.columns.size(); ++position)
+            if (table.columns[position].number == rows.number(i, "attnum"))
+                groups.back().columns.push_back(position);
+    }
+    std::erase_if(groups, [](const auto& g) { return g.columns.size() != g.texts.size(); });
+    return groups;
+}
+
+const api::lost_column* column_named(const api::lost_table& table, const api::db_text& name) {
+    const auto found = std::find_if(table.columns.begin(), table.columns.end(),
+                                    [&](const auto& column) { return column.name == name; });
+    return found == table.columns.end() ? nullptr : &*found;
+}
+
+std::string from_clause(const api::lost_table& table) {
+    return fmt::format("ONLY {}.{} t", quote_identifier(table.name.schema.bytes),
+                       quote_identifier(table.name.table.bytes));
+}
+
+// The record literal as bytes in the client encoding.
+std::string row_bytes(const std::vector<api::db_text>& columns) {
+    std::string list;
+    for (const api::db_text& name : columns)
+        list += fmt::format("{}t.{}", list.empty() ? "" : ", ", quote_identifier(name.bytes));
+    return fmt::format("textsend(ROW({})::text)", list);
+}
+
+std::string tid_text(std::uint64_t tuple) {
+    return fmt::format("({},{})", tuple >> 16U, tuple & 0xFFFFU);
+}
+
+std::string tid_condition(std::span<const std::uint64_t> tuples) {
+    std::string list;
+    for (const std::uint64_t tuple : tuples)
+        list += fmt::format("{}\"{}\"", list.empty() ? "" : ",", tid_text(tuple));
+    return fmt::format("t.ctid = ANY ('{{{}}}'::tid[])", list);
+}
+
+std::map<std::string, std::size_t> index_by_ctid(const row_set& rows) {
+    std::map<std::string, std::size_t> index;
+    for (std::size_t i = 0; i < rows.size(); ++i) index[rows.text(i, "ctid")] = i;
+    return index;
+}
+
+// How many of the first tuples fit into one answer.
+std::size_t fitting_tuples(const std::vector<std::uint64_t>& tuples, const row_set& sizes) {
+    const auto index = index_by_ctid(sizes);
+    std::uint64_t total = 0;
+    for (std::size_t i = 0; i < tuples.size(); ++i) {
+        if (const auto row = index.find(tid_text(tuples[i])); row != index.end())
+            total += number32(sizes, row->second, "size");
+        if (total > answer_bytes_max) return std::max<std::size_t>(i, 1);
+    }
+    return tuples.size();
+}
+
+// The input function or an implicit cast of a type that is not built in may run its owner's code,
+// so such a column is compared as text, without its index.
+std::string key_condition(const api::lost_column& column, std::size_t position,
+                          const row_set& built_in_types) {
+    const std::string name = quote_identifier(column.name.bytes);
+    for (std::size_t i = 0; i < built_in_types.size(); ++i)
+        if (number32(built_in_types, i, "oid") == column.type)
+            return fmt::format("t.{} = k.v{}::pg_catalog.{}", name, position,
+                               quote_identifier(built_in_types.text(i, "typname")));
+    return fmt::format("format('%s', t.{}) = k.v{} COLLATE \"C\"", name, position);
+}
+
+std::string key_values(const api::present_rows_request& wanted) {
+    std::string list;
+    for (std::size_t i = 0; i < wanted.values.size(); ++i) {
+        list += fmt::format("{}({}", i == 0 ? "" : ",", i);
+        for (const api::db_text& value : wanted.values[i]) list += "," + quote_literal(value.bytes);
+        list += ')';
+    }
+    std::string names;
+    for (std::size_t i = 0; i < wanted.key.size(); ++i) names += fmt::format(", v{}", i);
+    return fmt::format("(VALUES {}) k(position{})", list, names);
+}
+
+}  // namespace
+
+task<result<row_set>> table_reader::query(std::string sql) {
+    co_return co_await session_->query_simple(std::move(sql), postgres::until(deadline_));
+}
+
+task<result<void>> table_reader::connect(std::string database, bool sql_ascii) {
+    session_.reset();
+    postgres::conninfo target = server_;
+    if (!database.empty()) target.set("dbname", database);
+    auto opened =
+        co_await postgres::connection::open(target.to_string(), postgres::until(deadline_));
+    if (!opened) co_return opened.error();
+    session_ = std::move(*opened);
+    std::string settings = fmt::format("{}{}{}", api::row_text_settings, reader_settings,
+                                       sql_ascii ? "SQL_ASCII" : "UTF8");
+    const auto set = co_await query(std::move(settings));
+    if (set) co_return result<void>();
+    session_.reset();
+    co_return set.error();
+}
+
+task<result<void>> table_reader::load_databases() {
+    if (!databases_.empty()) co_return result<void>();
+    // Without a conversion: a connection request must name a database by its stored bytes.
+    if (auto done = co_await connect("", true); !done) co_return done;
+    const auto rows = co_await query("SELECT oid, datname, encoding = 0 AS raw FROM pg_database");
+    if (!rows) co_return rows.error();
+    for (std::size_t i = 0; i < rows->size(); ++i)
+        databases_[number32(*rows, i, "oid")] = {rows->text(i, "datname"), rows->flag(i, "raw")};
+    databases_[0] = {"", true};
+    co_return result<void>();
+}
+
+task<result<bool>> table_reader::use_database(std::uint32_t oid) {
+    if (const auto loaded = co_await load_databases(); !loaded) co_return loaded.error();
+    if (!databases_.contains(oid)) co_return false;
+    if (database_ == oid && session_ && session_->usable()) co_return true;
+    database_ = oid;
+    const auto done = co_await connect(databases_[oid].name, databases_[oid].sql_ascii);
+    if (!done) co_return done.error();
+    co_return true;
+}
+
+task<result<std::vector<api::relation_identity>>> table_reader::identify(
+    std::vector<api::relation_file> files) {
+    std::vector<api::relation_identity> found(files.size());
+    if (files.empty()) co_return found;
+    const auto exists = co_await use_database(files.front().database);
+    if (!exists) co_return exists.error();
+    if (!*exists) co_return found;
+    std::string list;
+    for (std::size_t i = 0; i < files.size(); ++i)
+        list +=
+            fmt::format("{}({},{},{})", i == 0 ? "" : ",", i, files[i].tablespace, files[i].number);
+    const std::string database = databases_[database_].name;
+    const auto rows = co_await query(
+        fmt::format(fmt::runtime(identify_sql), database == metadata_database_, list));
+    if (!rows) co_return rows.error();
+    for (std::size_t i = 0; i < found.size(); ++i)
+        found[i] = {static_cast<api::relation_kind>(number32(*rows, i, "kind")),
+                    number32(*rows, i, "oid"),
+                    {{database}, {rows->text(i, "nspname")}, {rows->text(i, "relname")}}};
+    co_return found;
+}
+
+task<result<api::lost_table>> table_reader::describe_oid(std::uint32_t oid) {
+    const auto head = co_await query(fmt::format(fmt::runtime(table_sql), oid));
+    if (!head) co_return head.error();
+    if (head->empty()) co_return error{errc::refused, "the table was dropped or rewritten"};
+    if (const auto function = head->at(0, "untrusted"))
+        co_return error{errc::refused,
+                        fmt::format("an index or statistics object calls function \"{}\", which is "
+                                    "not owned by a superuser",
+                                    *function)};
+    api::lost_table table;
+    const database_entry& database = databases_[database_];
+    table.name = {{database.name}, {head->text(0, "nspname")}, {head->text(0, "relname")}};
+    table.sql_ascii = database.sql_ascii;
+    table.root = number32(*head, 0, "root");
+    table.deferrable = head->flag(0, "deferrable");
+
+    const auto columns = co_await query(fmt::format(fmt::runtime(columns_sql), oid, table.root));
+    if (!columns) co_return columns.error();
+    for (std::size_t i = 0; i < columns->size(); ++i)
+        table.columns.push_back({{columns->text(i, "attname")},
+                                 static_cast<int>(number32(*columns, i, "attnum")),
+                                 number32(*columns, i, "atttypid"),
+                                 columns->flag(i, "generated"),
+                                 {columns->text(i, "sequence")}});
+    const auto keys = co_await query(fmt::format(fmt::runtime(keys_sql), oid));
+    if (!keys) co_return keys.error();
+    for (column_group& key : column_groups(*keys, table, "equals")) {
+        if (table.keys.empty()) table.has_key = keys->flag(key.first_row, "identifies");
+        table.keys.push_back({std::move(key.columns), std::move(key.texts)});
+    }
+    const auto references = co_await query(fmt::format(fmt::runtime(references_sql), oid));
+    if (!references) co_return references.error();
+    for (column_group& key : column_groups(*references, table, "attname"))
+        table.references.push_back({std::move(key.columns),
+                                    number32(*references, key.first_row, "parent"),
+                                    std::move(key.texts)});
+    co_return table;
+}
+
+task<result<api::lost_table>> table_reader::describe(api::relation_file file) {
+    const auto exists = co_await use_database(file.database);
+    if (!exists) co_return exists.error();
+    if (!*exists) co_return error{errc::refused, "the database was dropped"};
+    if (described_ && described_->first == file) co_return described_->second;
+    const auto found = co_await query(fmt::format("SELECT pg_filenode_relation({}, {})::oid AS oid",
+                                                  file.tablespace, file.number));
+    if (!found) co_return found.error();
+    auto table = co_await describe_oid(number32(*found, 0, "oid"));
+    if (table) described_.emplace(file, *table);
+    co_return table;
+}
+
+task<result<std::uint64_t>> table_reader::next_xid8() {
+    const auto rows = co_await query("SELECT pg_snapshot_xmax(pg_current_snapshot()) AS next");
+    if (!rows) co_return rows.error();
+    co_return static_cast<std::uint64_t>(rows->number(0, "next").value_or(0));
+}
+
+task<result<api::row_versions_response>> table_reader::read_versions(
+    const api::row_versions_request& wanted) {
+    const auto table = co_await describe(wanted.file);
+    if (!table) co_return table.error();
+    std::vector<api::db_text> names;
+    for (const api::lost_column& column : wanted.columns) {
+        const api::lost_column* const here = column_named(*table, column.name);
+        if (here == nullptr || here->number != column.number || here->type != column.type)
+            co_return error{errc::refused, "the table has different columns on the primary"};
+        names.push_back(column.name);
+    }
+    const auto sizes =
+        co_await query(fmt::format("SELECT t.ctid, length({}) AS size FROM {} WHERE {}",
+                                   row_bytes(names), from_clause(*table),
+                                   tid_condition(wanted.tuples)));
+    if (!sizes) co_return sizes.error();
+    const auto tuples = std::span(wanted.tuples).first(fitting_tuples(wanted.tuples, *sizes));
+    // The table may have been rewritten or replaced since it was described.
+    const auto rows = co_await query(fmt::format(
+        "SELECT t.ctid, t.xmin, encode(substr({}, {}, {}), 'hex') AS piece FROM {} "
+        "WHERE {} AND pg_relation_filenode(t.tableoid) = {}",
+        row_bytes(names), wanted.offset + 1, answer_bytes_max, from_clause(*table),
+        tid_condition(tuples), wanted.file.number));
+    if (!rows) co_return rows.error();
+    const auto next = co_await next_xid8();
+    if (!next) co_return next.error();
+
+    const auto is_shared = [&](std::uint32_t xmin) {
+        if (!wanted.first_unshared_xid || xmin < first_normal_xid) return true;
+        const std::uint32_t first = *wanted.first_unshared_xid;
+        return xmin - first >= static_cast<std::uint32_t>(*next) - first;
+    };
+    const auto size_index = index_by_ctid(*sizes);
+    const auto row_index = index_by_ctid(*rows);
+    api::row_versions_response found;
+    for (const std::uint64_t tuple : tuples) {
+        auto& version = found.versions.emplace_back();
+        const auto size = size_index.find(tid_text(tuple));
+        const auto row = row_index.find(tid_text(tuple));
+        if (size == size_index.end() || row == row_index.end()) continue;
+        const std::uint32_t xmin = number32(*rows, row->second, "xmin");
+        auto piece = api::bytes_of_hex(rows->text(row->second, "piece"));
+        if (piece && is_shared(xmin))
+            version = {xmin, number32(*sizes, size->second, "size"), {std::move(*piece)}};
+    }
+    co_return found;
+}
+
+task<result<api::present_rows_response>> table_reader::find_present(
+    const api::present_rows_request& wanted) {
+    api::present_rows_response found;
+    if (const auto loaded = co_await load_databases(); !loaded) co_return loaded.error();
+    const auto database = std::find_if(databases_.begin(), databases_.end(), [&](const auto& d) {
+        return d.second.name == wanted.table.database.bytes;
+    });
+    if (database == databases_.end()) co_return found;
+    if (const auto used = co_await use_database(database->first); !used) co_return used.error();
+    const auto named = co_await query(fmt::format(
+        "SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace "
+        "WHERE n.nspname = {} AND c.relname = {} AND c.relkind = 'r'",
+        quote_literal(wanted.table.schema.bytes), quote_literal(wanted.table.table.bytes)));
+    if (!named) co_return named.error();
+    if (named->empty()) co_return found;
+    const auto table = co_await describe_oid(number32(*named, 0, "oid"));
+    if (!table) co_return table.error();
+    for (const api::db_text& name : wanted.columns)
+        if (column_named(*table, name) == nullptr) co_return found;
+    found.table_exists = true;
+    if (wanted.values.empty()) co_return found;
+
+    const auto types = co_await query("SELECT oid, typname FROM pg_type WHERE oid < 10000");
+    if (!types) co_return types.error();
+    std::string condition = "true";
+    for (std::size_t i = 0; i < wanted.key.size(); ++i) {
+        if (wanted.key[i] >= wanted.columns.size()) co_return error{errc::usage, "invalid key"};
+        const api::lost_column& column = *column_named(*table, wanted.columns[wanted.key[i]]);
+        condition += " AND " + key_condition(column, i, *types);
+    }
+    const auto rows = co_await query(fmt::format(
+        "SELECT k.position, encode(sha256({}), 'hex') AS digest FROM {} JOIN {} ON {}",
+        row_bytes(wanted.columns), key_values(wanted), from_clause(*table), condition));
+    if (!rows) co_return rows.error();
+    found.digests.resize(wanted.values.size());
+    for (std::size_t i = 0; i < rows->size(); ++i)
+        found.digests.at(number32(*rows, i, "position")) = rows->text(i, "digest");
+    co_return found;
+}
+
+task<result<std::vector<api::prepared_outcome>>> table_reader::outcomes(
+    std::vector<std::uint32_t> xids) {
+    std::vector<api::prepared_outcome> found;
+    if (xids.empty()) co_return found;
+    if (const auto used = co_await use_database(0); !used) co_return used.error();
+    const auto next = co_await next_xid8();
+    if (!next) co_return next.error();
+    for (const std::uint32_t xid : xids) {
+        const std::uint64_t xid8 = *next - (static_cast<std::uint32_t>(*next) - xid);
+        const auto rows = co_await query(fmt::format("SELECT pg_xact_status('{}') AS s", xid8));
+        if (!rows) co_return rows.error();
+        if (!rows->at(0, "s")) co_return error{errc::refused, "the commit status is too old"};
+        found.push_back({xid8, rows->text(0, "s") == "committed"});
+    }
+    co_return found;
+}
+
+}  // namespace repld::lost

@@ -1,0 +1,357 @@
+// `cluster lost`: the reports of rows that a failover discarded, as they are stored and sent, and
+// the requests between daemons that produce them. All of it is user data.
+#pragma once
+
+#include "api/codec.hpp"
+#include "api/command.hpp"
+#include "core/hex.hpp"
+
+namespace repld::api {
+
+// A name or value from a database. It is UTF-8, except in a SQL_ASCII database: any bytes there.
+struct db_text {
+    std::string bytes{};
+    auto operator<=>(const db_text&) const = default;
+};
+
+// The length of the valid UTF-8 sequence at the start of `text`, or 0. `text` is not empty.
+[[nodiscard]] inline std::size_t utf8_length(std::string_view text) {
+    const auto first = static_cast<unsigned char>(text[0]);
+    if (first < 0x80) return 1;
+    const std::size_t length = first < 0xE0 ? 2 : first < 0xF0 ? 3 : 4;
+    if (first < 0xC2 || first > 0xF4 || text.size() < length) return 0;
+    for (std::size_t i = 1; i < length; ++i)
+        if ((static_cast<unsigned char>(text[i]) & 0xC0U) != 0x80) return 0;
+    const auto second = static_cast<unsigned char>(text[1]);
+    const bool overlong = (first == 0xE0 && second < 0xA0) || (first == 0xF0 && second < 0x90);
+    const bool no_character = (first == 0xED && second > 0x9F) || (first == 0xF4 && second > 0x8F);
+    return overlong || no_character ? 0 : length;
+}
+
+[[nodiscard]] inline std::optional<std::string> bytes_of_hex(std::string_view digits) {
+    std::string bytes(digits.size() / 2, '\0');
+    if (!read_hex(digits, {reinterpret_cast<std::uint8_t*>(bytes.data()), bytes.size()}))
+        return std::nullopt;
+    return bytes;
+}
+
+// A string, or {"hex": "..."} if it is not valid UTF-8.
+template <>
+struct wire<db_text> {
+    static json write(const db_text& value) {
+        for (std::string_view rest = value.bytes; !rest.empty();) {
+            const std::size_t length = utf8_length(rest);
+            if (length == 0) {
+                const auto* const data = reinterpret_cast<const std::uint8_t*>(value.bytes.data());
+                return {{"hex", to_hex({data, value.bytes.size()})}};
+            }
+            rest.remove_prefix(length);
+        }
+        return value.bytes;
+    }
+    static db_text read(const json& from, strictness) {
+        if (from.is_string()) return {from.get<std::string>()};
+        auto bytes = bytes_of_hex(from.at("hex").get<std::string>());
+        if (!bytes) throw std::invalid_argument("invalid hexadecimal text");
+        return {std::move(*bytes)};
+    }
+};
+
+// Every session that prints, compares or restores a row uses these, so that its text is the same.
+inline constexpr const char* row_text_settings =
+    "SET search_path = pg_catalog; SET standard_conforming_strings = on; SET row_security = off;\n"
+    "SET datestyle = 'ISO, YMD'; SET intervalstyle = postgres; SET timezone = 'UTC';\n"
+    "SET extra_float_digits = 1; SET bytea_output = hex; SET lc_monetary = 'C';\n"
+    "SET xmloption = content; SET array_nulls = on; SET quote_all_identifiers = off;\n";
+
+struct table_name {
+    db_text database{};
+    db_text schema{};
+    db_text table{};
+    auto operator<=>(const table_name&) const = default;
+
+    void fields(auto& field) { API_FIELDS(database, schema, table); }
+};
+
+struct lost_column {
+    db_text name{};
+    int number = 0;
+    std::uint32_t type = 0;
+    bool generated = false;
+    db_text sequence{};  // the ascending sequence that it owns, quoted for SQL
+
+    void fields(auto& field) {
+        API_FIELDS(name, number, type);
+        API_FIELDS_IF_SET(generated, sequence);
+    }
+};
+
+// A unique index on plain columns. Columns are positions in lost_table::columns.
+struct lost_key {
+    std::vector<std::size_t> columns{};
+    std::vector<db_text> equals{};  // the index's equality operator for each column, as SQL
+
+    void fields(auto& field) { API_FIELDS(columns, equals); }
+};
+
+// A foreign key.
+struct lost_reference {
+    std::vector<std::size_t> columns{};
+    std::uint32_t parent = 0;  // as lost_table::root
+    std::vector<db_text> parent_columns{};
+
+    void fields(auto& field) { API_FIELDS(columns, parent, parent_columns); }
+};
+
+struct lost_table {
+    table_name name{};
+    std::uint32_t root = 0;  // the OID of its partition root, or its own
+    bool sql_ascii = false;
+    std::vector<lost_column> columns{};
+    std::vector<lost_key> keys{};
+    bool has_key = false;     // the first of `keys` identifies every row
+    bool deferrable = false;  // has a deferrable constraint, which ON CONFLICT rejects
+    std::vector<lost_reference> references{};
+    std::uint64_t inserted = 0;
+    std::uint64_t updated = 0;
+    std::uint64_t deleted = 0;
+
+    void fields(auto& field) {
+        name.fields(field);
+        API_FIELDS(root, sql_ascii, columns, keys, has_key, deferrable, references, inserted,
+                   updated, deleted);
+    }
+};
+
+enum class omission_kind {
+    unreadable,
+    ddl,
+    truncate,
+    large_object,
+    overwritten_version,
+    no_key,
+    dropped_table,
+    unsupported_table,
+    earlier_wal_missing,
+    prepared,
+    unverified_history,
+    size_limit,
+    time_limit
+};
+constexpr auto wire_names(omission_kind) {
+    return std::array{"unreadable",          "ddl",      "truncate",           "large_object",
+                      "overwritten_version", "no_key",   "dropped_table",      "unsupported_table",
+                      "earlier_wal_missing", "prepared", "unverified_history", "size_limit",
+                      "time_limit"};
+}
+
+struct lost_omission {
+    omission_kind kind = omission_kind::unreadable;
+    table_name where{};  // empty as far as it is not known
+    std::uint64_t count = 0;
+    db_text detail{};
+
+    void fields(auto& field) {
+        where.fields(field);
+        API_FIELDS(kind, count, detail);
+    }
+};
+
+enum class report_status { interrupted, failed, partial, complete };
+constexpr auto wire_names(report_status) {
+    return std::array{"interrupted", "failed", "partial", "complete"};
+}
+
+// The summary of one incident. Its rows are in a second file, one lost_row per line.
+struct lost_report {
+    static constexpr int current_format = 1;
+
+    int format = current_format;
+    std::string id{};
+    std::string node{};
+    timeline_id timeline = 0;
+    lsn fork{};
+    lsn wal_end{};
+    report_status status = report_status::interrupted;
+    db_text failure{};
+    int attempts = 0;
+    double seconds = 0;  // that the extraction took
+    std::uint64_t transactions = 0;
+    std::string first_commit{};  // ISO 8601, UTC
+    std::string last_commit{};
+    std::vector<lost_table> tables{};
+    std::vector<lost_omission> omissions{};
+    std::uint64_t rows_bytes = 0;
+
+    void fields(auto& field) {
+        field.required("format", format);
+        API_FIELDS(id, node, timeline, fork, wal_end, status, failure, attempts, seconds,
+                   transactions, first_commit, last_commit, tables, omissions, rows_bytes);
+    }
+};
+
+// In the order in which they are applied.
+enum class row_operation { remove, update, insert };
+constexpr auto wire_names(row_operation) {
+    return std::array{"delete", "update", "insert"};
+}
+
+// The net change of one row. Versions are record literals such as (1,"a b",).
+struct lost_row {
+    std::size_t table = 0;  // position in lost_report::tables
+    row_operation operation = row_operation::insert;
+    std::uint32_t xid = 0;  // of the last transaction that changed it
+    std::string committed_at{};
+    std::optional<db_text> before{};  // absent for an update if that version is gone
+    std::optional<db_text> after{};
+    // The xid8 of the first transaction that changed it, if that was prepared before the fork.
+    std::uint64_t prepared = 0;
+
+    void fields(auto& field) {
+        API_FIELDS(table, operation, xid, committed_at);
+        API_FIELDS_IF_SET(before, after, prepared);
+    }
+};
+
+struct report_location {
+    node_id node = 0;
+    std::string id{};
+
+    void fields(auto& field) { API_FIELDS(node, id); }
+};
+
+struct lost_list_response {
+    std::vector<report_location> reports{};
+    std::vector<std::string> warnings{};  // why the list may be incomplete
+
+    void fields(auto& field) { API_FIELDS(reports, warnings); }
+};
+
+// From an operator: the reports of all data nodes. From a peer: those of the receiver.
+struct lost_list_request : no_fields {
+    static constexpr command_spec command{
+        .name = "cluster lost", .callers = caller::cluster, .limit = std::chrono::seconds(3)};
+    using response = lost_list_response;
+};
+
+struct lost_file_response {
+    std::string base64{};  // empty at the end of the file
+
+    void fields(auto& field) { API_FIELDS(base64); }
+};
+
+struct lost_file_request {
+    static constexpr command_spec command{.name = "lost file", .callers = caller::cluster};
+    using response = lost_file_response;
+
+    report_location report{};
+    bool rows = false;  // otherwise the summary
+    std::uint64_t offset = 0;
+
+    void fields(auto& field) { API_FIELDS(report, rows, offset); }
+};
+
+struct present_rows_response {
+    bool table_exists = false;  // with all of the columns
+    // For each key, the SHA-256 of the record literal of the row that has it; empty: no row.
+    std::vector<std::string> digests{};
+
+    void fields(auto& field) { API_FIELDS(table_exists, digests); }
+};
+
+// Which rows have these keys on the primary now.
+struct present_rows_request {
+    static constexpr command_spec command{.name = "lost present rows",
+                                          .callers = caller::cluster,
+                                          .limit = std::chrono::seconds(60)};
+    using response = present_rows_response;
+
+    table_name table{};
+    std::vector<db_text> columns{};
+    std::vector<std::size_t> key{};  // positions in `columns`
+    std::vector<std::vector<db_text>> values{};
+
+    void fields(auto& field) { API_FIELDS(table, columns, key, values); }
+};
+
+// A relation as WAL records name it.
+struct relation_file {
+    std::uint32_t database = 0;  // 0: a shared catalog
+    std::uint32_t tablespace = 0;
+    std::uint32_t number = 0;
+    auto operator<=>(const relation_file&) const = default;
+
+    void fields(auto& field) { API_FIELDS(database, tablespace, number); }
+};
+
+// `ignored`: indexes, sequences, TOAST tables, statistics and repld's own tables.
+enum class relation_kind { unknown, ignored, table, unsupported, catalog, large_object };
+constexpr auto wire_names(relation_kind) {
+    return std::array{"unknown", "ignored", "table", "unsupported", "catalog", "large_object"};
+}
+
+struct relation_identity {
+    relation_kind kind = relation_kind::unknown;
+    std::uint32_t oid = 0;
+    table_name name{};
+
+    void fields(auto& field) { API_FIELDS(kind, oid, name); }
+};
+
+struct prepared_outcome {
+    std::uint64_t xid8 = 0;
+    bool committed = false;
+
+    void fields(auto& field) { API_FIELDS(xid8, committed); }
+};
+
+struct lost_lookup_response {
+    std::vector<relation_identity> relations{};
+    std::vector<prepared_outcome> prepared{};
+
+    void fields(auto& field) { API_FIELDS(relations, prepared); }
+};
+
+// What the primary knows about relations and prepared transactions from before the fork.
+struct lost_lookup_request {
+    static constexpr command_spec command{
+        .name = "lost lookup", .callers = caller::member, .limit = std::chrono::seconds(10)};
+    using response = lost_lookup_response;
+
+    std::vector<relation_file> relations{};  // of one database
+    std::vector<std::uint32_t> prepared{};
+
+    void fields(auto& field) { API_FIELDS(relations, prepared); }
+};
+
+struct row_version {
+    std::uint32_t xmin = 0;
+    std::uint64_t size = 0;  // of the record literal
+    db_text text{};          // from the requested offset; may be only a part
+
+    void fields(auto& field) { API_FIELDS(xmin, size, text); }
+};
+
+struct row_versions_response {
+    // For as many of the first tuples as fit, at least one. Null: no such version is visible.
+    std::vector<std::optional<row_version>> versions{};
+
+    void fields(auto& field) { API_FIELDS(versions); }
+};
+
+struct row_versions_request {
+    static constexpr command_spec command{
+        .name = "lost row versions", .callers = caller::member, .limit = std::chrono::seconds(10)};
+    using response = row_versions_response;
+
+    relation_file file{};
+    std::vector<lost_column> columns{};
+    std::vector<std::uint64_t> tuples{};  // block << 16 | line pointer
+    std::uint64_t offset = 0;
+    // Versions that were inserted by this transaction or a later one are left out.
+    std::optional<std::uint32_t> first_unshared_xid{};
+
+    void fields(auto& field) { API_FIELDS(file, columns, tuples, offset, first_unshared_xid); }
+};
+
+}  // namespace repld::api
