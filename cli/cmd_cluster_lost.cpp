@@ -170,9 +170,9 @@ void print_incident_csv(const session& s, const api::lost_report& summary,
         const auto version = [&](const std::optional<api::db_text>& literal) {
             return literal ? terminal_safe_json(version_json(table, literal)) : "";
         };
-        print_line(table.name, {api::encode(row.operation).get<std::string>(), fmt::to_string(row.xid),
-                                printable(row.committed_at), version(row.before),
-                                version(row.after), ""});
+        print_line(table.name,
+                   {api::encode(row.operation).get<std::string>(), fmt::to_string(row.xid),
+                    printable(row.committed_at), version(row.before), version(row.after), ""});
     }
     for (const api::lost_omission& omission : summary.omissions)
         print_line(omission.where, {"omitted", "", "", "", "", omission_text(omission)});
@@ -219,7 +219,8 @@ result<void> print_rows(const session& s, const report_client& client, bool sql,
         std::size_t conflicts = 0;
         for (std::size_t i = 0; i < incidents.size(); ++i)
             conflicts += write_script(
-                incidents[i].report, rows[i], [&](const auto& wanted) { return client.call(wanted); },
+                incidents[i].report, rows[i],
+                [&](const auto& wanted) { return client.call(wanted); },
                 [&](const std::string& text) { s.out.print(text); });
         if (conflicts > 0)
             s.out.warning(fmt::format("statements commented out as conflicts: {}", conflicts));

@@ -150,7 +150,8 @@ struct planned_row {
     std::vector<std::size_t> children{};    // rows that reference it
 
     // The values of these columns, if the change gives the row new ones.
-    [[nodiscard]] std::optional<key_values> acquired(const std::vector<std::size_t>& columns) const {
+    [[nodiscard]] std::optional<key_values> acquired(
+        const std::vector<std::size_t>& columns) const {
         auto key = key_of(after, columns);
         return key == key_of(before, columns) ? std::nullopt : key;
     }
@@ -256,7 +257,8 @@ private:
         if (!old_key || found[*old_key] == digest_of(planned.row->before)) return;
         const std::string& holder = found[*old_key];
         planned.in_effect = holder == digest_of(planned.row->after);
-        planned.conflict = holder.empty() ? "the row has been deleted" : "the row has changed again";
+        planned.conflict =
+            holder.empty() ? "the row has been deleted" : "the row has changed again";
     }
 
     void check_new_key(std::size_t i, const api::lost_key& key, holders& found,
@@ -361,7 +363,8 @@ void append_item(std::string& list, std::string_view separator, const std::strin
 }
 
 std::string table_sql(const api::lost_table& table) {
-    return fmt::format("{}.{}", sql_identifier(table.name.schema), sql_identifier(table.name.table));
+    return fmt::format("{}.{}", sql_identifier(table.name.schema),
+                       sql_identifier(table.name.table));
 }
 
 std::string key_sql(const api::lost_table& table, const api::lost_key& key, const row_values& row) {
@@ -380,8 +383,9 @@ std::string old_version_sql(const api::lost_table& table, const planned_row& pla
     std::string columns;
     for (const api::lost_column& column : table.columns)
         append_item(columns, ", ", "t." + sql_identifier(column.name));
-    return fmt::format("{} AND ROW({})::text = {}", key_sql(table, table.keys.at(0), planned.before),
-                       columns, sql_literal(planned.row->before, table.sql_ascii));
+    return fmt::format("{} AND ROW({})::text = {}",
+                       key_sql(table, table.keys.at(0), planned.before), columns,
+                       sql_literal(planned.row->before, table.sql_ascii));
 }
 
 std::string insert_sql(const api::lost_table& table, const planned_row& planned) {
@@ -402,7 +406,8 @@ std::string insert_sql(const api::lost_table& table, const planned_row& planned)
             append_item(conditions, " AND ",
                         fmt::format("NOT EXISTS (SELECT FROM ONLY {} t WHERE {})", table_sql(table),
                                     key_sql(table, key, planned.after)));
-    return fmt::format("INSERT INTO {} ({}) OVERRIDING SYSTEM VALUE {}{};", table_sql(table), columns,
+    return fmt::format("INSERT INTO {} ({}) OVERRIDING SYSTEM VALUE {}{};", table_sql(table),
+                       columns,
                        conditions.empty() ? fmt::format("VALUES ({})", values)
                                           : fmt::format("SELECT {} WHERE {}", values, conditions),
                        table.deferrable ? "" : " ON CONFLICT DO NOTHING");

@@ -44,7 +44,8 @@ public:
         timeline_id timeline = history_.timeline;
         for (auto parent = history_.earlier.rbegin(); parent != history_.earlier.rend(); ++parent)
             if (parent->end.value / segment_size_ > number) timeline = parent->timeline;
-        const fs::path path = directory_ / postgres::segment_name({timeline, number}, segment_size_);
+        const fs::path path =
+            directory_ / postgres::segment_name({timeline, number}, segment_size_);
         file_ = platform::unique_fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
         return file_.valid();
     }
@@ -82,7 +83,8 @@ note report_event(const api::lost_report& report) {
     std::uint64_t rows = 0;
     for (const api::lost_table& table : report.tables)
         rows += table.inserted + table.updated + table.deleted;
-    const char* const status = wire_names(report.status).at(static_cast<std::size_t>(report.status));
+    const char* const status =
+        wire_names(report.status).at(static_cast<std::size_t>(report.status));
     return {severity::warning,
             "lost_rows",
             fmt::format("saved {} rows of {} transactions that the primary does not have (report "
@@ -110,9 +112,9 @@ public:
           directory_(report_directory(services.host.config.paths.state)) {}
 
     task<void> run(bool strayed) {
-        const auto control = co_await postgres::read_control_data(
-            server_.settings().bin_directory, server_.settings().data_directory,
-            postgres::file_limit);
+        const auto control = co_await postgres::read_control_data(server_.settings().bin_directory,
+                                                                  server_.settings().data_directory,
+                                                                  postgres::file_limit);
         if (!control) co_return;  // a clone is replacing a missing or destroyed data directory
         control_ = *control;
         result<void> done = co_await find_lost_commits(strayed);
@@ -133,21 +135,21 @@ public:
 private:
     task<result<void>> locate_fork() {
         const fs::path data = server_.settings().data_directory;
-        branch_.own.timeline = report_.timeline = std::max(
-            {control_.timeline, control_.min_recovery_end_timeline, rejoin_.own.timeline});
+        branch_.own.timeline = report_.timeline =
+            std::max({control_.timeline, control_.min_recovery_end_timeline, rejoin_.own.timeline});
         branch_.own_end = std::max(control_.checkpoint, control_.min_recovery_end);
         branch_.segment_size = control_.wal_segment_size;
         if (report_.timeline > 1) {
-            auto own = co_await worker_.run(
-                async::job(postgres::timeline_history, data, report_.timeline),
-                postgres::file_limit);
+            auto own =
+                co_await worker_.run(async::job(postgres::timeline_history, data, report_.timeline),
+                                     postgres::file_limit);
             if (!own) co_return own.error();
             branch_.own.earlier = std::move(*own);
         }
         const cluster_state* const state = services_.cluster.state();
         branch_.source.timeline = state != nullptr ? state->last_timeline() : 1;
-        auto source =
-            co_await postgres::read_history(primary_login(), branch_.source.timeline, history_limit);
+        auto source = co_await postgres::read_history(primary_login(), branch_.source.timeline,
+                                                      history_limit);
         if (source) {
             branch_.source.earlier = std::move(*source);
             report_.fork = fork_of(branch_.own, branch_.source).value_or(lsn{});
@@ -165,8 +167,8 @@ private:
     wal_source own_wal(int major_version) const {
         postgres::server_history history = branch_.own;
         std::erase_if(history.earlier, [](const auto& line) { return !line.end.valid(); });
-        const auto files = std::make_shared<wal_files>(
-            server_.settings().data_directory / "pg_wal", history, control_.wal_segment_size);
+        const auto files = std::make_shared<wal_files>(server_.settings().data_directory / "pg_wal",
+                                                       history, control_.wal_segment_size);
         wal_source wal;
         wal.pages = [files](lsn at, postgres::wal_page& into) { return files->read(at, into); };
         wal.has_segment = [files](lsn at) { return files->open(at); };

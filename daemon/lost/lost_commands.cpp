@@ -43,10 +43,9 @@ task<api::lost_list_response> list_of_peer(node_services s, node_id peer) {
 // A node reports only when it rejoins.
 std::optional<std::string> pending_rejoin(const node_services& s) {
     const server_observation& seen = s.server->last().core;
-    const bool follows =
-        seen.state == server_state::standby &&
-        (!seen.position ||
-         locate(*s.cluster.state(), *seen.position).is == lineage::relation::on_branch);
+    const bool follows = seen.state == server_state::standby &&
+                         (!seen.position || locate(*s.cluster.state(), *seen.position).is ==
+                                                lineage::relation::on_branch);
     if (follows || s.cluster.leads()) return std::nullopt;
     return fmt::format("node {} has not rejoined, so rows that only it has may not be listed yet",
                        s.cluster.quoted_name(s.cluster.id()));

@@ -65,7 +65,8 @@ void summarize(api::lost_report& report, const lost_commits& lost, const lost_ch
         const api::relation_identity& identity = identities.at(file);
         if (identity.kind == relation_kind::ignored) continue;
         counted.insert(relation.commits.begin(), relation.commits.end());
-        if (identity.kind == relation_kind::catalog || identity.kind == relation_kind::large_object) {
+        if (identity.kind == relation_kind::catalog ||
+            identity.kind == relation_kind::large_object) {
             const auto kind = identity.kind == relation_kind::catalog ? omission_kind::ddl
                                                                       : omission_kind::large_object;
             by_database[{kind, identity.name.database}].insert(relation.commits.begin(),
@@ -214,7 +215,8 @@ std::vector<row_change> row_collector::reportable_rows(const api::relation_ident
     const bool new_file = has_new_file(file_, identity, changes);
     std::vector<row_change> rows;
     for (const row_change& row : changes.rows) {
-        // A rewrite inserts every existing row again, and the WAL does not tell those from new ones.
+        // A rewrite inserts every existing row again, and the WAL does not tell those from new
+        // ones.
         if (new_file && row.before == 0 && row.first == changes.created_by)
             omit(omission_kind::unreadable, 1,
                  "written by the transaction that truncated or rewrote the table");
@@ -235,7 +237,8 @@ task<void> row_collector::add_table(api::relation_file file, const api::relation
     if (has_new_file(file, identity, changes)) omit(omission_kind::truncate, 1);
     omit(omission_kind::size_limit, changes.skipped);
     if (changes.rows.empty()) co_return;
-    if (postgres::passed(c_.deadline)) co_return omit(omission_kind::time_limit, changes.rows.size());
+    if (postgres::passed(c_.deadline))
+        co_return omit(omission_kind::time_limit, changes.rows.size());
     auto described = co_await former_primary_.describe(file);
     if (!described)
         co_return omit(omission_kind::unreadable, changes.rows.size(), described.error().message);

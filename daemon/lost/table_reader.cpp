@@ -333,18 +333,17 @@ task<result<api::row_versions_response>> table_reader::read_versions(
             co_return error{errc::refused, "the table has different columns on the primary"};
         names.push_back(column.name);
     }
-    const auto sizes =
-        co_await query(fmt::format("SELECT t.ctid, length({}) AS size FROM {} WHERE {}",
-                                   row_bytes(names), from_clause(*table),
-                                   tid_condition(wanted.tuples)));
+    const auto sizes = co_await query(
+        fmt::format("SELECT t.ctid, length({}) AS size FROM {} WHERE {}", row_bytes(names),
+                    from_clause(*table), tid_condition(wanted.tuples)));
     if (!sizes) co_return sizes.error();
     const auto tuples = std::span(wanted.tuples).first(fitting_tuples(wanted.tuples, *sizes));
     // The table may have been rewritten or replaced since it was described.
-    const auto rows = co_await query(fmt::format(
-        "SELECT t.ctid, t.xmin, encode(substr({}, {}, {}), 'hex') AS piece FROM {} "
-        "WHERE {} AND pg_relation_filenode(t.tableoid) = {}",
-        row_bytes(names), wanted.offset + 1, answer_bytes_max, from_clause(*table),
-        tid_condition(tuples), wanted.file.number));
+    const auto rows = co_await query(
+        fmt::format("SELECT t.ctid, t.xmin, encode(substr({}, {}, {}), 'hex') AS piece FROM {} "
+                    "WHERE {} AND pg_relation_filenode(t.tableoid) = {}",
+                    row_bytes(names), wanted.offset + 1, answer_bytes_max, from_clause(*table),
+                    tid_condition(tuples), wanted.file.number));
     if (!rows) co_return rows.error();
     const auto next = co_await next_xid8();
     if (!next) co_return next.error();
@@ -400,9 +399,9 @@ task<result<api::present_rows_response>> table_reader::find_present(
         const api::lost_column& column = *column_named(*table, wanted.columns[wanted.key[i]]);
         condition += " AND " + key_condition(column, i, *types);
     }
-    const auto rows = co_await query(fmt::format(
-        "SELECT k.position, encode(sha256({}), 'hex') AS digest FROM {} JOIN {} ON {}",
-        row_bytes(wanted.columns), key_values(wanted), from_clause(*table), condition));
+    const auto rows = co_await query(
+        fmt::format("SELECT k.position, encode(sha256({}), 'hex') AS digest FROM {} JOIN {} ON {}",
+                    row_bytes(wanted.columns), key_values(wanted), from_clause(*table), condition));
     if (!rows) co_return rows.error();
     found.digests.resize(wanted.values.size());
     for (std::size_t i = 0; i < rows->size(); ++i)

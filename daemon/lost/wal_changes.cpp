@@ -270,9 +270,8 @@ public:
             relation_changes& changes = all[file] = std::move(relation.changes);
             changes.created_after_fork = created_after_fork_.contains(file);
             if (changes.created_by) changes.commits.insert(*changes.created_by);
-            std::erase_if(changes.rows, [](const row_change& row) {
-                return row.before == 0 && row.after == 0;
-            });
+            std::erase_if(changes.rows,
+                          [](const row_change& row) { return row.before == 0 && row.after == 0; });
             std::stable_sort(changes.rows.begin(), changes.rows.end(),
                              [](const auto& a, const auto& b) { return a.last < b.last; });
         }

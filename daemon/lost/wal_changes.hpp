@@ -1,5 +1,5 @@
-// Finds the transactions that committed after a fork, and the tuples that they inserted and removed.
-// Needs only wal_level = replica. Pure: functions supply the pages and the time limit.
+// Finds the transactions that committed after a fork, and the tuples that they inserted and
+// removed. Needs only wal_level = replica. Pure: functions supply the pages and the time limit.
 #pragma once
 
 #include <cstdint>
@@ -52,8 +52,8 @@ struct lost_commits {
 
 // The net effect on one row, through all of its updates.
 struct row_change {
-    tuple_id before = 0;  // the version that existed before the lost transactions
-    tuple_id after = 0;   // the version that they left
+    tuple_id before = 0;      // the version that existed before the lost transactions
+    tuple_id after = 0;       // the version that they left
     transaction_id xmin = 0;  // of `after`
     commit_index first = 0;
     commit_index last = 0;

@@ -261,9 +261,8 @@ struct present_rows_response {
 
 // Which rows have these keys on the primary now.
 struct present_rows_request {
-    static constexpr command_spec command{.name = "lost present rows",
-                                          .callers = caller::cluster,
-                                          .limit = std::chrono::seconds(60)};
+    static constexpr command_spec command{
+        .name = "lost present rows", .callers = caller::cluster, .limit = std::chrono::seconds(60)};
     using response = present_rows_response;
 
     table_name table{};

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <cstring>
+#include <string>
+#include <utility>
 
 namespace repld::postgres {
 namespace {
@@ -50,8 +52,12 @@ constexpr lsn page_of(lsn at) {
 
 class scanner {
 public:
-    scanner(const wal_pages& pages, timeline_id timeline, std::uint64_t segment_size)
-        : pages_(pages), timeline_(timeline), segment_size_(segment_size) {}
+    scanner(const wal_pages& pages, timeline_id timeline, std::uint64_t segment_size,
+            record_visitor visit = {})
+        : pages_(pages),
+          timeline_(timeline),
+          segment_size_(segment_size),
+          visit_(std::move(visit)) {}
 
     // The end of the last record that begins after the first page's remainder of an earlier one.
     std::optional<lsn> last_end_from(lsn first_page) {
@@ -65,6 +71,7 @@ public:
             if (what == outcome::valid) {
                 previous = start.value;
                 end = next;
+                if (visit_ && !visit_(last_)) break;
             }
             at = next;
         }
@@ -116,7 +123,9 @@ private:
     }
 
     record read(lsn at, std::uint64_t previous) {
+        const lsn start = at;
         lsn page = page_of(at);
+        body_.clear();
         if (!load(page)) return {};
         const auto length = number_at<std::uint32_t>(
             page_.data() + static_cast<std::size_t>(at.value - page.value));
@@ -135,6 +144,7 @@ private:
                 piece.remove_prefix(part);
             }
             sum = crc32c(piece, sum);
+            if (visit_) body_ += piece;
             done += size;
             if (done == length) {
                 at.value += wal_aligned(size);
@@ -156,12 +166,16 @@ private:
         const auto manager = static_cast<std::uint8_t>(head[17]);
         if (manager == xlog_manager && (info & 0xF0U) == switch_record)
             at.value = (at.value + segment_size_ - 1) / segment_size_ * segment_size_;
+        last_ = {start, at, number_at<std::uint32_t>(head.data() + 4), info, manager, body_};
         return {outcome::valid, at};
     }
 
     const wal_pages& pages_;
     timeline_id timeline_;
     std::uint64_t segment_size_;
+    record_visitor visit_;
+    wal_record last_{};
+    std::string body_{};
     std::uint16_t magic_ = 0;
     std::optional<lsn> loaded_{};
     wal_page page_{};
@@ -184,6 +198,11 @@ std::uint32_t crc32c(std::string_view bytes, std::uint32_t so_far) {
     for (; left > 0; --left, ++p)
         c = c >> 8U ^ crc_table[0][(c ^ static_cast<std::uint8_t>(*p)) & 0xFFU];
     return ~c;
+}
+
+void read_records(const wal_pages& pages, const wal_position& from, std::uint64_t segment_size,
+                  const record_visitor& visit) {
+    scanner(pages, from.timeline, segment_size, visit).last_end_from(page_of(from.end));
 }
 
 std::optional<lsn> end_of_records(const wal_pages& pages, const wal_position& from,

@@ -26,6 +26,21 @@ using wal_pages = std::function<bool(lsn at, wal_page& into)>;
 [[nodiscard]] std::optional<lsn> end_of_records(const wal_pages& pages, const wal_position& from,
                                                 std::uint64_t segment_size);
 
+struct wal_record {
+    lsn start{};
+    lsn end{};
+    std::uint32_t xid = 0;
+    std::uint8_t info = 0;
+    std::uint8_t manager = 0;
+    std::string_view body{};  // after XLogRecord; valid only during the visit
+};
+// Returns false to stop.
+using record_visitor = std::function<bool(const wal_record&)>;
+
+// Visits the valid records that start on the page of `from` or later, until the WAL ends.
+void read_records(const wal_pages& pages, const wal_position& from, std::uint64_t segment_size,
+                  const record_visitor& visit);
+
 // CRC-32C (Castagnoli), as PostgreSQL computes it; `so_far` continues an earlier piece.
 [[nodiscard]] std::uint32_t crc32c(std::string_view bytes, std::uint32_t so_far = 0);
 
