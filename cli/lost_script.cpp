@@ -369,11 +369,14 @@ std::string table_sql(const api::lost_table& table) {
 
 std::string key_sql(const api::lost_table& table, const api::lost_key& key, const row_values& row) {
     std::string sql;
-    for (std::size_t i = 0; i < key.columns.size(); ++i)
+    for (std::size_t i = 0; i < key.columns.size(); ++i) {
+        const std::string column = sql_identifier(table.columns.at(key.columns[i]).name);
+        const std::string value = sql_literal(row.at(key.columns[i]), table.sql_ascii);
+        const std::string equals = printable(key.equals.at(i).bytes);
         append_item(sql, " AND ",
-                    fmt::format("t.{} {} {}", sql_identifier(table.columns.at(key.columns[i]).name),
-                                printable(key.equals.at(i).bytes),
-                                sql_literal(row.at(key.columns[i]), table.sql_ascii)));
+                    equals.empty() ? fmt::format("format('%s', t.{}) = {}", column, value)
+                                   : fmt::format("t.{} {} {}", column, equals, value));
+    }
     return sql;
 }
 

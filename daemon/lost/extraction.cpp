@@ -64,8 +64,8 @@ private:
     platform::unique_fd file_;
 };
 
-result<lost_changes> find_shared_changes(const wal_source& wal,
-                                         const std::shared_ptr<lost_commits>& lost) {
+result<lost_changes> find_changes_of(const wal_source& wal,
+                                     const std::shared_ptr<lost_commits>& lost) {
     return find_changes(wal, *lost);
 }
 
@@ -147,16 +147,19 @@ private:
             branch_.own.earlier = std::move(*own);
         }
         const cluster_state* const state = services_.cluster.state();
-        branch_.source.timeline = state != nullptr ? state->last_timeline() : 1;
+        if (state == nullptr) co_return services_.cluster.not_in_a_cluster();
+        branch_.source.timeline = state->last_timeline();
+        const lineage known = locate(*state, rejoin_.own);
         auto source = co_await postgres::read_history(primary_login(), branch_.source.timeline,
                                                       history_limit);
         if (source) {
             branch_.source.earlier = std::move(*source);
             report_.fork = fork_of(branch_.own, branch_.source).value_or(lsn{});
-        } else if (rejoin_.fork.valid()) {
-            report_.fork = rejoin_.fork;
-            branch_.source.earlier = branch_.own.earlier;
-            branch_.source.earlier.push_back({report_.timeline, rejoin_.fork});
+        } else if (known.is == lineage::relation::diverged) {
+            report_.fork = known.counts.end;
+            for (const postgres::timeline_switch& line : branch_.own.earlier)
+                if (line.timeline < known.counts.timeline) branch_.source.earlier.push_back(line);
+            branch_.source.earlier.push_back({known.counts.timeline, known.counts.end});
         } else if (!rejoin_.afresh && !rejoin_.clone_only) {
             co_return source.error();
         }
@@ -259,8 +262,7 @@ private:
 
     task<result<void>> find_lost_changes() {
         co_await resolve_prepared();
-        auto found =
-            co_await worker_.run(async::job(find_shared_changes, wal_, lost_), scan_limit());
+        auto found = co_await worker_.run(async::job(find_changes_of, wal_, lost_), scan_limit());
         if (!found) co_return found.error();
         changes_ = std::move(*found);
         for (const auto& entry : changes_.relations) identities_[entry.first] = {};

@@ -74,10 +74,12 @@ FROM pg_attribute a
 WHERE a.attrelid = {0} AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated <> 'v'
 ORDER BY a.attnum)";
 
-// One row for each column of each key; a key that identifies every row comes first.
+// One row for each column of each key; a key that identifies every row comes first. An implicit
+// cast by the owner of an enum or composite type would win over a polymorphic operator.
 constexpr const char* keys_sql = R"(
 SELECT i.indexrelid AS id, a.attnum, bool_and(a.attnotnull) OVER whole AS identifies,
-  CASE WHEN n.nspname = 'pg_catalog' THEN o.oprname::text
+  CASE WHEN a.atttypid >= 16384 AND (SELECT typtype FROM pg_type WHERE oid = c.opcintype) = 'p' THEN ''
+    WHEN n.nspname = 'pg_catalog' THEN o.oprname::text
     ELSE format('OPERATOR(%I.%s)', n.nspname, o.oprname) END AS equals
 FROM pg_index i
   CROSS JOIN generate_series(0, i.indnkeyatts - 1) k

@@ -11,6 +11,7 @@
 #include "postgres/client/connection.hpp"
 #include "postgres/client/session_settings.hpp"
 #include "postgres/format/conf_files.hpp"
+#include "postgres/format/controldata.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
 #include "process/proc_table.hpp"
@@ -144,6 +145,11 @@ result<std::string> last_log_lines(const server_paths& paths) {
 
 }  // namespace
 
+temporary_server::~temporary_server() {
+    for (const postgres::process_life& each : started_)
+        if (postgres::lives(each)) ::kill(each.pid, SIGINT);
+}
+
 // Crash recovery is left to an ordinary start. If the time limit ended it half-way, pg_rewind would
 // take the incomplete files for those of a clean shutdown.
 task<result<void>> temporary_server::stop_ordinary_server() {
@@ -197,6 +203,9 @@ task<result<postgres::conninfo>> temporary_server::start(wal_position needed, in
             co_await server_.read_disk(async::job(last_log_lines, paths), postgres::file_limit);
         co_return error{errc::io, "could not start PostgreSQL", log.value_or("")};
     }
+    const auto running =
+        co_await server_.read_disk(async::job(find_processes, paths.data), postgres::file_limit);
+    if (running) started_ = *running;
     // At once, so that an operator's "pg_ctl restart" finds them if this daemon dies.
     auto done = co_await server_.on_disk(async::job(restore_options, paths), postgres::file_limit);
     if (!done) co_return done.error();

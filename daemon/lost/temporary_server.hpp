@@ -4,9 +4,10 @@
 
 #include <memory>
 #include <string>
+#include <vector>
 
-#include "postgres/format/controldata.hpp"
 #include "postgres/server/server.hpp"
+#include "postgres/server/server_kill.hpp"
 #include "services/host.hpp"
 
 namespace repld::lost {
@@ -15,6 +16,10 @@ class temporary_server {
 public:
     temporary_server(postgres::local_server& server, host_service& host)
         : server_(server), host_(host) {}
+    // A daemon that exits in the middle asks it to shut down, and leaves the files to the next one.
+    ~temporary_server();
+    temporary_server(const temporary_server&) = delete;
+    temporary_server& operator=(const temporary_server&) = delete;
 
     // Stops the ordinary server and starts this one. Returns a superuser's login when the WAL is
     // replayed up to `needed`. Call remove() afterwards, whatever the outcome. Errors: io,
@@ -33,6 +38,7 @@ private:
 
     postgres::local_server& server_;
     host_service& host_;
+    std::vector<postgres::process_life> started_;
     bool may_exist_ = true;
     std::weak_ptr<bool> removal_;  // held by the call of remove() that is in progress
 };

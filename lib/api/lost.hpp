@@ -89,7 +89,8 @@ struct lost_column {
 // A unique index on plain columns. Columns are positions in lost_table::columns.
 struct lost_key {
     std::vector<std::size_t> columns{};
-    std::vector<db_text> equals{};  // the index's equality operator for each column, as SQL
+    // The index's equality operator for each column, as SQL. Empty: compare it as text.
+    std::vector<db_text> equals{};
 
     void fields(auto& field) { API_FIELDS(columns, equals); }
 };
