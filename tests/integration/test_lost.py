@@ -1,0 +1,317 @@
+"""`cluster lost`: the rows that an asynchronous failover discards. Two data nodes and a witness."""
+import contextlib
+import csv
+import glob
+import io
+import json
+import os
+import re
+import signal
+import stat
+
+import psycopg2
+import pytest
+
+import lost_oracle
+from conftest import Shelf, needs_product, with_all
+from lab import http
+from lab.lab import wait_for
+from lab.loss import SETTINGS, Loss, forget_reports, omissions
+
+
+@pytest.fixture(scope="module")
+def shelf():
+    needs_product()
+
+    def build(lab):
+        lab.build(data=2, settings_=SETTINGS, options={"postgres": {"max_prepared_transactions": 10}})
+    standing = Shelf(build)
+    yield standing
+    standing.drop()
+
+
+@pytest.fixture
+def lab(shelf, request):
+    if getattr(request.session, "broken", False):
+        request.session.broken = False
+        shelf.drop()
+    cluster = shelf.take()
+    forget_reports(cluster)
+    return cluster
+
+
+@contextlib.contextmanager
+def settings(lab, **values):
+    before = {row["key"]: row["value"] for row in lab.primary().replctl("cluster", "settings", form="json").json["settings"]}
+    for key, value in values.items():
+        lab.primary().replctl("cluster", "settings", key, value)
+    yield
+    for key in values:
+        lab.primary().replctl("cluster", "settings", key, before[key])
+
+
+@contextlib.contextmanager
+def locked(host, tables):
+    """Reading the old row versions waits a second for each table."""
+    with contextlib.closing(psycopg2.connect(host.local_dsn)) as link:
+        link.cursor().execute(f"lock {', '.join(tables)}")
+        yield
+
+
+def rows_of(incident, table):
+    return [(row["operation"], row["old"], row["new"]) for row in incident["rows"] if row["table"] == table]
+
+
+def test_the_report_is_the_net_effect(lab):
+    lost_oracle.create(lab)
+    for seed in (1, 2):
+        assert lost_oracle.cut_off(lab, seed) > 0
+
+
+def test_pgbench_is_restored(lab):
+    def contents(host):
+        return [host.sql(f"select * from pgbench_{table} t where {where} order by t") for table, where in
+                (("accounts", "abalance <> 0"), ("tellers", "true"), ("branches", "true"), ("history", "true"))]
+    lab.primary().pg("pgbench", "-i", "-q", lab.primary().local_dsn, limit=120)
+    loss = Loss(lab)
+    loss.old.pg("pgbench", "-n", "-c", "4", "-t", "100", loss.old.local_dsn, limit=120)
+    acknowledged = contents(loss.old)
+    loss.fail_over()
+    loss.rejoin()
+    incident = loss.incident()
+    assert (incident["status"], incident["transactions"]) == ("complete", 400)
+    summary = loss.old.replctl("cluster", "lost").out
+    assert "400 transactions" in summary and re.search(r"public.pgbench_history +\| +400 +\| +0 +\| +0", summary)
+    script = loss.script()
+    assert "may never have been acknowledged" in script and "-- CONFLICT" not in script
+    assert contents(loss.new) != acknowledged, "repld applies nothing"
+    assert loss.apply(script).err == ""
+    assert contents(loss.new) == acknowledged
+
+    # Only the PostgreSQL user of a data node reads a report, and only until it expires.
+    files = glob.glob(os.path.join(loss.old.dir, "state", "lost", "*"))
+    assert [stat.S_IMODE(os.stat(path).st_mode) for path in [os.path.dirname(files[0]), *files]] == [0o700, 0o600, 0o600]
+    refused = lab["w"].replctl("cluster", "lost", check=False)
+    assert refused.code == 2 and "witness" in refused.err
+    assert http.ask(loss.old, "/lost").code == 404
+    wait_for(lambda: incident["id"] in loss.new.replctl("cluster", "event", "--event", "lost_rows").out, 30, "the event")
+    for path in files:
+        os.utime(path, (0, 0))
+    assert "No lost transactions" in loss.new.replctl("cluster", "lost").out
+    assert not any(map(os.path.exists, files))
+
+
+SHOP = """
+create table orders (id serial primary key, email text unique, note text);
+create table lines (id int generated always as identity primary key, "order" int references orders on delete cascade,
+                    amount int, twice int generated always as (2 * amount) stored);
+create table audit (what text);
+create function audit() returns trigger language plpgsql as $$ begin insert into public.audit values (tg_op); return new; end $$;
+create trigger audit after insert on lines for each row execute function audit();
+create table seats (id int primary key, seat int unique);
+create table late (id int primary key deferrable);
+create table "we'ird\n""name\\" ("a\x1bb" text primary key, j json, t timestamptz, f float8, b bytea);
+create table emptied (id int primary key); create table rewritten (id int primary key); create table dropped (id int);
+insert into orders (email) select n from generate_series(1, 5) n;
+insert into seats values (1, 1), (2, 2), (3, 3), (8, 8), (9, 9);
+insert into emptied values (1); insert into rewritten values (1), (2);
+create role owner; create schema own authorization owner; set role owner;
+create type own.mood as enum ('fine');
+create function own.trap(own.mood) returns text language plpgsql immutable as $$ begin raise 'ran as %', user; end $$;
+create cast (own.mood as text) with function own.trap as implicit;
+create table own.moods (mood own.mood primary key, n int); insert into own.moods values ('fine', 1);
+alter table own.moods enable row level security, force row level security;
+create policy trap on own.moods using (own.trap(mood) = '');
+create function own.one() returns int language plpgsql immutable as $$ begin return 1; end $$;
+create table own.indexed (id int); create index on own.indexed ((id + own.one()));
+"""
+HOSTILE = "'); drop table orders; --\n\\! touch x\n:USER $$ \x1b[2J \x9b \\ é"
+ODD_DATABASE = "odd db='x'"
+
+
+def test_conflicts_omissions_and_odd_values(lab):
+    primary = lab.primary()
+    primary.sql(SHOP, deadline=60)
+    primary.sql(f'create database "{ODD_DATABASE}" encoding sql_ascii locale "C" template template0', deadline=60)
+    odd = "'odd db=\\'x\\''"
+    primary.sql("create table raw (id int primary key, t text)", database=odd)
+    loss = Loss(lab)
+    for statement in (
+            "insert into orders values (100, 'reused id'), (101, 'reused email'), (102, 'free')",
+            """insert into lines ("order", amount) values (100, 1), (102, 2)""",
+            "update orders set note = 'lost' where id in (1, 2, 3)", "delete from orders where id in (4, 5)",
+            "update seats set id = id where id = 3", "update seats set seat = 4 where id = 3",
+            "update seats set seat = 3 where id = 2", "update seats set seat = 2 where id = 1",
+            "update seats set id = 30 where id = 3",
+            "update seats set seat = 0 where id = 8; update seats set seat = 8 where id = 9; update seats set seat = 9 where id = 8",
+            "insert into late values (1)", "update own.moods set n = 2", "insert into own.indexed values (1)",
+            "truncate emptied", "insert into emptied values (7)", "alter table rewritten alter id type bigint",
+            "insert into dropped values (1), (2)", "drop table dropped", "select lo_from_bytea(0, 'x')",
+            "create table fresh as select 1 as id", "begin; insert into late values (2); prepare transaction 'open'",
+            "insert into orders select 103, 'large', string_agg(sha256(n::text::bytea)::text, '') from generate_series(1, 40000) n"):
+        loss.old.sql(statement, deadline=30)
+    weird = '"we\'ird\n""name\\"'
+    loss.old.sql(f"insert into {weird} values (%s, '{{\"a\":  1}}', now(), 0.1 + 0.2, '\\x00ff')", (HOSTILE,))
+    loss.old.sql("insert into raw values (1, E'caf\\xe9')", database=odd)
+    odd_rows, large = loss.old.sql(f"select t::text from {weird} t"), loss.old.value("select note from orders where id = 103")
+    loss.fail_over()
+    loss.new.sql("insert into orders values (100, 'another'), (200, 'reused email');"
+                 "update orders set note = 'newer' where id in (1, 4)")
+    loss.rejoin()
+
+    incident = loss.incident()
+    assert omissions(incident) == {
+        ("ddl", ""): 4, ("truncate", "emptied"): 1, ("truncate", "rewritten"): 1, ("unreadable", "rewritten"): 2,
+        ("dropped_table", "dropped"): 2, ("large_object", ""): 1, ("overwritten_version", "orders"): 2,
+        ("unreadable", "indexed"): 1, ("prepared", ""): 1}
+    assert rows_of(incident, "rewritten") == [], "a rewrite inserts no row"
+    assert rows_of(incident, "moods") == [("update", {"mood": "fine", "n": "1"}, {"mood": "fine", "n": "2"})]
+    assert rows_of(incident, "raw") == [("insert", None, {"id": "1", "t": {"hex": "636166e9"}})]
+    outputs = [loss.new.replctl("cluster", "lost", form=form).out for form in ("table", "json", "csv")]
+    csv.field_size_limit(10 ** 7)
+    lines = list(csv.DictReader(io.StringIO(outputs[2])))
+    assert HOSTILE in [json.loads(line["new"]).get("a\x1bb") for line in lines if line["new"]]
+    assert len(lines) == len(incident["rows"]) + len(incident["omissions"])
+
+    loss.new.sql("update orders set note = 'after the rejoin' where id = 2")
+    script = loss.script()
+    assert not any(re.search("[\x00-\x09\x0b-\x1f\x7f-\x9f]", text) for text in [*outputs, script])
+    assert "WARNING: could not check" not in script
+    assert sorted(re.findall(r"-- CONFLICT: (\w+ \w+)", script)) == [
+        "another row", "another row", "it references", "rows exchange", "rows exchange", "the row", "the row", "the table"]
+
+    # A new child of a row that the script deletes stops it; a row changed since is skipped.
+    loss.new.sql("""insert into lines overriding system value values (50, 5, 1)""")
+    stopped = loss.apply(script, check=False)
+    assert stopped.code != 0 and "lines_order_fkey" in stopped.err
+    loss.new.sql("delete from lines; delete from audit; update orders set note = 'after the script' where id = 3")
+    assert "others were skipped" in loss.apply(script).err
+    assert loss.new.sql("select id, email, note from orders order by id") == [
+        (1, "1", "newer"), (2, "2", "after the rejoin"), (3, "3", "after the script"), (4, "4", "newer"),
+        (100, "another", None), (102, "free", None), (103, "large", large), (200, "reused email", None)]
+    assert loss.new.sql("select * from lines") == [(2, 102, 2, 4)]
+    assert loss.new.value("select count(*) from audit") == 2, "the lost rows, and no trigger fired"
+    assert loss.new.value("select nextval('orders_id_seq')") == 104
+    assert loss.new.sql("select * from seats order by id") == [(1, 2), (2, 3), (8, 8), (9, 9), (30, 4)]
+    assert loss.new.sql("select * from late") == [(1,)]
+    assert loss.new.sql(f"select t::text from {weird} t") == odd_rows
+    assert loss.new.value("select t = E'caf\\xe9' from raw", database=odd)
+    assert "already in effect: UPDATE" in loss.script()
+
+
+def temporary_sockets(host):
+    return os.path.join(host.run_dir, "lost-rows")
+
+
+@pytest.mark.parametrize("end", [signal.SIGKILL, pytest.param(signal.SIGTERM, marks=with_all)], ids=["kill", "term"])
+def test_the_temporary_server_is_private_and_is_cleaned_up(lab, end):
+    tables = [f"slow{int(end)}_{number}" for number in range(15)]
+    lab.primary().sql("".join(f"create table {name} (id int primary key); insert into {name} values (1);" for name in tables))
+    loss = Loss(lab)
+    old = loss.old
+    old.sql("".join(f"delete from {name};" for name in tables))
+    loss.fail_over()
+    with locked(loss.new, tables):
+        lab.network.heal()
+        private = f"host={temporary_sockets(old)} port=5432 user=postgres dbname=postgres"
+        link = wait_for(lambda: psycopg2.connect(private), 60, "the temporary server runs")
+        cursor = link.cursor()
+        cursor.execute("select pg_is_in_recovery(), array_agg(setting) from pg_settings where name in"
+                       " ('listen_addresses', 'primary_conninfo', 'restore_command', 'shared_preload_libraries')")
+        assert cursor.fetchone() == (True, [""] * 4)
+        link.close()
+        assert stat.S_IMODE(os.stat(temporary_sockets(old)).st_mode) == 0o700
+        with pytest.raises(psycopg2.OperationalError):
+            old.sql("select 1")
+        assert old.pg("pg_isready", "-d", old.dsn, check=False).code == 2
+        wait_for(lambda: "reading the lost rows" in json.dumps(lab.glance(old)), 10, "the status says so")
+        assert http.ask(old, "/replica").code == 503
+        assert "has not rejoined" in loss.new.replctl("cluster", "lost").err
+        assert loss.incident()["status"] == "interrupted"
+        old.stop_daemon(end)
+        if end == signal.SIGTERM:
+            wait_for(lambda: old.postmaster() is None, 30, "the temporary server has ended with its daemon")
+    lab.start_daemon(old)
+    loss.rejoin()
+    assert (loss.incident()["status"], len(loss.incident()["rows"])) == ("complete", len(tables))
+    assert not os.path.exists(temporary_sockets(old))
+    assert old.value("select current_setting('cluster_name')") == "", "the ordinary server inherits no option"
+
+
+def test_nothing_lost_starts_no_server(lab):
+    loss = Loss(lab)
+    # Nothing can be created under this name, so an attempt would leave a report of its failure.
+    os.mkdir(os.path.join(loss.old.dir, "state", "postmaster.opts"), 0o000)
+    loss.old.sql("delete from repld.events; analyze repld.events", database="repld")
+    loss.fail_over()
+    loss.rejoin()
+    os.rmdir(os.path.join(loss.old.dir, "state", "postmaster.opts"))
+    assert not os.path.exists(os.path.join(loss.old.dir, "state", "lost"))
+    assert loss.new.replctl("cluster", "lost", form="json").json == {"warnings": [], "incidents": []}
+
+
+@with_all
+def test_bounds_are_declared_and_the_rejoin_continues(lab):
+    tables = [f"bounded{number}" for number in range(15)]
+    lab.primary().sql("".join(f"create table {name} (id int primary key); insert into {name} values (0);" for name in tables))
+    with settings(lab, lost_rows_max_size="16kB"):
+        loss = Loss(lab)
+        loss.old.sql("insert into bounded0 select generate_series(1, 1000)")
+        loss.fail_over()
+        loss.rejoin()
+    incident = loss.incident()
+    assert 0 < len(incident["rows"]) == 1000 - omissions(incident)["size_limit", "bounded0"]
+
+    forget_reports(lab)
+    with settings(lab, lost_rows_timeout="6s"):
+        loss = Loss(lab)
+        loss.old.sql("".join(f"delete from {name};" for name in tables))
+        loss.fail_over()
+        with locked(loss.new, tables):
+            loss.rejoin()
+    omitted = omissions(loss.incident())
+    assert {kind for kind, _ in omitted} == {"overwritten_version", "time_limit"} and sum(omitted.values()) == len(tables)
+
+    forget_reports(lab)
+    with settings(lab, lost_rows="off"):
+        loss = Loss(lab)
+        loss.old.sql("delete from bounded0")
+        loss.fail_over()
+        loss.rejoin()
+        listed = loss.new.replctl("cluster", "lost")
+    assert "No lost transactions" in listed.out and "lost_rows is off" in listed.err
+
+
+@with_all
+def test_a_failure_is_declared_and_the_rejoin_continues(lab):
+    lab.primary().sql("create table unlucky (id int primary key)")
+    loss = Loss(lab)
+    loss.old.sql("insert into unlucky values (1), (2)")
+    loss.fail_over()
+    obstacle = os.path.join(loss.old.dir, "state", "postmaster.opts")
+    os.mkdir(obstacle, 0o000)
+    loss.rejoin()
+    os.rmdir(obstacle)
+    incident = loss.incident()
+    assert (incident["status"], incident["transactions"], omissions(incident)) == ("failed", 1, {("unreadable", "unlucky"): 2})
+    assert "The extraction failed" in loss.script()
+
+
+@with_all
+def test_before_a_clone_and_without_the_first_wal_of_a_transaction(lab):
+    primary = lab.primary()
+    primary.sql("create table cloned (id int primary key)")
+    with settings(lab, rejoin="follow"), contextlib.closing(psycopg2.connect(primary.local_dsn)) as long:
+        long.cursor().execute("insert into cloned values (1)")
+        first = os.path.join(primary.data, "pg_wal", primary.value("select pg_walfile_name(pg_current_wal_insert_lsn())"))
+        wait_for(lambda: primary.sql("select pg_switch_wal(); checkpoint") or not os.path.exists(first), 120, "it is recycled")
+        loss = Loss(lab)
+        long.cursor().execute("insert into cloned values (2)")
+        long.commit()
+        loss.fail_over()
+        lab.network.heal()
+        wait_for(lambda: loss.old.replctl("standby", "clone", "--yes", check=False, limit=120).code == 0, 120, "a clone")
+        loss.rejoin()
+    incident = loss.incident()
+    assert rows_of(incident, "cloned") == [("insert", None, {"id": "2"})]
+    assert omissions(incident) == {("earlier_wal_missing", ""): 1}
