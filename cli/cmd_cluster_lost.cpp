@@ -276,13 +276,9 @@ void add_cluster_lost(CLI::App* group, command& chosen) {
     auto options = std::make_shared<lost_options>();
     app->add_flag("--sql", options->sql, "print a psql script that restores the rows, for review");
     app->add_option("--incident", options->incident, "only this incident")->type_name("ID");
-    app->callback([options, &chosen] {
-        chosen = [options](session& s) {
-            const auto shown = show_lost(s, *options);
-            if (shown) return exit_code::done;
-            s.out.fail(shown.error());
-            return exit_code_of(shown.error().code);
-        };
+    on_parsed(app, chosen, options, [](session& s, const lost_options& typed) {
+        const auto shown = show_lost(s, typed);
+        return shown ? exit_code::done : fail(s, shown.error());
     });
 }
 

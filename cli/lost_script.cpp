@@ -31,8 +31,8 @@ DECLARE
 BEGIN
   FOR fk IN
     SELECT c.conname, c.conrelid::regclass AS child, c.confrelid::regclass AS parent,
-      (SELECT CASE relkind WHEN 'r' THEN 'ONLY' END FROM pg_class WHERE oid = c.conrelid) AS c_only,
-      (SELECT CASE relkind WHEN 'r' THEN 'ONLY' END FROM pg_class WHERE oid = c.confrelid) AS p_only,
+      (SELECT CASE relkind WHEN 'r' THEN 'ONLY' END FROM pg_class WHERE oid = c.conrelid) c_only,
+      (SELECT CASE relkind WHEN 'r' THEN 'ONLY' END FROM pg_class WHERE oid = c.confrelid) p_only,
       string_agg(format('c.%I', ca.attname), ', ' ORDER BY k) AS columns,
       string_agg(format('p.%I OPERATOR(%s.%s) c.%I', pa.attname, o.oprnamespace::regnamespace,
                         o.oprname, ca.attname), ' AND ') AS matches
@@ -574,15 +574,15 @@ std::vector<std::string> incident_lines(const api::lost_report& report) {
 }
 
 std::string script_header() {
-    return R"(-- Restores rows that a failover discarded. repld never applies this script: review it, then run it
--- once with psql on the primary, as a superuser.
+    return R"(-- Restores rows that a failover discarded. repld never applies this script: review it, then
+-- run it once with psql on the primary, as a superuser.
 --
 -- The last commits may never have been acknowledged, so clients may have retried them on the new
 -- primary. Restoring such a commit repeats it.
 --
 -- Each statement is the net change of one row, and does nothing if that row or its key has changed
 -- since. Known conflicts are commented out, but the rest of their transactions is not.
--- Triggers do not fire, because their effects are among the rows. Foreign keys are checked at the end.
+-- Triggers do not fire, because their effects are among the rows. Foreign keys are checked last.
 \set ON_ERROR_STOP on
 )";
 }

@@ -333,6 +333,11 @@ private:
     }
 
     task<result<void>> read_tables() {
+        // Replaying them would cost a delayed standby its delay, and make a rewind necessary.
+        const postgres::observation& seen = services_.server->last();
+        if (seen.core.state == server_state::standby && seen.replay.valid() &&
+            seen.replay <= report_.fork)
+            co_return error{errc::refused, "this standby has received but not replayed the WAL"};
         const wal_position needed{report_.timeline, lost_->last_commit_end};
         const auto login = co_await temporary_.start(needed, wal_.major_version, deadline_);
         if (!login) co_return login.error();

@@ -1,7 +1,6 @@
 #include "lost/report_store.hpp"
 
 #include <fcntl.h>
-#include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -29,11 +28,6 @@ fs::path rows_path(const fs::path& directory, const std::string& id) {
     return directory / (id + ".rows");
 }
 
-error file_error(const char* verb, const fs::path& path) {
-    const int cause = errno;
-    return platform::os_error(fmt::format("could not {} \"{}\"", verb, path.string()), cause);
-}
-
 platform::unique_fd open_rows(const fs::path& path) {
     return platform::unique_fd(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, owner_only));
 }
@@ -48,13 +42,13 @@ result<api::lost_report> read_report(const fs::path& directory, const std::strin
 
 result<void> write_report(const fs::path& directory, const api::lost_report& report) {
     if (::mkdir(directory.c_str(), S_IRWXU) != 0 && errno != EEXIST)
-        return file_error("create directory", directory);
+        return platform::path_error("create directory", directory, errno);
     if (auto synced = platform::sync_directory(directory.parent_path()); !synced) return synced;
     const fs::path path = rows_path(directory, report.id);
     const platform::unique_fd rows = open_rows(path);
     if (!rows.valid() || ::ftruncate(rows.get(), static_cast<off_t>(report.rows_bytes)) != 0 ||
         ::fsync(rows.get()) != 0)
-        return file_error("write file", path);
+        return platform::path_error("write file", path, errno);
     return platform::write_file_durably(summary_path(directory, report.id),
                                         api::encode(report).dump(), owner_only);
 }
@@ -63,11 +57,11 @@ result<void> write_rows(const fs::path& directory, const std::string& id, std::u
                         const std::string& lines) {
     const fs::path path = rows_path(directory, id);
     const platform::unique_fd rows = open_rows(path);
-    if (!rows.valid()) return file_error("open file", path);
+    if (!rows.valid()) return platform::path_error("open file", path, errno);
     for (std::size_t done = 0; done < lines.size();) {
         const ssize_t written = ::pwrite(rows.get(), lines.data() + done, lines.size() - done,
                                          static_cast<off_t>(offset + done));
-        if (written <= 0) return file_error("write file", path);
+        if (written <= 0) return platform::path_error("write file", path, errno);
         done += static_cast<std::size_t>(written);
     }
     return {};
@@ -110,11 +104,11 @@ result<api::lost_file_response> read_report_file(const fs::path& directory,
         return error{errc::refused, "invalid incident ID"};
     const fs::path path = wanted.rows ? rows_path(directory, id) : summary_path(directory, id);
     const platform::unique_fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-    if (!file.valid()) return file_error("open file", path);
+    if (!file.valid()) return platform::path_error("open file", path, errno);
     std::string chunk(chunk_bytes, '\0');
     const ssize_t size =
         ::pread(file.get(), chunk.data(), chunk.size(), static_cast<off_t>(wanted.offset));
-    if (size < 0) return file_error("read file", path);
+    if (size < 0) return platform::path_error("read file", path, errno);
     chunk.resize(static_cast<std::size_t>(size));
     return api::lost_file_response{protocol::to_base64(chunk)};
 }

@@ -78,7 +78,8 @@ ORDER BY a.attnum)";
 // cast by the owner of an enum or composite type would win over a polymorphic operator.
 constexpr const char* keys_sql = R"(
 SELECT i.indexrelid AS id, a.attnum, bool_and(a.attnotnull) OVER whole AS identifies,
-  CASE WHEN a.atttypid >= 16384 AND (SELECT typtype FROM pg_type WHERE oid = c.opcintype) = 'p' THEN ''
+  CASE WHEN a.atttypid >= 16384 AND (SELECT typtype FROM pg_type WHERE oid = c.opcintype) = 'p'
+    THEN ''
     WHEN n.nspname = 'pg_catalog' THEN o.oprname::text
     ELSE format('OPERATOR(%I.%s)', n.nspname, o.oprname) END AS equals
 FROM pg_index i

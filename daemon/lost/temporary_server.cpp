@@ -12,6 +12,7 @@
 #include "postgres/client/session_settings.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
+#include "postgres/server/programs.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
 #include "process/proc_table.hpp"
@@ -47,8 +48,7 @@ result<std::string> prepare_files(const server_paths& paths) {
     std::error_code failed;
     fs::remove_all(paths.sockets, failed);
     if (::mkdir(paths.sockets.c_str(), S_IRWXU) != 0)
-        return platform::os_error(
-            fmt::format("could not create directory \"{}\"", paths.sockets.string()), errno);
+        return platform::path_error("create directory", paths.sockets, errno);
     auto done = platform::place_file(paths.sockets / "hba", "local all all trust\n", S_IRUSR);
     if (done) done = postgres::leave_as_standby(paths.data);
     if (!done) return done.error();
@@ -95,12 +95,6 @@ result<std::vector<postgres::process_life>> find_processes(const fs::path& data)
     return found;
 }
 
-std::string shell_word(std::string_view text) {
-    std::string word = "'";
-    for (const char c : text) word += c == '\'' ? std::string("'\\''") : std::string(1, c);
-    return word + "'";
-}
-
 // The command line overrides every configuration file.
 std::string isolating_options(const server_paths& paths, timeline_id timeline, int major_version) {
     std::vector<std::string> settings{
@@ -133,7 +127,7 @@ std::string isolating_options(const server_paths& paths, timeline_id timeline, i
     if (major_version >= 17) settings.emplace_back("summarize_wal=off");
     if (major_version >= 17) settings.emplace_back("sync_replication_slots=off");
     std::string options;
-    for (const std::string& setting : settings) options += " -c " + shell_word(setting);
+    for (const std::string& setting : settings) options += " -c " + postgres::shell_word(setting);
     return options;
 }
 

@@ -315,3 +315,35 @@ def test_before_a_clone_and_without_the_first_wal_of_a_transaction(lab):
     incident = loss.incident()
     assert rows_of(incident, "cloned") == [("insert", None, {"id": "2"})]
     assert omissions(incident) == {("earlier_wal_missing", ""): 1}
+
+
+@with_all
+def test_standbys_that_were_ahead_of_the_new_primary(new_lab):
+    """n3 has replayed a part of the loss, and n4 has only received it. Each transaction is listed once."""
+    lab = new_lab("ahead")
+    for number, priority in ((1, 100), (2, 100), (3, 0), (4, 0)):
+        lab.add(f"n{number}", number, priority=priority)
+    lab.add("w", 9, role="witness")
+    lab.start(SETTINGS)
+    n1, n2, n3, n4 = lab.data_hosts()
+    n1.sql("create table ahead (id int primary key)")
+    wait_for(lambda: all(host.sql("select from ahead") == [] for host in (n2, n3, n4)), 30, "all have the table")
+    n4.sql("select pg_wal_replay_pause()")
+    lab.network.cut_port("n1", "n2", n1.port)
+    n1.sql("insert into ahead values (1)")
+    end = n1.value("select pg_current_wal_flush_lsn()")
+    wait_for(lambda: n3.sql("select from ahead") and n4.value("select pg_last_wal_receive_lsn() >= %s::pg_lsn", (end,)),
+             30, "they have received it")
+    for host in (n1, n3):
+        lab.network.cut(host.name)
+    lab.network.cut_port("n2", "n4", n4.port)
+    wait_for(lambda: n2.replctl("standby", "promote", "--accept-data-loss", "--yes", check=False).code == 0, 90, "n2 is promoted")
+    lab.network.heal()
+    lab.wait_healthy(90)
+    incident, = n2.replctl("cluster", "lost", form="json").json["incidents"]
+    assert rows_of(incident, "ahead") == [("insert", None, {"id": "1"})]
+    reports = {}
+    for host in (n1, n3, n4):
+        with open(os.path.join(host.dir, "state", "lost", incident["id"] + ".json"), encoding="utf-8") as file:
+            reports[host.name] = json.load(file)["status"]
+    assert reports == {"n1": "complete", "n3": "complete", "n4": "failed"}
