@@ -230,6 +230,7 @@ void add_cluster_commands(CLI::App& root, command& chosen) {
 
     add_cluster_dsn(group, chosen);
     add_cluster_event(group, chosen);
+    add_cluster_lost(group, chosen);
     add_settings(group, chosen);
     add_cluster_parameters(group, chosen);
     add_cluster_pause(group, chosen);

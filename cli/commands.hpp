@@ -39,6 +39,7 @@ void add_node_start_check(CLI::App* group, command& chosen);
 void add_cluster_explain(CLI::App* group, command& chosen);
 // `watch` and `cleanup`.
 void add_cluster_watch(CLI::App* group, command& chosen);
+void add_cluster_lost(CLI::App* group, command& chosen);
 void add_cluster_matrix(CLI::App* group, command& chosen);
 void add_cluster_slots(CLI::App* group, command& chosen);
 void add_cluster_pause(CLI::App* group, command& chosen);

@@ -48,16 +48,16 @@ groups:
         expr: max by (cluster, member) (repld_member_lost_bytes) > 8192
         labels: {severity: critical}
         annotations:
-          summary: "Cluster {{ $labels.cluster }} failed over without {{ $value | humanize1024 }}B of WAL that only {{ $labels.member }} has. Those transactions are lost, including acknowledged commits."
-          docs: docs/recover.md#a-node-does-not-come-back
+          summary: "Cluster {{ $labels.cluster }} failed over without {{ $value | humanize1024 }}B of WAL that only {{ $labels.member }} has. Those transactions are lost, including acknowledged commits. Once it has rejoined, replctl cluster lost lists their rows."
+          docs: docs/lost-rows.md#see-what-was-lost
 
       # Once that member has rejoined, its lost transactions are counted. Fires for an hour.
       - alert: RepldDataLost
         expr: repld_given_up_transactions > 0 and time() - repld_given_up_timestamp_seconds < 3600
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} discarded {{ $value }} unreplicated transactions when it rejoined. Their WAL is saved on its host."
-          docs: docs/recover.md#a-node-does-not-come-back
+          summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} discarded {{ $value }} unreplicated transactions when it rejoined. Run replctl cluster lost to list their rows."
+          docs: docs/lost-rows.md#see-what-was-lost
 
       # One alert for each reason why no other node could take over.
       - alert: RepldNoFailover

@@ -15,6 +15,7 @@
 #include "core_host.hpp"
 #include "guard_host.hpp"
 #include "hooks/hook_host.hpp"
+#include "lost/extraction.hpp"
 #include "net/peer_mesh.hpp"
 #include "security/proofs.hpp"
 #include "server/archive_keeper.hpp"
@@ -132,6 +133,7 @@ public:
     core_host core;
     std::optional<server_host> server;  // none: a witness
     std::optional<archive_keeper> archive;
+    std::optional<lost::extractor> extractor;
     net::peer_mesh mesh;
     status_board board{[this](node_id of) { return last_sign_of(of); }};
     operation_lock operations;

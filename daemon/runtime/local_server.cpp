@@ -61,6 +61,10 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
         co_return co_await move_standby(services, state()->upgraded->version);
     };
     context.archive_the_rest = [this](duration limit) { return archive->finish(limit); };
+    context.save_lost_rows = [this](rejoin_server rejoin, bool strayed) {
+        return extractor->run(rejoin, strayed);
+    };
+    context.clean_up_lost_rows = [this] { return extractor->clean_up(); };
     return context;
 }
 
@@ -77,6 +81,7 @@ void local_node::make_server(const node_hooks& hooks) {
     };
     server.emplace(std::move(settings), server_context(hooks));
     archive.emplace(services.cluster, *services.server, services.events, services.host);
+    extractor.emplace(services);
 }
 
 postgres::mark_wish local_node::mark_wish() const {

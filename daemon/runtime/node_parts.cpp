@@ -8,6 +8,7 @@
 #include "failover/explain.hpp"
 #include "failover/promotion.hpp"
 #include "membership/attributes.hpp"
+#include "lost/lost_commands.hpp"
 #include "membership/entry.hpp"
 #include "membership/leave.hpp"
 #include "membership/members.hpp"
@@ -114,6 +115,7 @@ void node_parts::add_cluster_commands() {
                                   [this] { return status.summary(); }});
     add_restore_commands(commands, restores, creation);
     add_rejoin_commands(commands, rejoining);
+    lost::add_lost_commands(commands, services);
     add_switchover_commands(commands, switching);
     add_restart_command(commands, switching);
     add_promotion_commands(commands, {services, tasks, acknowledge});
@@ -135,6 +137,7 @@ void node_parts::start_loops() {
     http.use(config.http);
     if (!server) return;
     run(metadata.run());
+    run(lost::expire_periodically(services));
     run(slots.run());
     run(upstream.run());
     run(watch_planned_switchovers(services));

@@ -37,6 +37,9 @@ struct server_host_context {
     std::function<task<void>()> hold_clients{};
     // Before pg_wal is replaced: archives the rest of this server's WAL, as far as time allows.
     std::function<task<void>(duration limit)> archive_the_rest{};
+    // R49: before a rewind or a clone; and the cleanup after a call that did not finish.
+    std::function<task<void>(rejoin_server, bool strayed)> save_lost_rows{};
+    std::function<task<void>()> clean_up_lost_rows{};
     // R40: before a copy of another major version replaces the data, moves both to that version's
     // directory.
     std::function<task<result<void>>()> enter_version{};

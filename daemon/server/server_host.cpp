@@ -126,6 +126,7 @@ void server_host::start() {
     async::spawn(executor_, watch_loop());
     async::spawn(executor_, login_.run());
     async::spawn(executor_, copies_.sweep());
+    async::spawn(executor_, context_.clean_up_lost_rows());
 }
 
 void server_host::stop() {
@@ -314,7 +315,10 @@ void server_host::run(std::uint64_t id, const server_task& what) {
 }
 
 task<server_task_done> server_host::carry_out(const server_task& what) {
-    if (!std::holds_alternative<fence_server>(what)) co_await server_.await_exits(exits_limit);
+    if (!std::holds_alternative<fence_server>(what)) {
+        co_await server_.await_exits(exits_limit);
+        co_await context_.clean_up_lost_rows();
+    }
     task<server_task_done> begun = std::visit([this](const auto& t) { return one(t); }, what);
     co_return co_await std::move(begun);
 }

@@ -38,6 +38,13 @@ server_rejoin::server_rejoin(postgres::local_server& server, server_copies& copi
       progress_(progress),
       marks_(server, context.host.config.paths.state) {}
 
+task<void> server_rejoin::save_lost_rows(rejoin_server t) {
+    // After pg_rewind the data directory no longer has them, and cannot be started alone.
+    const auto marks = co_await marks_.find();
+    if (marks && !marks->interrupted && !marks->rewound)
+        co_await context_.save_lost_rows(t, last_.core.strayed != 0);
+}
+
 task<result<std::string>> server_rejoin::clone_again(std::string source, std::string why,
                                                      rejoin_server t) {
     progress_.doing = server_activity::cloning;
@@ -82,6 +89,7 @@ task<result<std::string>> server_rejoin::clone_again(std::string source, std::st
         lost = ", " + postgres::describe(set_aside);
         gave_up_ = loss{platform::boot_now(), set_aside};
     }
+    co_await save_lost_rows(t);
     const auto used = co_await copies_.use();
     if (!used) co_return used.error();
     if (auto gone = co_await marks_.forget(); !gone) co_return gone.error();
@@ -107,6 +115,7 @@ task<result<std::string>> server_rejoin::run(rejoin_server t) {
     if (t.clone_only) why = {errc::refused, why_clone(last_.core)};
     bool may_clone = t.allowed == rejoin_policy::clone;
     if (rewindable && !t.clone_only) {
+        co_await save_lost_rows(t);
         if (auto marked = co_await marks_.note_rewound(true); !marked) co_return marked.error();
         postgres::rewind_request request;
         request.source_conninfo = source;

@@ -36,6 +36,7 @@ public:
 
 private:
     task<result<std::string>> clone_again(std::string source, std::string why, rejoin_server t);
+    task<void> save_lost_rows(rejoin_server t);
 
     postgres::local_server& server_;
     server_copies& copies_;

@@ -288,9 +288,26 @@ std::vector<key_entry> replication_keys() {
     };
 }
 
+std::vector<key_entry> lost_rows_keys() {
+    return {
+        {"lost_rows", "save the rows that a rewind or re-clone discards, for cluster lost",
+         [](S s) { return on_off(s.lost_rows); }, bool_key(&cluster_settings::lost_rows)},
+        {"lost_rows_timeout", "how long saving them may delay a rejoin",
+         [](S s) { return format_duration(s.lost_rows_timeout); },
+         duration_key(&cluster_settings::lost_rows_timeout)},
+        {"lost_rows_max_size", "the most that is saved of one incident",
+         [](S s) { return format_size(s.lost_rows_max_bytes); },
+         size_key(&cluster_settings::lost_rows_max_bytes)},
+        {"lost_rows_retention", "how long saved rows are kept",
+         [](S s) { return format_duration(s.lost_rows_retention); },
+         duration_key(&cluster_settings::lost_rows_retention)},
+    };
+}
+
 const std::vector<key_entry>& keys() {
     static const std::vector<key_entry> table = [] {
         auto all = failover_keys();
+        for (auto& entry : lost_rows_keys()) all.push_back(std::move(entry));
         for (auto& entry : replication_keys()) all.push_back(std::move(entry));
         return all;
     }();
@@ -361,6 +378,12 @@ result<void> check_relations(const cluster_settings& s) {
             "\"slot_retention\" must be at least 64MB",
             fmt::format("With {}, a standby would lose its replication slot during a restart.",
                         format_size(s.slot_retention_bytes)));
+    if (s.lost_rows_timeout <= duration::zero() || s.lost_rows_timeout > std::chrono::hours(1))
+        return refuse("\"lost_rows_timeout\" must be positive and at most 1h",
+                      "To save no rows, set \"lost_rows\" to off.");
+    if (s.lost_rows_retention <= duration::zero())
+        return refuse("\"lost_rows_retention\" must be positive",
+                      "To save no rows, set \"lost_rows\" to off.");
     if (s.demote_margin() < std::chrono::milliseconds(100))
         return refuse("\"demote_margin\" must be at least 100ms",
                       fmt::format("It is {} of {}.", format_percent(s.demote_margin_ppm),

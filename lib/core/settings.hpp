@@ -47,6 +47,10 @@ struct cluster_settings {
     duration degrade_delay = std::chrono::seconds(10);
     bool hold_commits = true;
     rejoin_policy rejoin = rejoin_policy::rewind;
+    bool lost_rows = true;  // R49
+    duration lost_rows_timeout = std::chrono::seconds(30);
+    std::uint64_t lost_rows_max_bytes = 100ULL << 20U;
+    duration lost_rows_retention = std::chrono::hours(24 * 7);
     std::uint64_t slot_retention_bytes = 10ULL << 30U;
     bool history = false;
     duration history_retention = std::chrono::hours(24 * 7);

@@ -55,6 +55,8 @@ foreach(topic
     restart
     slips
     partition
+    lost
+    lost_versions
     synchronous
     health
     membership
@@ -103,3 +105,4 @@ foreach(topic
 )
   add_integration(${topic} test_${topic}.py ${not_alone})
 endforeach()
+set_tests_properties(integration.lost_versions PROPERTIES TIMEOUT 3600)

@@ -138,6 +138,19 @@ def cut_off(lab):
     figure("acknowledged writes lost (asynchronous mode)", len(record.lost(new)))
     figure(f"network restored: {primary.name} streams from {new.name} after", f"{back:.1f} s")
     show(new)
+    show_lost(new, record)
+
+
+def show_lost(host, record):
+    say()
+    say(f"{host.name}$ replctl cluster lost")
+    for line in host.replctl("cluster", "lost").out.rstrip().splitlines():
+        say("  " + line)
+    saved = {(row["new"]["writer"], int(row["new"]["number"]))
+             for incident in host.replctl("cluster", "lost", form="json").json["incidents"] for row in incident["rows"]}
+    lost = {(write.writer, write.number) for write in record.lost(host)}
+    say()
+    figure("lost writes that the report gives back", paint(f"{len(lost & saved)} of {len(lost)}", "1;32"))
 
 
 def switch_over(lab):

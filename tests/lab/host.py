@@ -242,7 +242,11 @@ class Host:
             self.daemon = None
         # A boot begins with an empty /run, the guard's deadline is none of the new boot's.
         for name in os.listdir(self.run_dir):
-            os.unlink(os.path.join(self.run_dir, name))
+            path = os.path.join(self.run_dir, name)
+            if os.path.isdir(path):
+                shutil.rmtree(path)
+            else:
+                os.unlink(path)
 
     def wipe_data(self):
         """An empty data directory, as before the first clone."""

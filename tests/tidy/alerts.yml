@@ -309,12 +309,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: a, member: n3}
             exp_annotations:
-              summary: "Cluster a failed over without 1MiB of WAL that only n3 has. Those transactions are lost, including acknowledged commits."
-              docs: docs/recover.md#a-node-does-not-come-back
+              summary: "Cluster a failed over without 1MiB of WAL that only n3 has. Those transactions are lost, including acknowledged commits. Once it has rejoined, replctl cluster lost lists their rows."
+              docs: docs/lost-rows.md#see-what-was-lost
           - exp_labels: {severity: warning, cluster: a, node: n2}
             exp_annotations:
-              summary: "Cluster a: n2 discarded 3 unreplicated transactions when it rejoined. Their WAL is saved on its host."
-              docs: docs/recover.md#a-node-does-not-come-back
+              summary: "Cluster a: n2 discarded 3 unreplicated transactions when it rejoined. Run replctl cluster lost to list their rows."
+              docs: docs/lost-rows.md#see-what-was-lost
       - {alertname: RepldDataLost, eval_time: 80m, exp_alerts: []}
       - alertname: RepldReplayPaused
         eval_time: 30m

@@ -20,6 +20,9 @@ namespace repld::postgres {
 
 enum class postmaster_status { unknown, starting, stopping, ready, standby };
 
+// The name of the socket directory of the server from which repld reads lost rows (daemon/lost).
+inline constexpr const char* temporary_socket_directory = "lost-rows";
+
 struct postmaster_file {
     pid_t pid = 0;            // positive; see standalone
     bool standalone = false;  // a single-user backend, not a postmaster

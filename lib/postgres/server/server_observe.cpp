@@ -236,6 +236,14 @@ task<observation> local_server::state::observe_server(boot_time deadline, bool& 
         if (stopping.ending())
             co_return not_serving(server_state::unknown, "PostgreSQL is shutting down");
         if (!alive->has_value()) co_return co_await without_postmaster(for_folder());
+        // R49: it serves nobody, so it must never count as a standby.
+        if ((*alive)->file.socket_directory.filename() == temporary_socket_directory) {
+            observation temporary;
+            temporary.core.state = server_state::starting;
+            temporary.core.reason = "repld is reading the lost rows";
+            temporary.core.position_unknown = temporary.core.reason;
+            co_return temporary;
+        }
         death.arm(last_postmaster);
         if (!answered) answered = co_await inside.answer(deadline);
         if (!answered->has_value())

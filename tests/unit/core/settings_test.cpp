@@ -25,14 +25,31 @@ cluster_settings with(cluster_settings s, const std::string& key, const std::str
 
 TEST_CASE("every setting is listed with its documented default") {
     const std::vector<std::pair<std::string, std::string>> documented = {
-        {"lease_duration", "6s"},   {"heartbeat_interval", "1s"}, {"clock_drift_max", "1%"},
-        {"demote_margin", "20%"},   {"failover", "automatic"},    {"failover_limit", "5/10min"},
-        {"on_crash", "promote"},    {"recovery_limit", "1min"},   {"max_lag", "16MB"},
-        {"primary_wait", "5min"},   {"synchronous", "0"},         {"strict", "off"},
-        {"degrade_delay", "10s"},   {"survive", "host"},          {"hold_commits", "on"},
-        {"rejoin", "rewind"},       {"slot_retention", "10GB"},   {"slot_failover", "off"},
-  {"slot_exclude", ""},
-        {"history", "off"},         {"history_retention", "7d"}};
+        {"lease_duration", "6s"},
+        {"heartbeat_interval", "1s"},
+        {"clock_drift_max", "1%"},
+        {"demote_margin", "20%"},
+        {"failover", "automatic"},
+        {"failover_limit", "5/10min"},
+        {"on_crash", "promote"},
+        {"recovery_limit", "1min"},
+        {"max_lag", "16MB"},
+        {"primary_wait", "5min"},
+        {"lost_rows", "on"},
+        {"lost_rows_timeout", "30s"},
+        {"lost_rows_max_size", "100MB"},
+        {"lost_rows_retention", "7d"},
+        {"synchronous", "0"},
+        {"strict", "off"},
+        {"degrade_delay", "10s"},
+        {"survive", "host"},
+        {"hold_commits", "on"},
+        {"rejoin", "rewind"},
+        {"slot_retention", "10GB"},
+        {"slot_failover", "off"},
+        {"slot_exclude", ""},
+        {"history", "off"},
+        {"history_retention", "7d"}};
     const auto rows = list_settings({});
     REQUIRE(rows.size() == documented.size());
     for (std::size_t i = 0; i < rows.size(); ++i) {

@@ -23,6 +23,7 @@ repld_unit(daemon
   join_tokens_test.cpp
   login_trouble_test.cpp
   look_pace_test.cpp
+  lost_commands_test.cpp
   metrics_test.cpp
   new_home_test.cpp
   needed_pause_test.cpp
