@@ -37,8 +37,12 @@ std::string recent_events(const api::node_explanation& node, bool verbose) {
 }
 
 void show_text(const session& s, const api::explain_response& explained) {
-    std::string text = fmt::format("Cluster {}, as seen by {}\n", printable(explained.cluster),
-                                   printable(explained.source));
+    std::string text;
+    if (const auto& failover = explained.last_failover)
+        text = fmt::format("Last failover, {} ago\n{}\n", seconds_text(failover->age_seconds),
+                           indented(failover->sentences));
+    text += fmt::format("Cluster {}, as seen by {}\n", printable(explained.cluster),
+                        printable(explained.source));
     text += indented(explained.sentences);
     for (const api::node_explanation& node : explained.nodes) {
         text += fmt::format("\n{} (id {})\n", printable(node.name), node.id);
@@ -51,6 +55,9 @@ void show_text(const session& s, const api::explain_response& explained) {
 
 void show_explained_csv(const session& s, const api::explain_response& explained) {
     table rows({"node", "age_seconds", "text"});
+    if (const auto& failover = explained.last_failover)
+        for (const auto& line : failover->sentences)
+            rows.add({"", text_of(json(failover->age_seconds)), printable(line)});
     for (const auto& line : explained.sentences) rows.add({"", "", printable(line)});
     for (const api::node_explanation& node : explained.nodes) {
         const std::string name = printable(node.name);

@@ -8,6 +8,7 @@
 #include "core/quorum.hpp"
 #include "core/units.hpp"
 #include "failover/remedies.hpp"
+#include "failover/summary.hpp"
 #include "membership/peers.hpp"
 #include "protocol/state_codec.hpp"
 #include "services/reporting.hpp"
@@ -262,10 +263,12 @@ void explain_modes(const cluster_state& state, sentence_list& lines) {
 
 task<api::explain_response> explain_cluster(const explain_context& ctx) {
     const sentence_list disks = co_await explain_disks(ctx);
+    auto last_failover = co_await ctx.failovers.last();
     survey found = co_await survey_members(ctx.cluster, ctx.peers);
     found.explanations[ctx.cluster.id()] = explain_own_node(ctx, disks);
     const remedy advised = recommend(ctx.cluster.id(), found.reports);
     api::explain_response response{ctx.cluster.state()->cluster, ctx.host.config.node.name};
+    response.last_failover = std::move(last_failover);
     response.sentences = explain_quorum(ctx, advised.newest->value, found.explanations);
     explain_modes(advised.newest->value, response.sentences);
     for (std::string& line : describe(advised, found.reports))

@@ -8,11 +8,13 @@
 
 namespace repld {
 
+class failover_summaries;
 class peer_list;
 
 struct explain_context : node_services {
     const peer_list& addresses;
     async::disk_worker& disk_space;  // measures the server's disks
+    failover_summaries& failovers;
 };
 
 void add_explain_commands(command_table& table, const explain_context& ctx);

@@ -119,27 +119,12 @@ task<survey> survey_members(const cluster_service& cluster, peer_service& peers)
 }
 
 std::string command_of(const remedy& found, const node_reports& reports) {
-    switch (found.what) {
-        case remedy_step::none:
-        case remedy_step::wait:
-        case remedy_step::no_usable_data: return {};
-        case remedy_step::join: {
-            const member* self = found.newest->value.find(found.at);
-            const bool witness = self != nullptr && self->role == node_role::witness;
-            return fmt::format("replctl {} join {}{}", witness ? "witness" : "node",
-                               reports.at(found.at).other_era->address,
-                               witness ? "" : " --replace");
-        }
-        case remedy_step::resume: return "replctl cluster resume";
-        case remedy_step::resume_by_force: return "replctl cluster resume --force";
-        case remedy_step::promote: return "replctl standby promote";
-        case remedy_step::promote_by_force: return "replctl standby promote --force";
-        case remedy_step::accept_data_loss: return "replctl standby promote --accept-data-loss";
-        case remedy_step::force_quorum: break;
-    }
-    std::string command = "replctl cluster force-quorum";
-    for (const node_id id : found.lost) command += " --lost " + member_name(found, id);
-    return command;
+    if (found.what != remedy_step::join) return api::remedy_command(found).value_or("");
+    const member* self = found.newest->value.find(found.at);
+    const std::string& address = reports.at(found.at).other_era->address;
+    if (self != nullptr && self->role == node_role::witness)
+        return fmt::format("replctl witness join {}", address);
+    return fmt::format("replctl node join {} --replace", address);
 }
 
 std::vector<std::string> describe_loss(const remedy& found) {

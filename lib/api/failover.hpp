@@ -1,8 +1,9 @@
-// A cluster without a primary: the explanation, manual promotion, and salvaging WAL.
+// `cluster explain`, the summary of a failover, manual promotion, and salvaging WAL.
 #pragma once
 
 #include "api/codec.hpp"
 #include "api/command.hpp"
+#include "core/election_record.hpp"
 #include "core/remedy.hpp"
 
 namespace repld {
@@ -12,10 +13,52 @@ constexpr auto wire_names(remedy::step) {
         "none",    "wait",          "no_usable_data",   "join",        "resume", "resume_force",
         "promote", "promote_force", "accept_data_loss", "force_quorum"};
 }
+constexpr auto wire_names(failover_loss) {
+    return std::array{"none", "known", "unknown"};
+}
 
 }  // namespace repld
 
 namespace repld::api {
+
+// The command that carries out that step on `found.at`. Nothing if there is none, and for `join`,
+// which needs an address.
+[[nodiscard]] std::optional<std::string> remedy_command(const remedy& found);
+
+struct failover_summary {
+    node_id failed_id = 0;
+    std::string failed{};
+    std::string promoted{};
+    timeline_id timeline = 0;
+    std::string cause{};   // a clause: how the old primary's lease ended
+    std::string choice{};  // a clause: why this standby was elected
+    double outage_seconds = 0;
+    bool outage_is_minimum = false;  // it began before the new primary's daemon started
+    failover_loss loss = failover_loss::unknown;
+    std::uint64_t lost_bytes = 0;
+    std::optional<double> loss_window_seconds{};
+    // As of the answer.
+    double age_seconds = 0;
+    bool resolved = false;  // the failed node has rejoined, or was removed
+    std::vector<std::string> sentences{};
+
+    void fields(auto& field) {
+        API_FIELDS(failed_id, failed, promoted, timeline, cause, choice, outage_seconds,
+                   outage_is_minimum, loss, lost_bytes, loss_window_seconds, age_seconds, resolved,
+                   sentences);
+    }
+};
+
+struct last_failover_response {
+    std::optional<failover_summary> summary{};
+
+    void fields(auto& field) { API_FIELDS(summary); }
+};
+
+struct last_failover_request : no_fields {
+    static constexpr command_spec command{.name = "last failover", .callers = caller::member};
+    using response = last_failover_response;
+};
 
 struct decision {
     double age_seconds = 0;
@@ -77,9 +120,10 @@ struct explain_response {
     std::vector<std::string> sentences{};
     std::optional<recommendation> recommended{};
     std::vector<node_explanation> nodes{};
+    std::optional<failover_summary> last_failover{};
 
     void fields(auto& field) {
-        API_FIELDS(cluster, source, sentences, nodes);
+        API_FIELDS(cluster, source, sentences, nodes, last_failover);
         field("recommendation", recommended);
     }
 };

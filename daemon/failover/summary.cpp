@@ -1,0 +1,256 @@
+#include "failover/summary.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+
+#include "api/status.hpp"
+#include "commands/table.hpp"
+#include "core/units.hpp"
+#include "services/gather.hpp"
+#include "services/periodic.hpp"
+#include "services/reporting.hpp"
+#include "whatif/whatif.hpp"
+
+namespace repld {
+
+namespace {
+
+constexpr duration summary_limit = std::chrono::milliseconds(500);
+
+// The first criterion of ranked() in which the winner and the runner-up differ.
+std::string reason_for_choice(const election_record& won, node_id winner) {
+    if (won.requested) return "an operator requested it";
+    if (won.ranking.size() < 2) return "it was the only eligible standby that responded";
+    const contender& first = won.ranking[0];
+    const contender& second = won.ranking[1];
+    const member* own = won.before.find(first.id);
+    const member* other = won.before.find(second.id);
+    if (first.id != winner || own == nullptr || other == nullptr)
+        return "the preferred standby did not take over in time";
+    if (first.position != second.position) return "it had received the most WAL";
+    if (is_much_sooner(won.before.settings, first.replay_time, second.replay_time))
+        return fmt::format("it had the same WAL as \"{}\" and less of it to replay", other->name);
+    if (first.refuses != second.refuses)
+        return fmt::format("it had the same WAL as \"{}\" and accepts more of the standbys",
+                           other->name);
+    if (own->priority != other->priority)
+        return fmt::format("it had the same WAL as \"{}\" and a higher priority", other->name);
+    const member* old = won.before.find(won.before.leader);
+    if (old != nullptr && own->location == old->location && other->location != old->location)
+        return fmt::format("it had the same WAL as \"{}\" and is in the old primary's location",
+                           other->name);
+    return fmt::format("it had the same WAL and priority as \"{}\", and the lower id", other->name);
+}
+
+std::string loss_sentence(const api::failover_summary& s) {
+    if (s.loss == failover_loss::none) return "No acknowledged commit was lost.";
+    if (s.loss == failover_loss::known)
+        return fmt::format(
+            "The last {} of WAL that \"{}\" wrote did not reach \"{}\"; any commits "
+            "in it are lost.",
+            format_size(s.lost_bytes), s.failed, s.promoted);
+    if (s.resolved)
+        return fmt::format("Commits that had not reached \"{}\" may have been lost.", s.promoted);
+    if (s.loss_window_seconds && s.lost_bytes == 0)
+        return fmt::format(
+            "Whether commits were lost is unknown until \"{}\" returns: at most "
+            "those of its last {:g} s.",
+            s.failed, *s.loss_window_seconds);
+    if (s.loss_window_seconds)
+        return fmt::format(
+            "How many commits were lost is unknown until \"{}\" returns: those in "
+            "{} of WAL, and at most those of its last {:g} s besides.",
+            s.failed, format_size(s.lost_bytes), *s.loss_window_seconds);
+    if (s.lost_bytes == 0)
+        return fmt::format("Whether commits were lost is unknown until \"{}\" returns.", s.failed);
+    return fmt::format(
+        "How many commits were lost is unknown until \"{}\" returns: at least those "
+        "in {} of WAL.",
+        s.failed, format_size(s.lost_bytes));
+}
+
+std::string outage_sentence(const api::failover_summary& s) {
+    if (s.outage_is_minimum)
+        return fmt::format("There was no primary for at least {:.1f} s.", s.outage_seconds);
+    return fmt::format(
+        "There was no primary for about {:.1f} s, counted from the last heartbeat "
+        "of \"{}\".",
+        s.outage_seconds, s.failed);
+}
+
+// Null unless the node is reachable.
+const node_status* live_status(const node_services& node, node_id id, const node_status& own) {
+    if (id == own.id) return &own;
+    return node.peers.is_linked(id) ? node.peers.status(id) : nullptr;
+}
+
+std::string rejoin_advice(const cluster_state& state, const std::string& failed, bool reachable) {
+    const bool needs_consent = state.settings.rejoin == rejoin_policy::follow;
+    if (reachable && needs_consent)
+        return fmt::format(
+            "\"{}\" has not rejoined yet; run \"replctl node rejoin --dry-run\" "
+            "there to see what it needs.",
+            failed);
+    if (reachable)
+        return fmt::format(
+            "\"{}\" is expected to rejoin as a standby by itself; check with "
+            "\"replctl cluster show\".",
+            failed);
+    return fmt::format(
+        "Bring \"{0}\" back so that it can rejoin as a standby, or remove it with "
+        "\"replctl standby unregister --node {0}\".",
+        failed);
+}
+
+}  // namespace
+
+void failover_summaries::add_commands(command_table& table) {
+    table.add<api::last_failover_request>([this] {
+        record_own();
+        return api::last_failover_response{with_age()};
+    });
+}
+
+task<void> failover_summaries::run() {
+    return periodically(node_.host, std::chrono::seconds(1), [this] { return update(); });
+}
+
+task<std::optional<api::failover_summary>> failover_summaries::last() {
+    co_await update();
+    std::optional<api::failover_summary> summary = with_age();
+    if (summary && node_.cluster.state() != nullptr) describe(*summary);
+    co_return summary;
+}
+
+std::optional<api::failover_summary> failover_summaries::with_age() const {
+    std::optional<api::failover_summary> summary = last_;
+    if (summary) summary->age_seconds = seconds(platform::boot_now() - promoted_at_);
+    return summary;
+}
+
+// Once for each election of this node that has led to a promotion.
+void failover_summaries::record_own() {
+    const std::optional<election_record>& won = node_.cluster.core().last_election();
+    if (!won || won->timeline == recorded_ || node_.cluster.state() == nullptr) return;
+    const auto& milestones = node_.events.history.reign();
+    const auto elected = milestones.find("elected");
+    const auto promoted = milestones.find("promoted");
+    if (elected == milestones.end() || promoted == milestones.end() ||
+        promoted->second.at < elected->second.at)
+        return;
+    recorded_ = won->timeline;
+    const node_id self = node_.cluster.id();
+    if (!is_failover(*won, self)) return;
+    promoted_at_ = promoted->second.at;
+    const node_status own = node_.peers.own_status();
+    const bool unsafe_commits = !unsafe_commits_of(node_.peers.status(won->last_primary)).empty() ||
+                                !unsafe_commits_of(&own).empty();
+    const loss_estimate lost = estimate_loss(*won, unsafe_commits);
+    api::failover_summary summary{
+        .failed_id = won->last_primary,
+        .failed = api::name_or_id(won->before, won->last_primary),
+        .promoted = api::name_or_id(won->before, self),
+        .timeline = won->timeline,
+        .cause = won->cause,
+        .choice = reason_for_choice(*won, self),
+        .outage_seconds =
+            seconds(promoted_at_ - won->last_heard.value_or(node_.host.process.started)),
+        .outage_is_minimum = !won->last_heard,
+        .loss = lost.is,
+        .lost_bytes = lost.bytes};
+    if (lost.window) summary.loss_window_seconds = seconds(*lost.window);
+    last_ = summary;
+    describe(summary);
+    node_.events.record({severity::warning,
+                         "failover_summary",
+                         fmt::format("{}", fmt::join(summary.sentences, " ")),
+                         {{"failed", summary.failed},
+                          {"promoted", summary.promoted},
+                          {"timeline", fmt::to_string(summary.timeline)},
+                          {"outage_seconds", fmt::format("{:.1f}", summary.outage_seconds)},
+                          {"loss", api::encode(summary.loss).get<std::string>()},
+                          {"lost_bytes", fmt::to_string(summary.lost_bytes)}}});
+}
+
+// Asks the other nodes once for each timeline, and so after each restart of this daemon too.
+task<void> failover_summaries::update() {
+    record_own();
+    check_resolved();
+    const cluster_state* state = node_.cluster.state();
+    if (state == nullptr || state->last_timeline() == fetched_) co_return;
+    const timeline_id timeline = state->last_timeline();
+    // This node may have been in another cluster, or on the other side of a forced quorum.
+    if (last_ && !state->gave_out(last_->timeline)) last_.reset();
+    const node_view view = node_.cluster.view();
+    if (state->timelines.size() < 2 || !view.writable) co_return;
+    bool complete = view.leader == node_.cluster.id();
+    const api::last_failover_request request;
+    std::vector<node_id> asked;
+    std::vector<task<api::reply<api::last_failover_response>>> calls;
+    for (const member& m : state->members) {
+        if (m.id == node_.cluster.id()) continue;
+        asked.push_back(m.id);
+        calls.push_back(node_.peers.call(m.id, request, summary_limit));
+    }
+    const auto replies = co_await all_of(std::move(calls));
+    for (std::size_t i = 0; i < asked.size(); ++i) {
+        complete = complete || (asked[i] == view.leader && replies[i].answered);
+        if (!replies[i]) continue;
+        const std::optional<api::failover_summary>& theirs = replies[i]->summary;
+        if (!theirs || theirs->timeline > timeline ||
+            (last_ && last_->timeline >= theirs->timeline))
+            continue;
+        last_ = theirs;
+        const std::chrono::duration<double> age(std::clamp(theirs->age_seconds, 0.0, 1e9));
+        promoted_at_ = platform::boot_now() - std::chrono::duration_cast<duration>(age);
+    }
+    if (complete) fetched_ = timeline;
+    check_resolved();
+}
+
+// A later failure of the same node does not reopen the failover.
+void failover_summaries::check_resolved() {
+    if (!last_ || last_->resolved) return;
+    const node_status own = node_.peers.own_status();
+    const node_status* failed = live_status(node_, last_->failed_id, own);
+    last_->resolved = node_.cluster.find(last_->failed_id) == nullptr ||
+                      (failed != nullptr && failed->timeline >= last_->timeline &&
+                       (failed->streaming || failed->writable));
+}
+
+// The facts of the failover stay as they are; what is left to do follows the present state.
+void failover_summaries::describe(api::failover_summary& s) const {
+    const cluster_state& state = *node_.cluster.state();
+    const node_status own = node_.peers.own_status();
+    const node_status* failed = live_status(node_, s.failed_id, own);
+    const bool removed = state.find(s.failed_id) == nullptr;
+    s.sentences = {
+        fmt::format("\"{}\" took over from \"{}\" because {}.", s.promoted, s.failed, s.cause),
+        fmt::format("\"{}\" was chosen because {}.", s.promoted, s.choice), outage_sentence(s),
+        loss_sentence(s)};
+    if (removed)
+        s.sentences.push_back(fmt::format("\"{}\" is no longer a member.", s.failed));
+    else if (!s.resolved)
+        s.sentences.push_back(rejoin_advice(state, s.failed, failed != nullptr));
+    else if (s.loss == failover_loss::none)
+        s.sentences.push_back(fmt::format("\"{}\" has rejoined; no action is needed.", s.failed));
+    else
+        s.sentences.push_back(fmt::format("\"{}\" has rejoined.", s.failed));
+    if (s.loss != failover_loss::none && !removed)
+        s.sentences.push_back(
+            s.resolved
+                ? "Run \"replctl cluster lost\" to see what was discarded."
+                : "Once it has rejoined, \"replctl cluster lost\" shows what was discarded.");
+    const auto data_nodes =
+        std::count_if(state.members.begin(), state.members.end(), [&](const member& m) {
+            return m.role == node_role::data && live_status(node_, m.id, own) != nullptr;
+        });
+    if (!s.resolved && state.sync && state.settings.strict &&
+        data_nodes <= static_cast<std::ptrdiff_t>(state.settings.synchronous))
+        s.sentences.emplace_back(
+            "Commits are blocked until enough standbys are back, or you run \"replctl cluster "
+            "settings strict off\".");
+}
+
+}  // namespace repld

@@ -1,0 +1,39 @@
+// One summary for each failover. The new primary records it as an event, and the other nodes fetch
+// it, so that `cluster explain` and the status page show it everywhere.
+#pragma once
+
+#include <optional>
+
+#include "api/failover.hpp"
+#include "services/services.hpp"
+
+namespace repld {
+
+class command_table;
+
+class failover_summaries {
+public:
+    explicit failover_summaries(const node_services& services) : node_(services) {}
+
+    void add_commands(command_table& table);
+    // For data nodes. A witness fetches the summary when it is asked for it.
+    task<void> run();
+    // The last failover that a reachable node knows of, with what is left to do now. Takes half a
+    // second at most.
+    task<std::optional<api::failover_summary>> last();
+
+private:
+    void record_own();
+    task<void> update();
+    [[nodiscard]] std::optional<api::failover_summary> with_age() const;
+    void check_resolved();
+    void describe(api::failover_summary& summary) const;
+
+    node_services node_;
+    std::optional<api::failover_summary> last_;
+    boot_time promoted_at_{};
+    timeline_id recorded_ = 0;  // of this node's last election that was looked at
+    timeline_id fetched_ = 0;   // the cluster's, when the other nodes were last asked
+};
+
+}  // namespace repld

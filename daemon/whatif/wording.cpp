@@ -1,0 +1,399 @@
+#include "whatif/wording.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <set>
+
+#include "api/failover.hpp"
+#include "api/names.hpp"
+#include "api/status.hpp"
+#include "core/quorum.hpp"
+#include "core/units.hpp"
+#include "services/reporting.hpp"
+
+namespace repld {
+
+namespace {
+
+std::vector<std::string> plain_names(const cluster_state& state, const node_set& ids) {
+    std::vector<std::string> names;
+    names.reserve(ids.size());
+    for (const node_id id : ids) names.push_back(api::name_or_id(state, id));
+    return names;
+}
+
+node_set unreachable_members(const forecast_input& input) {
+    node_set ids;
+    for (const member& m : input.current.value.members)
+        if (!input.nodes.contains(m.id)) ids.insert(m.id);
+    return ids;
+}
+
+class row_writer {
+public:
+    row_writer(const forecast_input& input, const loss_scenario& scenario,
+               const forecast& predicted, api::whatif_row& row)
+        : input_(input),
+          state_(input.current.value),
+          scenario_(scenario),
+          predicted_(predicted),
+          row_(row) {}
+
+    [[nodiscard]] std::string summary() const;
+    void explain_obstacle();
+    void explain_outcome();
+
+private:
+    [[nodiscard]] std::string name(node_id id) const { return quoted_name(&state_, id); }
+    [[nodiscard]] bool survives(node_id id) const {
+        return input_.nodes.contains(id) && !scenario_.lost.contains(id);
+    }
+    [[nodiscard]] bool is_location() const {
+        return scenario_.scope == api::whatif_scope::location;
+    }
+    void detail(std::string sentence) { row_.details.push_back(std::move(sentence)); }
+    void suggest(std::string sentence);
+    bool suggest_return(const node_set& needed);
+    void suggest_placement();
+    void explain_majority();
+    void explain_synchronous_set();
+    void explain_standby(const member& m);
+    void explain_no_standby();
+
+    const forecast_input& input_;
+    const cluster_state& state_;
+    const loss_scenario& scenario_;
+    const forecast& predicted_;
+    api::whatif_row& row_;
+};
+
+void row_writer::suggest(std::string sentence) {
+    if (std::find(row_.remedies.begin(), row_.remedies.end(), sentence) == row_.remedies.end())
+        row_.remedies.push_back(std::move(sentence));
+}
+
+// False: none of `needed` is down already.
+bool row_writer::suggest_return(const node_set& needed) {
+    node_set down;
+    for (const node_id id : needed)
+        if (!input_.nodes.contains(id) && !scenario_.lost.contains(id)) down.insert(id);
+    if (!down.empty()) suggest(fmt::format("Bring back {}.", quoted_names(state_, down)));
+    return !down.empty();
+}
+
+void row_writer::suggest_placement() {
+    std::set<std::string> locations;
+    for (const member& m : state_.members) locations.insert(m.location);
+    if (locations.size() < 3)
+        suggest("Add a witness in a third location with \"replctl witness join\".");
+    suggest(
+        "Run \"replctl cluster settings survive location\" to spread votes and synchronous "
+        "standbys over the locations.");
+}
+
+void row_writer::explain_majority() {
+    const auto left = std::count_if(state_.voters.begin(), state_.voters.end(),
+                                    [this](node_id id) { return survives(id); });
+    detail(fmt::format("{} of the {} voters ({}) would remain, and a majority is {}.", left,
+                       state_.voters.size(), quoted_names(state_, state_.voters),
+                       majority_of(state_.voters.size())));
+    for (const auto& [id, ready] : input_.nodes)
+        if (survives(id) && !ready.cannot_vote.empty())
+            detail(fmt::format("{} cannot vote: {}.", name(id), ready.cannot_vote));
+    if (suggest_return(state_.voters)) return;
+    if (is_location()) return suggest_placement();
+    suggest(state_.voters.size() < 3 ? "Add a witness with \"replctl witness join\"."
+                                     : "Add voters: it takes five to survive the loss of two.");
+}
+
+void row_writer::explain_synchronous_set() {
+    if (!state_.sync) return;
+    const synchronous_set& set = *state_.sync;
+    if (set.slack() == 0)
+        detail(
+            fmt::format("Synchronous mode is degraded: only {} is certain to have every "
+                        "acknowledged commit.",
+                        name(state_.leader)));
+    else
+        detail(
+            fmt::format("A commit is acknowledged once it is on {} of {}, so it may be on none "
+                        "of the remaining nodes.",
+                        set.slack() + 1, quoted_names(state_, set.members)));
+    node_set standbys;
+    for (const member& m : state_.members)
+        if (m.role == node_role::data) standbys.insert(m.id);
+    if (suggest_return(standbys)) return;
+    if (set.slack() < state_.settings.synchronous)
+        suggest("Run \"replctl cluster show\" to see why too few standbys are synchronous.");
+    else if (is_location())
+        suggest_placement();
+    else
+        suggest(
+            fmt::format("Run \"replctl cluster settings synchronous {}\" to keep more copies "
+                        "of each commit.",
+                        state_.settings.synchronous + 1));
+}
+
+void row_writer::explain_standby(const member& m) {
+    const readiness& ready = input_.nodes.at(m.id);
+    if (!ready.ineligible.empty()) {
+        detail(fmt::format("{} is not eligible: {}.", name(m.id), ready.ineligible));
+    } else if (predicted_.exceed_max_lag.contains(m.id)) {
+        detail(fmt::format("{} is more than max_lag ({}) behind the primary.", name(m.id),
+                           format_size(state_.settings.max_lag_bytes)));
+        suggest("Run \"replctl cluster show\" to see why it lags.");
+    } else if (state_.sync && !state_.sync->members.contains(m.id)) {
+        detail(fmt::format("{} is not a synchronous standby.", name(m.id)));
+    } else {
+        detail(
+            fmt::format("{} would not get enough votes: another node has more WAL, or cannot "
+                        "tell how much it has.",
+                        name(m.id)));
+    }
+    if (m.priority <= 0)
+        suggest(fmt::format("Run \"replctl node set {} priority=100\" to make it a candidate.",
+                            m.name));
+}
+
+void row_writer::explain_no_standby() {
+    detail("No standby that can be promoted would remain.");
+    node_set standbys;
+    for (const member& m : state_.members) {
+        if (m.role != node_role::data) continue;
+        standbys.insert(m.id);
+        if (survives(m.id)) explain_standby(m);
+    }
+    if (suggest_return(standbys)) return;
+    suggest(is_location() ? "Add a standby in another location with \"replctl node join\"."
+                          : "Add a standby with \"replctl node join\".");
+}
+
+void row_writer::explain_obstacle() {
+    const std::string involved = quoted_names(state_, predicted_.involved);
+    switch (predicted_.obstacle) {
+        case loss_obstacle::none:
+        case loss_obstacle::no_primary:
+        case loss_obstacle::stale_state: return;  // the same for all rows: see describe_cluster()
+        case loss_obstacle::no_standby: return explain_no_standby();
+        case loss_obstacle::paused:
+            detail("The cluster is paused, so no standby is promoted.");
+            return suggest("Run \"replctl cluster resume\".");
+        case loss_obstacle::no_majority:
+            explain_majority();
+            if (predicted_.loss != commit_loss::none) explain_synchronous_set();
+            return;
+        case loss_obstacle::synchronous_set: return explain_synchronous_set();
+        case loss_obstacle::no_candidate:
+            for (const member& m : state_.members)
+                if (m.role == node_role::data && survives(m.id)) explain_standby(m);
+            if (state_.settings.failover == failover_mode::manual)
+                suggest("Run \"replctl cluster settings failover automatic\".");
+            if (row_.remedies.empty())
+                suggest("Run \"replctl cluster explain\" to see the state of each standby.");
+            return;
+        case loss_obstacle::too_few_standbys:
+            detail(
+                fmt::format("Too few standbys would remain to confirm commits (synchronous = "
+                            "{}, strict = {}).",
+                            state_.settings.synchronous, state_.settings.strict ? "on" : "off"));
+            return suggest(state_.settings.strict
+                               ? "Add or repair a standby, or run \"replctl cluster settings "
+                                 "strict off\" to let commits continue without one."
+                               : "Add a witness with \"replctl witness join\".");
+        case loss_obstacle::missing_link:
+            detail(fmt::format("The daemons of {} cannot reach each other.", involved));
+            return suggest("Run \"replctl cluster matrix\" to see the failing connections.");
+        case loss_obstacle::outdated_release:
+            detail(
+                fmt::format("{} runs an older release of repld, which does not report whether "
+                            "it is eligible.",
+                            involved));
+            return suggest(fmt::format("Upgrade repld on {}.", involved));
+        case loss_obstacle::catch_up:
+            detail(
+                fmt::format("{} would first have to fetch WAL from {}, which cannot be promoted "
+                            "itself.",
+                            name(predicted_.successor), involved));
+            return suggest("Run \"replctl doctor\" to check replication between the standbys.");
+    }
+}
+
+void row_writer::explain_outcome() {
+    if (predicted_.exit && row_.command)
+        detail(fmt::format("You would have to run \"{}\" on {}.", *row_.command,
+                           name(predicted_.successor)));
+    if (predicted_.loss == commit_loss::everything)
+        detail(
+            "You would have to restore a backup with \"replctl cluster restore --new-cluster\".");
+    if (predicted_.verdict == loss_verdict::not_needed && predicted_.downtime > duration::zero())
+        detail(fmt::format("Commits would wait for degrade_delay ({}).",
+                           format_duration(state_.settings.degrade_delay)));
+    if (predicted_.loss == commit_loss::possible && !input_.unsafe_commits.empty())
+        detail(fmt::format("On the primary, {}.", input_.unsafe_commits));
+    if (predicted_.verdict != loss_verdict::automatic) return;
+    const readiness& successor = input_.nodes.at(predicted_.successor);
+    if (!predicted_.alternatives.empty())
+        detail(
+            fmt::format("{} is preferred to {}, but the standby with the most WAL at that "
+                        "moment wins.",
+                        name(predicted_.successor), quoted_names(state_, predicted_.alternatives)));
+    if (successor.has_promotion_hook)
+        detail(fmt::format("hooks.before_promotion on {} may still refuse the promotion.",
+                           name(predicted_.successor)));
+    if (state_.sync) return;
+    if (successor.streams_from == 0)
+        detail(
+            fmt::format("{} is not streaming, and becomes ineligible once it is more than "
+                        "max_lag ({}) behind.",
+                        name(predicted_.successor), format_size(state_.settings.max_lag_bytes)));
+    detail("Replication is asynchronous: commits that have not reached a standby would be lost.");
+    if (state_.settings.synchronous == 0)
+        suggest("Run \"replctl cluster settings synchronous 1\" if no commit may be lost.");
+}
+
+std::string row_writer::summary() const {
+    switch (predicted_.verdict) {
+        case loss_verdict::not_needed: return "no failover is needed";
+        case loss_verdict::automatic:
+            return fmt::format("automatic failover to {}", name(predicted_.successor));
+        case loss_verdict::manual: return "no primary until an operator acts";
+        case loss_verdict::blocked: return "commits block until an operator acts";
+        case loss_verdict::unknown: break;
+    }
+    return "the outcome is uncertain";
+}
+
+// The standbys that would still stream, other than the new primary.
+bool leaves_a_replica(const forecast_input& input, const node_set& lost, node_id successor) {
+    return std::any_of(input.nodes.begin(), input.nodes.end(), [&](const auto& each) {
+        return each.second.streams_from != 0 && !lost.contains(each.first) &&
+               each.first != successor;
+    });
+}
+
+api::doctor_finding whatif_warning(const api::whatif_row& row) {
+    const bool is_location = row.scope == api::whatif_scope::location;
+    const std::string outcome =
+        row.is_survived() ? "acknowledged commits may be lost" : row.summary;
+    const std::string command = fmt::format("replctl cluster whatif {} {}",
+                                            is_location ? "--lose-location" : "--lose", row.name);
+    std::vector<std::string> hints = row.remedies;
+    hints.push_back(fmt::format("Run \"{}\" for details.", command));
+    return {.check = "whatif",
+            .is = api::doctor_verdict::warning,
+            .text = fmt::format("if {} \"{}\" is lost: {}", is_location ? "location" : "host",
+                                row.name, outcome),
+            .hint = fmt::format("{}", fmt::join(hints, " "))};
+}
+
+}  // namespace
+
+api::whatif_response describe_cluster(const forecast_input& input) {
+    const cluster_state& state = input.current.value;
+    api::whatif_response response{state.cluster};
+    const node_set down = unreachable_members(input);
+    response.unreachable = plain_names(state, down);
+    if (!down.empty())
+        response.notes.push_back(fmt::format(
+            "Unreachable now, and counted as lost in every row: {}.", quoted_names(state, down)));
+    const loss_obstacle obstacle = forecast_loss(input, {}).obstacle;
+    if (obstacle == loss_obstacle::no_primary) {
+        response.notes.emplace_back(
+            "No prediction is possible, because this node cannot reach a running primary or an "
+            "operation is in progress. Run \"replctl cluster explain\".");
+        return response;
+    }
+    response.primary = api::name_or_id(state, state.leader);
+    if (obstacle == loss_obstacle::stale_state)
+        response.notes.emplace_back(
+            "No prediction is possible, because this node's cluster state is out of date. Try "
+            "again, or run the command on the primary.");
+    if (const unsigned guaranteed = state.sync ? state.sync->slack() : 0;
+        guaranteed < state.settings.synchronous)
+        response.notes.push_back(fmt::format(
+            "Synchronous mode is degraded: {} of {} required standbys have every commit.",
+            guaranteed, state.settings.synchronous));
+    return response;
+}
+
+api::whatif_row describe_forecast(const forecast_input& input, const loss_scenario& scenario,
+                                  const forecast& predicted) {
+    const cluster_state& state = input.current.value;
+    api::whatif_row row{.scope = scenario.scope,
+                        .name = scenario.name,
+                        .lost = plain_names(state, scenario.lost),
+                        .verdict = predicted.verdict,
+                        .obstacle = predicted.obstacle,
+                        .alternatives = plain_names(state, predicted.alternatives),
+                        .data_loss = predicted.loss};
+    if (predicted.successor != 0) {
+        row.successor = api::name_or_id(state, predicted.successor);
+        row.lag_bytes = predicted.lag_bytes;
+    }
+    if (predicted.downtime) row.downtime_seconds = rounded(seconds(*predicted.downtime), 0.125);
+    if (predicted.exit) row.command = api::remedy_command(*predicted.exit);
+    row_writer writer(input, scenario, predicted, row);
+    row.summary = writer.summary();
+    writer.explain_obstacle();
+    writer.explain_outcome();
+    return row;
+}
+
+void add_side_effects(const forecast_input& input, const loss_scenario& scenario,
+                      const forecast& predicted, const std::vector<promotion_concern>& concerns,
+                      api::whatif_row& row) {
+    const cluster_state& state = input.current.value;
+    for (const promotion_concern& concern : concerns) {
+        if (concern.node != predicted.successor && !predicted.alternatives.contains(concern.node))
+            continue;
+        row.stops_working.push_back(
+            fmt::format("on {}: {}", quoted_name(&state, concern.node), concern.text));
+        if (!concern.hint.empty() &&
+            std::find(row.remedies.begin(), row.remedies.end(), concern.hint) == row.remedies.end())
+            row.remedies.push_back(concern.hint);
+    }
+    if (!row.is_survived()) return;
+    if (predicted.degrades)
+        row.stops_working.push_back(
+            fmt::format("commits would be confirmed by fewer than the {} required standbys",
+                        state.settings.synchronous));
+    if (leaves_a_replica(input, {}, 0) &&
+        !leaves_a_replica(input, scenario.lost, predicted.successor))
+        row.stops_working.emplace_back("no standby would be left for reads or another failover");
+    for (const auto& [id, ready] : input.nodes)
+        if (!scenario.lost.contains(id) && scenario.lost.contains(ready.streams_from) &&
+            ready.streams_from != state.leader && id != predicted.successor)
+            row.details.push_back(fmt::format("{} would stream from the primary instead of {}.",
+                                              quoted_name(&state, id),
+                                              quoted_name(&state, ready.streams_from)));
+}
+
+void add_whatif_findings(const cluster_state& state, const std::vector<api::whatif_row>& rows,
+                         std::vector<api::doctor_finding>& findings) {
+    if (rows.empty()) return;
+    const auto is_safe = [&](const api::whatif_row& row) {
+        return row.is_survived() &&
+               (state.settings.synchronous == 0 || row.data_loss == commit_loss::none);
+    };
+    const auto locations = std::find_if(rows.begin(), rows.end(), [](const api::whatif_row& row) {
+        return row.scope == api::whatif_scope::location;
+    });
+    const auto unsafe_host = std::find_if_not(rows.begin(), locations, is_safe);
+    const bool has_problem = std::any_of(
+        findings.begin(), findings.end(),
+        [](const api::doctor_finding& f) { return f.is == api::doctor_verdict::problem; });
+    // The check "voters" reports a cluster that is too small.
+    if (unsafe_host != locations && !has_problem && state.voters.size() >= 3)
+        findings.push_back(whatif_warning(*unsafe_host));
+    if (unsafe_host == locations)
+        findings.push_back({.check = "whatif",
+                            .is = api::doctor_verdict::ok,
+                            .text = "the cluster survives the loss of any one host"});
+    // A location is at least as much as a host, and nothing survives the loss of the only one.
+    if ((unsafe_host != locations && has_problem) || rows.end() - locations < 2) return;
+    for (auto row = locations; row != rows.end(); ++row)
+        if (!is_safe(*row)) findings.push_back(whatif_warning(*row));
+}
+
+}  // namespace repld

@@ -1,0 +1,208 @@
+"""`cluster whatif` predicts a failure, and then that failure happens; the summary of the failover."""
+import time
+from typing import NamedTuple
+
+import psycopg2
+import pytest
+
+from conftest import LEASE, SETTINGS, needs_product, with_all
+from lab import http
+from lab.lab import holds_for, wait_for
+
+DEGRADE_DELAY = 2
+
+
+def whatif(host, *words):
+    return host.replctl("cluster", "whatif", *words, form="json").json
+
+
+def summary(host):
+    return host.replctl("cluster", "explain", form="json").json["last_failover"]
+
+
+def if_lost(primary):
+    return dict(primary.sql("select node_name, if_lost from repld.status join repld.nodes using (node_id)", database="repld"))
+
+
+def test_every_report_has_the_verdict(trio):
+    primary = trio.primary()
+    expected = {name: "automatic" if host is primary else "not_needed" for name, host in trio.hosts.items()}
+
+    def verdicts(rows):
+        return {row["name"]: row["verdict"] for row in rows if row["scope"] == "host"}
+    for host in trio.hosts.values():
+        wait_for(lambda: verdicts(whatif(host)["rows"]) == expected, 20, f"the verdicts of {host.name}")
+    location = whatif(primary)["rows"][-1]
+    assert (location["scope"], location["verdict"], location["data_loss"]) == ("location", "manual", "everything"), location
+    wait_for(lambda: if_lost(primary) == expected, 20, "repld.status has the verdicts")
+    wait_for(lambda: verdicts(http.ask(trio["w"], "/failover").json["whatif"]) == expected, 20, "the page has them")
+    assert f'name="{primary.name}",verdict="automatic"}} 1' in http.ask(primary, "/metrics").text
+    findings = primary.replctl("doctor", form="json", check=False).json["findings"]
+    assert [each["verdict"] for each in findings if each["check"] == "whatif"] == ["ok"], findings
+
+    primary.replctl("cluster", "pause")
+    wait_for(lambda: if_lost(primary)[primary.name] == "manual", 20, "the column follows the pause")
+    assert "cluster resume --force" in trio["w"].replctl("cluster", "whatif", "--lose", primary.name).out
+    primary.replctl("cluster", "resume")
+
+    for words, cause in ((("--lose", "n7"), 'no node "n7"'), (("--lose-location", "moon"), 'no location "moon"')):
+        refused = primary.replctl("cluster", "whatif", *words, check=False)
+        assert refused.code == 1 and cause in refused.err, refused
+
+
+def test_an_older_writer_leaves_no_stale_verdict(trio):
+    """It begins with an INSERT and does not know the column."""
+    primary = trio.primary()
+    wait_for(lambda: all(if_lost(primary).values()), 20, "the verdicts are there")
+    link = psycopg2.connect(primary.local_dsn, dbname="repld")
+    try:
+        cursor = link.cursor()
+        cursor.execute("insert into repld.status select * from repld.status on conflict (node_id) do nothing")
+        cursor.execute("select count(if_lost) from repld.status")
+        assert cursor.fetchone() == (0,)
+    finally:
+        link.close()
+
+
+def test_one_summary_on_every_node(trio):
+    old = trio.primary()
+    rest = [host for host in trio.hosts.values() if host is not old]
+    wait_for(lambda: whatif(trio["w"], "--lose", old.name)["rows"][0]["verdict"] == "automatic", 20, "a failover is possible")
+    old.power_off()
+    new = trio.wait_healthy(30, members=rest)
+    for host in rest:
+        found = wait_for(lambda: summary(host), 10, f"{host.name} has the summary")
+        assert (found["failed"], found["promoted"], found["loss"], found["resolved"]) == (old.name, new.name, "unknown", False)
+        assert found["outage_seconds"] >= LEASE * 0.9, found
+    text = trio["w"].replctl("cluster", "explain").out
+    assert text.startswith("Last failover") and f'unknown until "{old.name}" returns: at most' in text, text
+    assert f'Bring "{old.name}" back' in text, text
+    assert http.ask(trio["w"], "/failover").json["summary"]["promoted"] == new.name
+    assert whatif(new)["unreachable"] == [old.name]
+
+    trio.start_daemon(old)
+    trio.wait_healthy(90)
+    for host in (old, new):
+        wait_for(lambda: (summary(host) or {}).get("resolved"), 20, f"{host.name} knows that it is over")
+    old.replctl("standby", "switchover", limit=90)
+    trio.wait_healthy(60)
+    assert summary(old)["promoted"] == new.name, "a switchover is no failover"
+    events = old.replctl("cluster", "event", "--event", "failover_summary", form="json").json["events"]
+    assert len(events) == 1 and f'"{new.name}" took over from "{old.name}"' in events[0]["details"], events
+
+
+def test_explain_does_not_call_blocked_commits_writable(trio):
+    primary = trio.primary()
+    primary.replctl("cluster", "settings", "synchronous", "3")
+    primary.replctl("cluster", "settings", "strict", "on")
+    wait_for(lambda: "does not accept writes: commits are blocked" in trio["w"].replctl("cluster", "explain").out, 20,
+             "explain reports it")
+    assert whatif(primary, "--lose", "w")["rows"][0]["verdict"] == "blocked"
+    primary.replctl("cluster", "settings", "strict", "off")
+    primary.replctl("cluster", "settings", "synchronous", "0")
+
+
+def degrade(lab):
+    lab.network.cut_port("n1", "n2", lab["n1"].port)
+    wait_for(lambda: any("degraded" in note for note in whatif(lab["n1"])["notes"]), 30, "synchronous mode degrades")
+
+
+def fall_behind(lab):
+    lab.network.cut_port("n1", "n2", lab["n1"].port)
+    lab["n1"].sql("create table bulk as select n, repeat('x', 500) from generate_series(1, 6000) n")
+
+
+def cascade(lab):
+    lab["n3"].replctl("standby", "follow", "--upstream", "n2")
+
+
+def lose_witness(lab):
+    lab["w"].power_off()
+
+
+class Topology(NamedTuple):
+    hosts: dict     # name: options; "w" is a witness
+    settings: dict
+    lose: list      # arguments of `cluster whatif`
+    expected: tuple  # verdict, obstacle, data_loss
+    prepare: object = None
+
+
+PAIR = {"n1": {}, "n2": {}, "w": {}}
+THREE = {"n1": {}, "n2": {}, "n3": {}}
+SYNC = {"synchronous": 1, "degrade_delay": f"{DEGRADE_DELAY}s"}
+PRIMARY = ["--lose", "n1"]
+EAST = ["--lose-location", "east"]
+
+
+def sites(**locations):
+    return {name: {"location": location} for name, location in locations.items()}
+
+
+ALWAYS = {
+    "two in the east": Topology(sites(n1="east", n2="east", n3="west", w="third"), SYNC, EAST,
+                                ("manual", "no_majority", "possible")),
+    "three sites": Topology(sites(n1="east", n2="west", w="third"), SYNC, EAST, ("automatic", "none", "none")),
+}
+WITH_ALL = {
+    "two hosts": Topology({"n1": {}, "n2": {}}, {}, PRIMARY, ("manual", "no_majority", "possible")),
+    "two hosts, standby lost": Topology({"n1": {}, "n2": {}}, SYNC, ["--lose", "n2"], ("not_needed", "none", "none")),
+    "degraded": Topology(PAIR, SYNC, PRIMARY, ("manual", "synchronous_set", "possible"), degrade),
+    "strict": Topology(PAIR, {**SYNC, "strict": "on"}, PRIMARY, ("blocked", "too_few_standbys", "none")),
+    "max_lag": Topology(PAIR, {"max_lag": "1MB"}, PRIMARY, ("manual", "no_candidate", "possible"), fall_behind),
+    "manual": Topology(PAIR, {"failover": "manual"}, PRIMARY, ("manual", "no_candidate", "possible")),
+    "witness down": Topology(PAIR, {}, ["--lose", "n2"], ("manual", "no_majority", "none"), lose_witness),
+    "priority 0": Topology({**THREE, "n2": {"priority": 0}}, SYNC, PRIMARY, ("automatic", "none", "none")),
+    "cascade": Topology(THREE, {}, PRIMARY, ("automatic", "none", "possible"), cascade),
+}
+
+
+@pytest.mark.parametrize("name", [*ALWAYS, *(pytest.param(name, marks=with_all) for name in WITH_ALL)])
+def test_the_prediction_comes_true(new_lab, name):
+    needs_product()
+    topology = {**ALWAYS, **WITH_ALL}[name]
+    lab = new_lab()
+    for number, (host, options) in enumerate(topology.hosts.items(), 1):
+        lab.add(host, number, role="witness" if host == "w" else "data", **options)
+    lab.start({**SETTINGS, **topology.settings})
+    if "synchronous" in topology.settings:
+        wait_for(lambda: not whatif(lab["n1"])["notes"], 30, "commits are synchronous")
+
+    def predicted():
+        row = whatif(lab["n2"], *topology.lose)["rows"][0]
+        if (row["verdict"], row["obstacle"], row["data_loss"]) != topology.expected:
+            raise ValueError(row)
+        return row
+    with lab.writers() as record:
+        wait_for(lambda: record.acknowledged("n1"), 20, "writes")
+        if topology.prepare:
+            topology.prepare(lab)
+        row = wait_for(predicted, 30, "the expected prediction")
+        print(lab["n2"].replctl("cluster", "whatif").out)
+        if topology.lose == EAST:
+            findings = lab["n1"].replctl("doctor", form="json", check=False).json["findings"]
+            warned = any(each["check"] == "whatif" and each["verdict"] == "warning" and "east" in each["text"] for each in findings)
+            assert warned == (row["verdict"] != "automatic"), findings
+        lab.each(lambda lost: lab[lost].power_off(), row["lost"])
+        # A primary that has lost its majority writes until its lease ends.
+        after = time.monotonic_ns() + int(LEASE * 1e9)
+        left = [host for host in lab.data_hosts() if host.name not in row["lost"]]
+        if row["verdict"] in ("manual", "blocked"):
+            holds_for(2 * LEASE + DEGRADE_DELAY, lambda: not record.acknowledged(since=after), "no writes without an operator")
+            if row["verdict"] == "blocked":
+                wait_for(lambda: lab.primaries(left), 30, "the promotion")
+            lab[row["successor"]].replctl(*operator_command(row), limit=90)
+        wait_for(lambda: record.acknowledged(since=after), 30, "writes resume")
+    new = lab.primary(left)
+    assert new.name in [row["successor"] or "n1", *row["alternatives"]], row
+    if row["data_loss"] == "none":
+        assert record.lost(new) == []
+    if new.name != "n1":
+        assert (wait_for(lambda: summary(new), 10, "the summary")["loss"] == "none") == (row["data_loss"] == "none")
+
+
+def operator_command(row):
+    if row["verdict"] == "blocked":
+        return ["cluster", "settings", "strict", "off"]
+    words = row["command"].split()[1:]
+    return words + ["--yes"] if "force-quorum" in words or "--accept-data-loss" in words else words

@@ -1,0 +1,126 @@
+// What the simulator's test of the forecasts (tests/sim/whatif.cpp) cannot play, and the loss that
+// the summary of a failover reports.
+#include "core/forecast.hpp"
+
+#include "catch.hpp"
+#include "scripted.hpp"
+
+using namespace repld;
+using namespace repld::test;
+
+namespace {
+
+forecast_input readiness_of_all(const script& w) {
+    forecast_input input{w.core(1).durable().accepted.value()};
+    for (const node_id id : w.ids())
+        if (w.at(id).daemon.core) input.nodes[id] = w.core(id).report_readiness();
+    return input;
+}
+
+void make_synchronous(script& w) {
+    REQUIRE(w.set("synchronous", "1"));
+    REQUIRE(w.run_until([&] { return w.value(1).sync && w.value(1).sync->slack() == 1; }));
+    w.run_for(1s);
+}
+
+election_record next_election(script& w) {
+    REQUIRE(w.run_until([&] { return w.leader() > 1; }));
+    return w.core(w.leader()).last_election().value();
+}
+
+}  // namespace
+
+TEST_CASE("forecast: what is not known is not promised") {
+    script w({.data = 3});
+    w.create_and_join_all();
+    make_synchronous(w);
+    forecast_input input = readiness_of_all(w);
+    REQUIRE(forecast_loss(input, {1}).verdict == loss_verdict::automatic);
+    REQUIRE(forecast_loss(input, {1}).loss == commit_loss::none);
+
+    SECTION("one standby of an older release does not matter, two do") {
+        input.outdated = {2};
+        CHECK(forecast_loss(input, {1}).verdict == loss_verdict::automatic);
+        CHECK(forecast_loss(input, {1}).successor == 2);
+        input.outdated = {2, 3};
+        CHECK(forecast_loss(input, {1}).verdict == loss_verdict::unknown);
+        CHECK(forecast_loss(input, {1}).obstacle == loss_obstacle::outdated_release);
+    }
+    SECTION("the primary has a newer cluster state") {
+        ++input.nodes[1].version;
+        CHECK(forecast_loss(input, {1}).obstacle == loss_obstacle::stale_state);
+    }
+    SECTION("an upgrade has the server") {
+        input.current.value.paused = pause_note{"op", "upgrade", {}, 7};
+        CHECK(forecast_loss(input, {2}).obstacle == loss_obstacle::no_primary);
+    }
+    SECTION("synchronous_commit is off") {
+        input.unsafe_commits = "synchronous_commit is off";
+        CHECK(forecast_loss(input, {1}).loss == commit_loss::possible);
+        CHECK(forecast_loss(input, {2}).loss == commit_loss::none);
+    }
+    SECTION("the candidate cannot fetch WAL from a synchronous standby that cannot be promoted") {
+        input.nodes[3].ineligible = "its priority is 0";
+        CHECK(forecast_loss(input, {1}).verdict == loss_verdict::automatic);
+        input.nodes[2].cannot_follow = {3};
+        CHECK(forecast_loss(input, {1}).obstacle == loss_obstacle::catch_up);
+    }
+}
+
+TEST_CASE("forecast: WAL in flight does not change the successor, a stall or a backlog does") {
+    script w({.data = 3});
+    w.create_and_join_all();
+    forecast_input input = readiness_of_all(w);
+    input.nodes[2].position.value().end.value -= 5000;
+    input.nodes[1].lag = {{2, 5000}};
+    CHECK(forecast_loss(input, {1}).successor == 2);
+    CHECK(forecast_loss(input, {1}).lag_bytes == 5000);
+    input.nodes[1].lag = {{2, 5000, true}};
+    CHECK(forecast_loss(input, {1}).successor == 3);
+    input.nodes[1].lag.clear();
+    input.nodes[2].replay_ms = 90'000;
+    input.nodes[3].replay_ms = 30'000;
+    CHECK(forecast_loss(input, {1}).successor == 3);
+    CHECK(forecast_loss(input, {1}).downtime == w.value(1).settings.lease_duration + 30s);
+}
+
+TEST_CASE("summary: no loss is claimed only with proof") {
+    script w({.data = 3});
+    w.create_and_join_all();
+
+    SECTION("an asynchronous primary falls silent") {
+        w.power_off(1);
+        const election_record won = next_election(w);
+        CHECK(is_failover(won, w.leader()));
+        CHECK(won.last_primary == 1);
+        CHECK(estimate_loss(won, false).is == failover_loss::unknown);
+        CHECK(estimate_loss(won, false).window == 5s);
+    }
+    SECTION("its postmaster dies, and its daemon supplies the rest of the WAL") {
+        w.crash_postmaster(1);
+        CHECK(estimate_loss(next_election(w), false).is == failover_loss::none);
+    }
+    SECTION("a synchronous primary falls silent") {
+        make_synchronous(w);
+        w.power_off(1);
+        const election_record won = next_election(w);
+        CHECK(estimate_loss(won, false).is == failover_loss::none);
+        CHECK(estimate_loss(won, true).is == failover_loss::unknown);
+    }
+    SECTION("an operator accepts the loss of a degraded synchronous primary") {
+        make_synchronous(w);
+        w.cut_stream(1, 2);
+        w.cut_stream(1, 3);
+        REQUIRE(w.run_until([&] { return w.value(2).sync.value().members.size() == 1; }, 60s));
+        w.power_off(1);
+        w.run_for(8s);
+        w.ask(2, stand_for_election{true, true});
+        const loss_estimate lost = estimate_loss(next_election(w), false);
+        CHECK(lost.is == failover_loss::unknown);
+        CHECK(!lost.window);
+    }
+    SECTION("a switchover is no failover") {
+        w.ask(1, switch_over{2});
+        CHECK(!is_failover(next_election(w), 2));
+    }
+}
