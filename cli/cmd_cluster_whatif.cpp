@@ -2,6 +2,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <memory>
+#include <set>
 
 #include "api/whatif.hpp"
 #include "commands.hpp"
@@ -64,13 +65,16 @@ std::string row_paragraph(const api::whatif_row& row) {
 void show_whatif_table(const session& s, const api::whatif_response& answer) {
     table rows({"If lost", "Failover", "New primary", "Time without writes", "Data loss"});
     std::string text;
+    std::set<std::pair<std::vector<std::string>, std::string>> shown;
     for (const std::string& line : answer.notes)
         text += fmt::format("NOTICE: {}\n", printable(line));
     for (const api::whatif_row& row : answer.rows) {
         const std::string name = failure_name(row, answer);
         rows.add({name, verdict_cell(row.verdict), printable(row.successor.value_or("")),
                   downtime_text(row), data_loss_cell(row)});
-        if (const std::string paragraph = row_paragraph(row); !paragraph.empty())
+        // A location with a single host may have nothing to add.
+        const std::string paragraph = row_paragraph(row);
+        if (!paragraph.empty() && shown.emplace(row.lost, paragraph).second)
             text += fmt::format("\nLoss of {}:\n{}", name, paragraph);
     }
     s.out.print(rows);

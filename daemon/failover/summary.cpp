@@ -36,6 +36,9 @@ std::string reason_for_choice(const election_record& won, node_id winner) {
                            other->name);
     if (own->priority != other->priority)
         return fmt::format("it had the same WAL as \"{}\" and a higher priority", other->name);
+    if (first.slot_readiness != second.slot_readiness)
+        return fmt::format("it had the same WAL as \"{}\" and more of the replication slots",
+                           other->name);
     const member* old = won.before.find(won.before.leader);
     if (old != nullptr && own->location == old->location && other->location != old->location)
         return fmt::format("it had the same WAL as \"{}\" and is in the old primary's location",

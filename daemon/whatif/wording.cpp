@@ -3,11 +3,11 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
-#include <set>
 
 #include "api/failover.hpp"
 #include "api/names.hpp"
 #include "api/status.hpp"
+#include "core/placement.hpp"
 #include "core/quorum.hpp"
 #include "core/units.hpp"
 #include "services/reporting.hpp"
@@ -83,20 +83,22 @@ bool row_writer::suggest_return(const node_set& needed) {
 }
 
 void row_writer::suggest_placement() {
-    std::set<std::string> locations;
-    for (const member& m : state_.members) locations.insert(m.location);
-    if (locations.size() < 3)
-        suggest("Add a witness in a third location with \"replctl witness join\".");
-    suggest(
-        "Run \"replctl cluster settings survive location\" to spread votes and synchronous "
-        "standbys over the locations.");
+    cluster_state by_location = state_;
+    by_location.settings.survive = failure_domain::location;
+    for (const placement_gap& gap : topology_gaps(by_location)) suggest(gap.hint);
+    if (state_.settings.survive != failure_domain::location)
+        suggest(
+            "Run \"replctl cluster settings survive location\" to spread votes and synchronous "
+            "standbys over the locations.");
+    else if (row_.remedies.empty())
+        suggest("Run \"replctl cluster show\" to see what the placement lacks.");
 }
 
 void row_writer::explain_majority() {
     const auto left = std::count_if(state_.voters.begin(), state_.voters.end(),
                                     [this](node_id id) { return survives(id); });
-    detail(fmt::format("{} of the {} voters ({}) would remain, and a majority is {}.", left,
-                       state_.voters.size(), quoted_names(state_, state_.voters),
+    detail(fmt::format("Of the voters ({}), {} would remain; a majority is {}.",
+                       quoted_names(state_, state_.voters), left,
                        majority_of(state_.voters.size())));
     for (const auto& [id, ready] : input_.nodes)
         if (survives(id) && !ready.cannot_vote.empty())
@@ -151,6 +153,7 @@ void row_writer::explain_standby(const member& m) {
                         "tell how much it has.",
                         name(m.id)));
     }
+    if (m.drained) suggest(fmt::format("Run \"replctl node undrain {}\".", m.name));
     if (m.priority <= 0)
         suggest(fmt::format("Run \"replctl node set {} priority=100\" to make it a candidate.",
                             m.name));
@@ -314,6 +317,10 @@ api::whatif_response describe_cluster(const forecast_input& input) {
         response.notes.push_back(fmt::format(
             "Synchronous mode is degraded: {} of {} required standbys have every commit.",
             guaranteed, state.settings.synchronous));
+    else if (state.sync && state.settings.survive == failure_domain::location &&
+             !commits_survive_location(state, *state.sync))
+        response.notes.emplace_back(
+            "Synchronous mode is degraded: no other location is certain to have every commit.");
     return response;
 }
 
@@ -356,7 +363,7 @@ void add_side_effects(const forecast_input& input, const loss_scenario& scenario
     if (!row.is_survived()) return;
     if (predicted.degrades)
         row.stops_working.push_back(
-            fmt::format("commits would be confirmed by fewer than the {} required standbys",
+            fmt::format("commits would continue with fewer synchronous standbys than required ({})",
                         state.settings.synchronous));
     if (leaves_a_replica(input, {}, 0) &&
         !leaves_a_replica(input, scenario.lost, predicted.successor))

@@ -44,6 +44,7 @@ private:
     [[nodiscard]] bool holds_every_commit() const;
     [[nodiscard]] bool can_confirm(node_id id, node_id primary) const;
     [[nodiscard]] loss_obstacle obstacle_to(const remedy& needed) const;
+    [[nodiscard]] sync_target target_of(node_id primary, bool after_delay) const;
     void predict_commits(node_id primary, bool has_majority, forecast& result) const;
     void predict_election(forecast& result) const;
     void predict_operator(const node_reports& reports, forecast& result) const;
@@ -158,6 +159,7 @@ std::vector<contender> forecaster::winners(const node_reports& reports) const {
             remedy_for(id, reports).what != remedy::step::wait)
             continue;
         contender one{id, *report.position, replay_time_of(input_.nodes.at(id).replay_ms)};
+        one.slot_readiness = input_.nodes.at(id).slot_readiness;
         for (const auto& [other, unused] : reports)
             if (input_.nodes.at(other).cannot_follow.contains(id)) ++one.refuses;
         all.push_back(one);
@@ -274,36 +276,49 @@ bool forecaster::can_confirm(node_id id, node_id primary) const {
     return ready->streams_from == primary || !ready->cannot_follow.contains(primary);
 }
 
+// The set that `primary` would aim for, before or after it has given up the absent standbys.
+sync_target forecaster::target_of(node_id primary, bool after_delay) const {
+    const cluster_settings& settings = state_.settings;
+    const member* own = state_.find(primary);
+    std::vector<standby_choice> standbys;
+    for (const member& m : state_.members) {
+        if (m.id == primary || !m.may_be_synchronous()) continue;
+        standby_choice c{m.id, m.priority, can_confirm(m.id, primary)};
+        c.gone = after_delay && !c.streaming;
+        c.cascades = wished_upstream(state_, m.id) != 0 && m.upstream != primary;
+        c.remote = settings.survive == failure_domain::location && own != nullptr &&
+                   m.location != own->location;
+        c.lags = c.streaming && lag_of_node(m.id) > settings.max_lag_bytes;
+        standbys.push_back(c);
+    }
+    return choose_target(primary, settings.synchronous, settings.strict, standbys, state_.sync);
+}
+
 // R21: commits wait for a lost synchronous standby until degrade_delay has passed, and then
 // continue if the leader can agree on a set that confirms them.
 void forecaster::predict_commits(node_id primary, bool has_majority, forecast& result) const {
     if (!state_.sync) return;
     const cluster_settings& settings = state_.settings;
-    const auto confirming = [&](const node_set& ids) {
-        return static_cast<unsigned>(std::count_if(ids.begin(), ids.end(), [&](node_id id) {
-            return id != primary && can_confirm(id, primary);
-        }));
+    const auto confirms = [&](const node_set& ids, unsigned needed) {
+        return std::count_if(ids.begin(), ids.end(), [&](node_id id) {
+                   return id != primary && can_confirm(id, primary);
+               }) >= static_cast<std::ptrdiff_t>(needed);
     };
     const commit_rule in_effect =
         matching_rule(*state_.sync, primary, settings.strict ? settings.synchronous : 0);
-    if (confirming(in_effect.standbys) >= in_effect.needed) return;
-    std::vector<standby_choice> standbys;
-    for (const member& m : state_.members) {
-        if (m.id == primary || m.role != node_role::data || m.leaving) continue;
-        const bool streams = can_confirm(m.id, primary);
-        standbys.push_back(
-            {m.id, m.priority, streams, !streams, wished_upstream(state_, m.id) != 0});
-    }
-    const sync_target target =
-        choose_target(primary, settings.synchronous, settings.strict, standbys, state_.sync);
-    if (!has_majority || confirming(target.members) < target.needed) {
-        result.verdict = loss_verdict::blocked;
-        result.obstacle = loss_obstacle::too_few_standbys;
-        result.downtime.reset();
+    const sync_target at_first = target_of(primary, false);
+    const sync_target at_last = target_of(primary, true);
+    if (has_majority) result.degrades = at_last.needed < settings.synchronous;
+    if (confirms(in_effect.standbys, in_effect.needed) &&
+        (!has_majority || confirms(at_first.members, at_first.needed)))
+        return;
+    if (has_majority && confirms(at_last.members, at_last.needed)) {
+        result.downtime = result.downtime.value_or(duration::zero()) + settings.degrade_delay;
         return;
     }
-    result.degrades = target.needed < settings.synchronous;
-    result.downtime = result.downtime.value_or(duration::zero()) + settings.degrade_delay;
+    result.verdict = loss_verdict::blocked;
+    result.obstacle = loss_obstacle::too_few_standbys;
+    result.downtime.reset();
 }
 
 forecast forecaster::predict() const {

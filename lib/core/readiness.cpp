@@ -21,6 +21,7 @@ readiness node::report_readiness() const {
         ready.holds_nothing = own.holds_nothing;
         ready.has_promotion_hook = config_.has_promotion_hook;
         ready.replay_ms = replay_ms_of(seen);
+        ready.slot_readiness = seen.slot_readiness;
         ready.cannot_follow = seen.cannot_follow;
         return ready;
     }

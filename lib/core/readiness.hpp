@@ -35,8 +35,9 @@ struct readiness {
     bool holds_nothing = false;  // R25
     bool has_promotion_hook = false;
     std::uint64_t replay_ms = 0;
-    node_set cannot_follow{};  // as in server_observation
-    node_set unlinked{};       // members that its daemon has no connection to
+    unsigned slot_readiness = 0;  // as in server_observation
+    node_set cannot_follow{};     // as in server_observation
+    node_set unlinked{};          // members that its daemon has no connection to
 
     // Only from the leader, while its server is writable. The lists are empty in a healthy cluster.
     bool is_primary = false;
@@ -68,6 +69,7 @@ struct readiness {
         field.if_set("holds_nothing", holds_nothing);
         field.if_set("has_promotion_hook", has_promotion_hook);
         field.if_set("replay_ms", replay_ms);
+        field.if_set("slot_readiness", slot_readiness);
         field.if_set("cannot_follow", cannot_follow);
         field.if_set("unlinked", unlinked);
         field.if_set("is_primary", is_primary);

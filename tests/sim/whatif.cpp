@@ -43,6 +43,9 @@ schedule random_cluster(dice& d) {
     for (int i = 0; i < data; ++i)
         s.hosts.push_back({.priority = i == 0 ? 100 : d.one_of({100, 100, 100, 100, 50, 0})});
     for (int i = d.one_of({0, 1, 1, 2}); i > 0; --i) s.hosts.push_back({.data = false});
+    const bool has_sites = d.percent(50);
+    for (host_setup& h : s.hosts)
+        if (has_sites) h.location = d.one_of({"east", "west", "third"});
     s.settings.lease_duration = 1500ms;
     s.settings.heartbeat_interval = 300ms;
     s.settings.degrade_delay = 1s;
@@ -86,7 +89,7 @@ private:
 void trial::damage(node_id primary) {
     const node_id a = any_node();
     const node_id b = any_node();
-    const auto kind = dice_.below(12);
+    const auto kind = dice_.below(13);
     log_ += fmt::format("damage {} with n{} and n{} under n{}\n", kind, a, b, primary);
     if (kind == 0) return static_cast<void>(world_.ask(primary, pause_cluster{{"sim", "test"}}));
     if (kind == 1) return static_cast<void>(world_.set("failover", "manual"));
@@ -103,6 +106,7 @@ void trial::damage(node_id primary) {
         case 6: return world_.cut_stream(primary, a);
         case 7: world_.at(a).arranged.delayed = true; return;
         case 8: return world_.stop_daemon(a);
+        case 12: world_.ask(primary, change_member{.id = a, .drained = true}); return;
         case 9:
             if (a == b) return;
             cut_.insert({std::min(a, b), std::max(a, b)});
@@ -124,10 +128,14 @@ forecast_input trial::input_at(node_id asking) const {
     return input;
 }
 
-// One host, or several as in a location.
+// One host, a location, or any combination.
 node_set trial::choose_failure(node_id primary) {
     node_set lost{dice_.percent(65) ? primary : any_node()};
-    while (dice_.percent(30)) lost.insert(any_node());
+    const std::string location = world_.at(*lost.begin()).setup.location;
+    if (location != "default" && dice_.percent(60))
+        for (const node_id id : world_.ids())
+            if (world_.at(id).setup.location == location) lost.insert(id);
+    while (dice_.percent(20)) lost.insert(any_node());
     return lost;
 }
 
@@ -199,6 +207,7 @@ std::string trial::compare(const forecast& predicted, node_id primary, const nod
 }
 
 std::string trial::run(statistics& seen) {
+    if (world_.leader() != 0 && dice_.percent(30)) world_.set("survive", "location");
     for (auto left = dice_.below(4); left > 0 && world_.leader() != 0; --left) {
         damage(world_.leader());
         world_.run_for(dice_.ms(100, 1000));
