@@ -240,6 +240,7 @@ void add_cluster_commands(CLI::App& root, command& chosen) {
     add_cluster_upgrade(group, chosen);
     add_cluster_force(group, chosen);
     add_cluster_explain(group, chosen);
+    add_cluster_whatif(group, chosen);
     add_cluster_matrix(group, chosen);
     add_cluster_slots(group, chosen);
     add_cluster_watch(group, chosen);

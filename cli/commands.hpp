@@ -37,6 +37,7 @@ void add_cluster_event(CLI::App* group, command& chosen);
 void add_node_prepare_stop(CLI::App* group, command& chosen);
 void add_node_start_check(CLI::App* group, command& chosen);
 void add_cluster_explain(CLI::App* group, command& chosen);
+void add_cluster_whatif(CLI::App* group, command& chosen);
 // `watch` and `cleanup`.
 void add_cluster_watch(CLI::App* group, command& chosen);
 void add_cluster_lost(CLI::App* group, command& chosen);

@@ -18,6 +18,8 @@
 #include "slots/slots.hpp"
 #include "status/server_inquiry.hpp"
 #include "status/status_reporter.hpp"
+#include "whatif/whatif.hpp"
+#include "whatif/wording.hpp"
 
 namespace repld {
 
@@ -182,6 +184,7 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
 
     api::reply<api::doctor_response> reply(
         api::doctor_response{state.cluster, c.host.config.node.name, run_doctor_checks(view)});
+    add_whatif_findings(state, whatif_rows(c.cluster, c.peers), reply->findings);
     reply->findings.insert(reply->findings.end(), differences.begin(), differences.end());
     for (const api::doctor_finding& f : reply->findings)
         if (f.is == api::doctor_verdict::problem || f.is == api::doctor_verdict::unknown)

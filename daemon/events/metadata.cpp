@@ -6,6 +6,7 @@
 #include "schema/cluster_objects.hpp"
 #include "schema/event_reader.hpp"
 #include "services/event_message.hpp"
+#include "whatif/whatif.hpp"
 
 namespace repld {
 
@@ -145,6 +146,7 @@ task<void> metadata_keeper::write() {
         events.pop_front();
     }
     const cluster_settings& settings = cluster_.state()->settings;
+    rows.if_lost = whatif_verdicts(cluster_, peers_);
     if (settings.history) rows.history_kept = settings.history_retention;
     // A write that a change has caused adds no row to the series.
     if (settings.history && now >= next_history_) {

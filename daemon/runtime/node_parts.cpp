@@ -7,8 +7,8 @@
 #include "events/event_commands.hpp"
 #include "failover/explain.hpp"
 #include "failover/promotion.hpp"
-#include "membership/attributes.hpp"
 #include "lost/lost_commands.hpp"
+#include "membership/attributes.hpp"
 #include "membership/entry.hpp"
 #include "membership/leave.hpp"
 #include "membership/members.hpp"
@@ -27,6 +27,7 @@
 #include "probes/limit_overrides.hpp"
 #include "security/secret_commands.hpp"
 #include "status/http.hpp"
+#include "whatif/whatif.hpp"
 
 namespace repld {
 
@@ -44,7 +45,7 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
           [this](const net::http_request& request) {
               return answer_http({services.cluster, services.peers, services.events, services.host,
                                   server ? &*server : nullptr, board, status, inquiry, proofs,
-                                  joining, slots.publisher()},
+                                  joining, slots.publisher(), [this] { return failovers.last(); }},
                                  request);
           },
           log, health),
@@ -119,7 +120,9 @@ void node_parts::add_cluster_commands() {
     add_switchover_commands(commands, switching);
     add_restart_command(commands, switching);
     add_promotion_commands(commands, {services, tasks, acknowledge});
-    add_explain_commands(commands, {services, peers, rooms});
+    add_explain_commands(commands, {services, peers, rooms, failovers});
+    failovers.add_commands(commands);
+    add_whatif_command(commands, {services.cluster, services.peers, concern_sources});
     add_control_commands(commands, {services, poolers, upgrade,
                                     maintenance ? &maintenance->paused_primary : nullptr});
 }
@@ -138,6 +141,7 @@ void node_parts::start_loops() {
     if (!server) return;
     run(metadata.run());
     run(lost::expire_periodically(services));
+    run(failovers.run());
     run(slots.run());
     run(upstream.run());
     run(watch_planned_switchovers(services));

@@ -9,6 +9,7 @@
 #include "async/disk_worker.hpp"
 #include "commands/dispatch.hpp"
 #include "events/metadata.hpp"
+#include "failover/summary.hpp"
 #include "host_files.hpp"
 #include "local_node.hpp"
 #include "maintenance/maintenance.hpp"
@@ -71,6 +72,7 @@ public:
     upstream_probe upstream{services, foreign_slots,
                             [this](node_id of) { server->needs_lost_wal(of); }};
     metadata_keeper metadata{services, board};
+    failover_summaries failovers{services};
     asked_switchovers asked;
     follow_trials trials{services};
     client_network_watch clients{services};

@@ -8,6 +8,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "core/readiness.hpp"
 #include "core/result.hpp"
 #include "core/types.hpp"
 
@@ -73,6 +74,7 @@ struct node_status {
     bool shutting_down = false;          // its host is, so commits need not wait for it (R21)
     std::string poolers;                 // pooler_policy()
     bool replay_paused = false;
+    std::optional<readiness> ready;  // nothing: an older release
     // The next members are those of the leader.
     bool leads = false;
     bool has_quorum = false;
@@ -127,6 +129,7 @@ struct node_status {
         field.if_set("shutting_down", shutting_down);
         field.if_set("waiting", waiting);
         field.if_set("replay_paused", replay_paused);
+        field.if_set("readiness", ready);
     }
 };
 

@@ -12,6 +12,7 @@
 #include "status/http_answers.hpp"
 #include "status/metrics.hpp"
 #include "status/patroni_answers.hpp"
+#include "whatif/whatif.hpp"
 
 namespace repld {
 
@@ -137,6 +138,7 @@ metrics_facts own_metrics(const http_context& c, const health_facts& own) {
     m.uptime = platform::boot_now() - c.host.process.started;
     m.clock_jumps = c.events.history.clock_jumps();
     m.own = own;
+    m.whatif = whatif_rows(c.cluster, c.peers);
     m.view = c.cluster.view();
     m.troubles = c.events.health.problems().size();
     if (c.proofs.certificate()) m.certificate = times_of(c.proofs.certificate()->first_to_end);
@@ -184,6 +186,14 @@ json last_events(const http_context& c) {
     return {{"node", c.host.config.node.name}, {"events", std::move(events)}};
 }
 
+task<net::http_answer> answer_failover(const http_context& c) {
+    const auto summary = co_await c.last_failover();
+    net::http_answer answer;
+    answer.body = json_text({{"summary", api::encode(summary)},
+                             {"whatif", api::encode(whatif_rows(c.cluster, c.peers))}});
+    co_return answer;
+}
+
 net::http_answer answer_now(const http_context& c, const net::http_request& request) {
     const health_facts own = own_health(c);
     if (auto health = answer_health(request, own)) return std::move(*health);
@@ -225,6 +235,7 @@ task<net::http_answer> answer_http(http_context c, net::http_request request) {
     if (s != nullptr &&
         c.board.is_asked_for(request.path, *s, c.cluster.id(), platform::boot_now()))
         co_await c.peers.refresh_statuses();
+    if (request.path == "/failover") co_return co_await answer_failover(c);
     co_return answer_now(c, request);
 }
 

@@ -3,6 +3,7 @@
 // that describe other nodes may ask those first.
 #pragma once
 
+#include "api/failover.hpp"
 #include "net/http_message.hpp"
 #include "security/proofs.hpp"
 #include "server/server_host.hpp"
@@ -25,6 +26,7 @@ struct http_context {
     const host_proofs& proofs;
     const join_state& joining;
     const slot_publisher& slots;
+    std::function<task<std::optional<api::failover_summary>>()> last_failover;
 };
 
 task<net::http_answer> answer_http(http_context c, net::http_request request);

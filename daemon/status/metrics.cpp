@@ -122,6 +122,17 @@ void add_health(exposition& to, const metrics_facts& f) {
     for (const auto& labels : problems) to.sample(1, labels);
 }
 
+void add_whatif(exposition& to, const std::vector<api::whatif_row>& rows) {
+    if (rows.empty()) return;
+    to.family("repld_survives_loss", "gauge",
+              "1 if writes would continue without an operator after this host or location fails.");
+    for (const api::whatif_row& row : rows)
+        to.sample(row.is_survived() ? 1 : 0,
+                  {{"scope", api::encode(row.scope).get<std::string>()},
+                   {"name", row.name},
+                   {"verdict", api::encode(row.verdict).get<std::string>()}});
+}
+
 // WAL that may fill the disk unnoticed.
 void add_kept_wal(exposition& to, const metrics_facts& f) {
     if (f.unarchived) {
@@ -278,6 +289,7 @@ std::string metrics_text(const metrics_facts& facts) {
     text.sample(facts.clock_jumps);
     add_register(text, facts);
     add_health(text, facts);
+    add_whatif(text, facts.whatif);
     add_server(text, facts);
     if (facts.shown) add_members(text, facts.shown->nodes);
     if (!facts.left_behind.empty()) {

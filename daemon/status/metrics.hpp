@@ -12,6 +12,7 @@
 
 #include "api/slots.hpp"
 #include "api/status.hpp"
+#include "api/whatif.hpp"
 #include "core/node_view.hpp"
 #include "postgres/server/server_types.hpp"
 #include "status/http_answers.hpp"
@@ -61,6 +62,7 @@ struct metrics_facts {
     // For the leader: WAL that only this member has, because the cluster went on without it, in
     // bytes, by the member's name.
     std::map<std::string, std::uint64_t> left_behind;
+    std::vector<api::whatif_row> whatif;
     // Nothing where the node is in no cluster.
     std::optional<api::cluster_report> shown{};
 };

@@ -78,7 +78,7 @@ std::optional<boot_time> status_board::majority_heard(const cluster_state& state
 // leader, while the link to a witness is quiet.
 bool status_board::is_asked_for(std::string_view path, const cluster_state& state, node_id self,
                                 boot_time now) const {
-    if (path == "/cluster" || path == "/metrics") return true;
+    if (path == "/cluster" || path == "/failover" || path == "/metrics") return true;
     if (path != "/patroni") return false;
     const auto heard = majority_heard(state, self, now);
     return !heard || now - *heard > fresh_for(state);

@@ -8,6 +8,7 @@
 #include "api/status.hpp"
 #include "services/gather.hpp"
 #include "services/reporting.hpp"
+#include "whatif/whatif.hpp"
 
 namespace repld {
 
@@ -74,6 +75,7 @@ node_status status_exchange::own() const {
     if (server_) s.guard = sources_.has_guard ? host_.guard_problem() : node_status::guard_off;
     s.troubles = events_.health.problems();
     s.shutting_down = shutting_down_;
+    s.ready = own_readiness(cluster_, peers_);
     s.few_rounds = host_.shares_process();
     s.poolers = pooler_policy(host_.config.poolers);
     if (sources_.proofs.certificate()) {

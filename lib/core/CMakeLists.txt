@@ -2,12 +2,15 @@ add_library(repld_core STATIC
   admission.cpp
   cluster_state.cpp
   edit_distance.cpp
+  election_record.cpp
   error.cpp
+  forecast.cpp
   placement.cpp
   plain_text.cpp
   promises.cpp
   quorum.cpp
   ranking.cpp
+  readiness.cpp
   remedy.cpp
   restored.cpp
   server_copy.cpp

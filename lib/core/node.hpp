@@ -28,6 +28,7 @@
 #include "core/node/keeper.hpp"
 #include "core/node_config.hpp"
 #include "core/node_view.hpp"
+#include "core/readiness.hpp"
 #include "core/rejoin_outlook.hpp"
 #include "core/remedy.hpp"
 
@@ -51,6 +52,12 @@ public:
     [[nodiscard]] node_view view() const;
     // This node's input to recommend().
     [[nodiscard]] node_report report() const;
+    // This node's input to forecast_loss(), except for what only the daemon knows.
+    [[nodiscard]] readiness report_readiness() const;
+    // The last election that this node has won since its start.
+    [[nodiscard]] const std::optional<election_record>& last_election() const {
+        return election_.last_won();
+    }
     [[nodiscard]] bool is_leader() const { return standing_.leads(); }
     // Some messages, such as a release, still wait for the disk or the guard.
     [[nodiscard]] bool withholds_actions() const {

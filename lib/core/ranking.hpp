@@ -2,6 +2,7 @@
 // choice of a successor.
 #pragma once
 
+#include <algorithm>
 #include <vector>
 
 #include "core/cluster_state.hpp"
@@ -21,6 +22,15 @@ struct contender {
 // needs `other`. Smaller differences are within the error of the estimates.
 [[nodiscard]] bool is_much_sooner(const cluster_settings& settings, duration replay_time,
                                   duration other);
+
+// PostgreSQL itself writes up to a page of WAL after a promotion. It contains no commit of a
+// client.
+inline constexpr std::uint64_t written_unasked = 8192;
+
+// R36: in asynchronous mode, a standby that lacks this much WAL is not promoted automatically.
+[[nodiscard]] inline bool exceeds_max_lag(const cluster_settings& settings, std::uint64_t missing) {
+    return missing > std::max(settings.max_lag_bytes, written_unasked);
+}
 
 // The best first. Nodes that are not members of `state` are left out.
 [[nodiscard]] std::vector<contender> ranked(const cluster_state& state, std::vector<contender> all);

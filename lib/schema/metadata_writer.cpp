@@ -24,6 +24,8 @@ constexpr std::size_t events_per_statement = 200;
 // So that a sweep after a long time without one, or with a shorter limit, holds up no write.
 constexpr int history_rows_per_sweep = 1000;
 constexpr duration sweep_interval = std::chrono::minutes(1);
+// Each attempt to add a column makes readers of the table wait.
+constexpr duration column_retry_interval = std::chrono::minutes(1);
 
 constexpr const char* write_events = R"sql(
 INSERT INTO repld.events (event_time, node_id, event, successful, details, evidence, source,
@@ -35,6 +37,12 @@ FROM pg_catalog.jsonb_to_recordset($1::pg_catalog.jsonb) AS r(
      details text, evidence jsonb, source bigint, source_number bigint)
 ORDER BY r.source_number
 ON CONFLICT (source, source_number) DO NOTHING
+)sql";
+
+constexpr const char* write_if_lost = R"sql(
+UPDATE repld.status AS t SET if_lost = r.if_lost
+FROM pg_catalog.jsonb_to_recordset($1::pg_catalog.jsonb) AS r(node_id integer, if_lost text)
+WHERE t.node_id = r.node_id AND t.if_lost IS DISTINCT FROM r.if_lost
 )sql";
 
 constexpr const char* write_history = R"sql(
@@ -82,6 +90,9 @@ struct metadata_writer::state {
     bool disconnect_wanted = false;
 
     written_rows rows{};  // over this link
+    bool has_if_lost = false;
+    boot_time next_column_attempt{};
+    std::map<node_id, std::string> if_lost{};  // as written over this link
 
     std::deque<queued_event> events{};
     std::uint64_t next_number = 1;
@@ -94,6 +105,9 @@ struct metadata_writer::state {
         migrated = false;
         server_limit = {};
         rows = {};
+        has_if_lost = false;
+        next_column_attempt = {};
+        if_lost.clear();
         disconnect_wanted = false;
     }
 
@@ -105,6 +119,7 @@ struct metadata_writer::state {
     void add_history(const snapshot& now, std::vector<pending_statement>& out) const;
 
     task<result<void>> ensure_schema(time_budget budget);
+    task<result<void>> ensure_if_lost(time_budget budget);
     task<result<void>> is_meant(postgres::connection& server, time_budget budget) const;
     task<result<void>> limit_statements(time_budget budget);
     task<result<void>> run(const std::vector<pending_statement>& work, time_budget budget);
@@ -190,6 +205,15 @@ task<result<void>> metadata_writer::state::ensure_schema(time_budget budget) {
     co_return result<void>{};
 }
 
+task<result<void>> metadata_writer::state::ensure_if_lost(time_budget budget) {
+    if (has_if_lost || platform::boot_now() < next_column_attempt) co_return result<void>{};
+    const auto exists = co_await ensure_if_lost_column(*link, budget);
+    if (!exists) co_return exists.error();
+    has_if_lost = *exists;
+    next_column_attempt = platform::boot_now() + column_retry_interval;
+    co_return result<void>{};
+}
+
 // begin() sets the same limits for a transaction, in a round trip each time.
 task<result<void>> metadata_writer::state::limit_statements(time_budget budget) {
     const auto wanted = std::chrono::ceil<std::chrono::seconds>(budget.left());
@@ -215,8 +239,10 @@ task<result<void>> metadata_writer::state::run(const std::vector<pending_stateme
         std::vector<std::optional<std::string>> parameters{one.parameter};
         auto done = co_await link->query(one.sql, parameters, budget.left());
         if (done && one.updates != 0 &&
-            done->command_tag != "UPDATE " + std::to_string(one.updates))
+            done->command_tag != "UPDATE " + std::to_string(one.updates)) {
+            if_lost.clear();  // as the INSERT does
             done = co_await link->query(one.if_missing, parameters, budget.left());
+        }
         // A whole step removed means that more may be left, for the next write.
         if (done && one.sweeps &&
             done->command_tag != "DELETE " + std::to_string(history_rows_per_sweep))
@@ -248,9 +274,15 @@ task<result<void>> metadata_writer::write(node_id self, snapshot now, duration l
     const time_budget budget(limit);
     const auto ready = co_await state_->ensure_schema(budget);
     if (!ready) co_return ready.error();
+    const auto has_column = co_await state_->ensure_if_lost(budget);
+    if (!has_column) co_return has_column.error();
 
     std::vector<pending_statement> work;
     written_rows to = state_->rows.brought_to(now, self, state_->options.last_seen_step, work);
+    if (state_->has_if_lost && now.if_lost != state_->if_lost) {
+        work.push_back({write_if_lost, if_lost_json(now.if_lost)});
+        state_->if_lost = now.if_lost;  // a failure drops the link, and this with it
+    }
     state_->add_events(work);
     state_->add_history(now, work);
     const std::uint64_t last_event = state_->events.empty() ? 0 : state_->events.back().number;

@@ -126,6 +126,23 @@ constexpr const char* set_autovacuum_options =
     "ALTER TABLE repld.status SET (autovacuum_analyze_threshold = 1000000, "
     "autovacuum_vacuum_threshold = 1000)";
 
+constexpr const char* if_lost_exists =
+    "SELECT 1 FROM pg_catalog.pg_attribute WHERE attname = 'if_lost' AND NOT attisdropped AND "
+    "attrelid = pg_catalog.to_regclass('repld.status')";
+// An older daemon does not know the column and would leave the verdicts as they are. Every daemon
+// begins with an INSERT when it becomes the writer, so that is where they are cleared.
+constexpr const char* add_if_lost = R"sql(
+SET LOCAL lock_timeout = '100ms';
+ALTER TABLE repld.status ADD COLUMN if_lost text;
+COMMENT ON COLUMN repld.status.if_lost IS 'verdict of "replctl cluster whatif" for this host';
+CREATE OR REPLACE FUNCTION repld.clear_if_lost() RETURNS trigger
+    LANGUAGE plpgsql SET search_path = pg_catalog
+    AS 'BEGIN UPDATE repld.status SET if_lost = NULL WHERE if_lost IS NOT NULL; RETURN NULL; END';
+DROP TRIGGER IF EXISTS clear_if_lost ON repld.status;
+CREATE TRIGGER clear_if_lost AFTER INSERT ON repld.status
+    FOR EACH STATEMENT EXECUTE FUNCTION repld.clear_if_lost()
+)sql";
+
 // Takes the advisory lock that keeps two migrations of one database apart. Its number is "repld" in
 // ASCII.
 constexpr const char* take_lock = "SELECT pg_catalog.pg_advisory_xact_lock(491211353188)";
@@ -250,6 +267,15 @@ task<result<void>> let_autovacuum_rest(postgres::connection& on, time_budget bud
     const auto set = co_await on.query_simple(set_autovacuum_options, budget.left());
     if (!set && !on.usable()) co_return set.error();
     co_return result<void>{};
+}
+
+task<result<bool>> ensure_if_lost_column(postgres::connection& on, time_budget budget) {
+    const auto found = co_await on.query_simple(if_lost_exists, budget.left());
+    if (!found) co_return found.error();
+    if (!found->empty()) co_return true;
+    const auto added = co_await on.query_simple(add_if_lost, budget.left());
+    if (!added && !on.usable()) co_return added.error();
+    co_return added.has_value();
 }
 
 }  // namespace repld::schema

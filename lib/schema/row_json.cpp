@@ -170,6 +170,13 @@ std::string status_json(const std::vector<status_row>& rows) {
     return dumped(list);
 }
 
+std::string if_lost_json(const std::map<node_id, std::string>& verdicts) {
+    json list = json::array();
+    for (const auto& [id, verdict] : verdicts)
+        list.push_back(json{{"node_id", id}, {"if_lost", verdict}});
+    return dumped(list);
+}
+
 std::string history_json(const std::vector<history_row>& rows) {
     json list = json::array();
     for (const auto& row : rows) {

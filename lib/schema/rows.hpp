@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -80,7 +81,8 @@ struct history_row {
 struct snapshot {
     std::vector<node_row> nodes{};
     std::vector<status_row> status{};
-    std::vector<history_row> history{};  // added to the rows in the table
+    std::map<node_id, std::string> if_lost{};  // that column of repld.status
+    std::vector<history_row> history{};        // added to the rows in the table
     // Rows of monitoring_history that are older are removed, some at a time; nothing: all stay.
     std::optional<duration> history_kept{};
 };

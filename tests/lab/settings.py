@@ -2,6 +2,7 @@
 
     id, name        of the node, when not the host's own (two nodes with one id)
     priority        of the node
+    location        of the node
     hints           False: wal_log_hints off, so that pg_rewind has to refuse
     checksums       True: data checksums
     postgres        dict of further server settings
@@ -68,6 +69,8 @@ def repld_text(host):
         f"  name: {host.node_name}",
         f"  role: {host.role}",
     ]
+    if "location" in host.options:
+        lines.append(f"  location: {host.options['location']}")
     if "priority" in host.options:
         lines.append(f"  priority: {host.options['priority']}")
     if host.role == "data":

@@ -72,6 +72,11 @@ target_link_libraries(repld_sim_search PUBLIC repld_sim_engine repld_sim_text Th
 add_executable(repld_sim main.cpp)
 target_link_libraries(repld_sim PRIVATE repld_sim_search CLI11::CLI11)
 
+add_executable(repld_sim_whatif whatif.cpp)
+target_link_libraries(repld_sim_whatif PRIVATE repld_sim_engine)
+add_test(NAME sim.whatif COMMAND repld_sim_whatif 1000)
+set_tests_properties(sim.whatif PROPERTIES LABELS sim TIMEOUT 600)
+
 add_executable(unit_sim text_test.cpp)
 target_link_libraries(unit_sim PRIVATE repld_sim_search repld_catch)
 add_test(NAME sim.text COMMAND unit_sim)

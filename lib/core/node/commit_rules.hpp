@@ -22,6 +22,10 @@ public:
     void forget() { in_effect_.reset(); }
     // After each look at the server: how far the standbys are.
     void look();
+    [[nodiscard]] bool is_stalled(node_id standby) const {
+        const auto progress = progress_.find(standby);
+        return progress != progress_.end() && progress->second.is_stalled();
+    }
 
     // R20: a promoted server acknowledges commits by its configuration, so that must be right
     // before. False: it is being changed.

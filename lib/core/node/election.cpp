@@ -403,19 +403,24 @@ bool election::lacks_news(const prevote_answer& o) const {
     return !o.would && durable_.is_closed(o.lease_of);
 }
 
-// R37: why another node that has answered goes first; nothing: none does.
-std::optional<std::string> election::better_candidate(const candidacy& c) const {
-    if (standing_.waives_missing_wal()) return ahead_of_forced(c);
-    const cluster_state known = newest_known(c).value;
+// This node and the others that have answered and could lead, the best first.
+std::vector<contender> election::contenders(const candidacy& c, const cluster_state& known) const {
     const auto refuses = [&](node_id id) { return turned_away_by(id, server_.cannot_follow, c); };
-    const contender me{config_.id, locate(known, c.position).counts, server_.replay_time,
-                       refuses(config_.id), server_.slot_readiness};
-    std::vector<contender> all{me};
+    std::vector<contender> all{{config_.id, locate(known, c.position).counts, server_.replay_time,
+                                refuses(config_.id), server_.slot_readiness}};
     for (const auto& [id, o] : c.opinions)
         if (could_lead(known, id, o) && o.position)
             all.push_back({id, measured(known, o.position, o.settled, o.ancestors),
                            replay_time_of(o.replay_ms), refuses(id), o.slot_readiness});
-    all = ranked(*durable_.state(), std::move(all));
+    return ranked(*durable_.state(), std::move(all));
+}
+
+// R37: why another node that has answered goes first; nothing: none does.
+std::optional<std::string> election::better_candidate(const candidacy& c) const {
+    if (standing_.waives_missing_wal()) return ahead_of_forced(c);
+    const cluster_state known = newest_known(c).value;
+    const contender me{config_.id, locate(known, c.position).counts, server_.replay_time};
+    const std::vector<contender> all = contenders(c, known);
     if (all.empty() || all.front().id == me.id) return std::nullopt;
     const contender& best = all.front();
     if (best.position > me.position)
@@ -795,6 +800,28 @@ timeline_id election::next_timeline(const candidacy& c, const cluster_state& val
     return highest + 3 + 2 * static_cast<timeline_id>(earlier);
 }
 
+void election::record_win(const candidacy& c, const cluster_state& before, timeline_id timeline) {
+    election_record& won = last_won_.emplace();
+    won.before = before;
+    won.timeline = timeline;
+    won.position = c.position;
+    won.last_primary = before.leader;
+    if (const auto& primary = others_.last_primary()) {
+        won.last_primary = primary->leader;
+        won.last_heard = primary->at;
+    }
+    const auto promise = c.promises.find(won.last_primary);
+    if (const auto& unsent = others_.unsent(); unsent && unsent->at == won.last_primary)
+        won.last_wal = unsent->end;
+    else if (promise != c.promises.end() && promise->second.promised && !promise->second.unsure)
+        won.last_wal = promise->second.position;
+    won.known_loss = eligibility_.known_loss();
+    won.cause = voter_.end_of_lease();
+    won.requested = standing_.is_asked();
+    won.accepted_loss = standing_.accepts_loss() || mandate_.forces_quorum();
+    won.ranking = contenders(c, before);
+}
+
 void election::win(const candidacy& c, const accepted_value& basis) {
     cluster_state value = basis.value;
     if (const auto why = eligibility_.why_not_by(basis, c.position))
@@ -819,6 +846,7 @@ void election::win(const candidacy& c, const accepted_value& basis) {
     const accepted_value with_lost = newest_of(c.promises, durable_.accepted);
     if (mandate_.forces_quorum()) mandate_.start_era(value, with_lost.value);
     const timeline_id next = next_timeline(c, with_lost.value);
+    record_win(c, basis.value, next);
     const std::uint64_t lost = eligibility_.known_loss();
     value.timelines.push_back({next, c.position.timeline, c.position.end, c.under});
     if (value.timelines.size() > timelines_max)

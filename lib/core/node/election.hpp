@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "core/election_record.hpp"
 #include "core/node/fencing.hpp"
 #include "core/node/leader.hpp"
 #include "core/node/mandate.hpp"
@@ -66,6 +67,7 @@ public:
     void caught_up(const server_task_done& e);
     void time_passes();
     void wake(alarm& next) const;
+    [[nodiscard]] const std::optional<election_record>& last_won() const { return last_won_; }
 
 private:
     [[nodiscard]] candidacy* candidate();
@@ -91,6 +93,8 @@ private:
     [[nodiscard]] accepted_value newest_known(const candidacy& c) const;
     [[nodiscard]] std::string refusals(const candidacy& c) const;
     [[nodiscard]] bool lacks_news(const prevote_answer& o) const;
+    [[nodiscard]] std::vector<contender> contenders(const candidacy& c,
+                                                    const cluster_state& known) const;
     [[nodiscard]] std::optional<std::string> better_candidate(const candidacy& c) const;
     [[nodiscard]] std::optional<std::string> ahead_of_forced(const candidacy& c) const;
     void judge_opinions();
@@ -106,6 +110,7 @@ private:
                                                 const candidacy& c, node_id id) const;
     [[nodiscard]] tally judge_unsure(const cluster_state& newest_value, const candidacy& c) const;
     void keep_as_member(cluster_state& value);
+    void record_win(const candidacy& c, const cluster_state& before, timeline_id timeline);
     void win(const candidacy& c, const accepted_value& basis);
 
     const node_config& config_;
@@ -127,6 +132,7 @@ private:
     mandate& mandate_;
     const leaving& leaving_;
     candidacy candidate_;
+    std::optional<election_record> last_won_;
     std::vector<message_received> put_off_;  // one of each node at most
 };
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/node/eras.hpp"
+#include "core/ranking.hpp"
 #include "core/sync_set.hpp"
 #include "core/units.hpp"
 
@@ -12,9 +13,6 @@ namespace repld {
 
 namespace {
 
-// PostgreSQL itself writes up to a page of WAL after a promotion. It contains no commit of a
-// client.
-constexpr std::uint64_t written_unasked = 8192;
 // Two servers with the same records may report positions that differ by this much.
 constexpr std::uint64_t page_header = 40;
 
@@ -49,7 +47,7 @@ std::optional<std::string> eligibility::why_not_candidate() const {
     if (lost == 0 || worth_salvaging()) return std::nullopt;
     const cluster_settings& settings = newest.settings;
 
-    if (lost > std::max(settings.max_lag_bytes, written_unasked))
+    if (exceeds_max_lag(settings, lost))
         return fmt::format("it is {} behind the last primary, more than max_lag",
                            format_size(lost));
     const bool same_timeline = durable_.written->end.timeline == server_.position->timeline;

@@ -51,6 +51,7 @@ public:
     // leads.
     [[nodiscard]] start_verdict may_start(boot_time now) const;
     void show(node_view& v) const;
+    [[nodiscard]] bool is_stalled(node_id standby) const { return rules_.is_stalled(standby); }
     void wake(alarm& next) const;
 
 private:

@@ -21,6 +21,7 @@ std::optional<duration> others::silent_for(node_id id) const {
 bool others::follow(const contact& now) {
     const bool news = !contact_ || contact_->under != now.under;
     contact_ = now;
+    if (now.report.writable) last_primary_ = now;
     led_at_ = out_.now();
     expects_primary_ = false;
     unsent_.reset();
@@ -96,6 +97,7 @@ term_number others::paused_term_of(node_id leader) const {
 void others::forget() {
     forget_era();
     heard_.clear();
+    last_primary_.reset();
 }
 
 void others::forget_era() {

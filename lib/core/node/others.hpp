@@ -37,6 +37,8 @@ public:
     [[nodiscard]] const std::optional<contact>& leader() const { return contact_; }
     // True when it is another lead than before.
     bool follow(const contact& now);
+    // The last contact with a leader whose server was writable.
+    [[nodiscard]] const std::optional<contact>& last_primary() const { return last_primary_; }
     void forget_leader() { contact_.reset(); }
     // Since the last message of any leader, this node included, or the start.
     [[nodiscard]] duration without_leader() const { return out_.now() - led_at_; }
@@ -97,6 +99,7 @@ private:
     const durable_state& durable_;
     std::map<node_id, boot_time> heard_;
     std::optional<contact> contact_;
+    std::optional<contact> last_primary_;
     boot_time led_at_ = out_.now();
     bool expects_primary_ = true;
     boot_time later_era_at_ = out_.now();

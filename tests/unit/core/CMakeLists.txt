@@ -15,6 +15,7 @@ add_executable(unit_core
   failover_test.cpp
   few_rounds_test.cpp
   force_test.cpp
+  forecast_test.cpp
   era_test.cpp
   remedy_test.cpp
   partition_test.cpp
