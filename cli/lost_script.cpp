@@ -574,8 +574,8 @@ std::vector<std::string> incident_lines(const api::lost_report& report) {
 }
 
 std::string script_header() {
-    return R"(-- Restores rows that a failover discarded. repld never applies this script: review it, then
--- run it once with psql on the primary, as a superuser.
+    return R"(-- Restores rows that a failover discarded. repld never applies this script:
+-- review it, then run it once with psql on the primary, as a superuser.
 --
 -- The last commits may never have been acknowledged, so clients may have retried them on the new
 -- primary. Restoring such a commit repeats it.

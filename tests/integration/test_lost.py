@@ -205,7 +205,8 @@ def temporary_sockets(host):
 
 @pytest.mark.parametrize("end", [signal.SIGKILL, pytest.param(signal.SIGTERM, marks=with_all)], ids=["kill", "term"])
 def test_the_temporary_server_is_private_and_is_cleaned_up(lab, end):
-    tables = [f"slow{int(end)}_{number}" for number in range(15)]
+    tables = [f"slow{int(end)}_{number}" for number in range(60)]
+    lab.primary().replctl("cluster", "settings", "lost_rows_timeout", "5min")
     lab.primary().sql("".join(f"create table {name} (id int primary key); insert into {name} values (1);" for name in tables))
     loss = Loss(lab)
     old = loss.old
@@ -228,7 +229,7 @@ def test_the_temporary_server_is_private_and_is_cleaned_up(lab, end):
         assert http.ask(old, "/replica").code == 503
         assert "has not rejoined" in loss.new.replctl("cluster", "lost").err
         assert loss.incident()["status"] == "interrupted"
-        old.stop_daemon(end)
+        old.stop_daemon(end, limit=60)  # after SIGTERM it gives a rejoin 25 s
         if end == signal.SIGTERM:
             wait_for(lambda: old.postmaster() is None, 30, "the temporary server has ended with its daemon")
     lab.start_daemon(old)
@@ -327,12 +328,12 @@ def test_standbys_that_were_ahead_of_the_new_primary(new_lab):
     lab.start(SETTINGS)
     n1, n2, n3, n4 = lab.data_hosts()
     n1.sql("create table ahead (id int primary key)")
-    wait_for(lambda: all(host.sql("select from ahead") == [] for host in (n2, n3, n4)), 30, "all have the table")
+    wait_for(lambda: all(host.sql("select id from ahead") == [] for host in (n2, n3, n4)), 30, "all have the table")
     n4.sql("select pg_wal_replay_pause()")
     lab.network.cut_port("n1", "n2", n1.port)
     n1.sql("insert into ahead values (1)")
     end = n1.value("select pg_current_wal_flush_lsn()")
-    wait_for(lambda: n3.sql("select from ahead") and n4.value("select pg_last_wal_receive_lsn() >= %s::pg_lsn", (end,)),
+    wait_for(lambda: n3.sql("select id from ahead") and n4.value("select pg_last_wal_receive_lsn() >= %s::pg_lsn", (end,)),
              30, "they have received it")
     for host in (n1, n3):
         lab.network.cut(host.name)
