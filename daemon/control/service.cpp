@@ -80,12 +80,17 @@ task<result<void>> start_as_planned(const control_context& ctx, service_plan pla
     }
     // The core may have seen by itself that it is stopped; then this is refused and it comes up
     // too.
+    const boot_time begun = platform::boot_now();
     if (ctx.server->last().core.state == server_state::stopped) {
         const rejoin_now order;
         static_cast<void>(co_await ctx.cluster.request(order, commit_limit));
     }
     boot_time deadline = platform::boot_now() + start_limit;
     while (ctx.server->last().core.state != server_state::standby || ctx.server->busy()) {
+        for (const event_history::entry& one : ctx.events.history.decisions())
+            if (one.at >= begun && one.what.name == "start_failed")
+                co_return error{errc::needs_person, "PostgreSQL did not start on this node",
+                                one.what.text, "Fix the problem; repld keeps trying to start it."};
         if (ctx.server->last().core.advances) deadline = platform::boot_now() + start_limit;
         if (platform::boot_now() >= deadline)
             co_return error{errc::timed_out, "PostgreSQL has not started yet on this node",

@@ -132,6 +132,18 @@ def test_raised_and_lowered_at_once_with_strict_synchronous_commits(trio):
 
 
 @with_all
+def test_a_cascaded_standby_is_restarted_before_its_upstream(trio):
+    old = trio.primary()
+    middle, leaf = (host for host in trio.data_hosts() if host is not old)
+    leaf.replctl("standby", "follow", "--upstream", middle.name)
+    try:
+        done = restart(old).json
+        assert done["nodes"] == [leaf.name, middle.name, old.name] and trio.primary() is middle, done
+    finally:
+        leaf.replctl("standby", "follow", "--upstream", "primary")
+
+
+@with_all
 def test_it_stops_when_the_first_standby_does_not_come_back(trio):
     primary = trio.primary()
     before = start_times(trio)
@@ -139,6 +151,7 @@ def test_it_stops_when_the_first_standby_does_not_come_back(trio):
     with configured(first, "shared_preload_libraries", "no_such_library"):
         stopped = primary.replctl("cluster", "restart", "--force", check=False, limit=300)
         assert stopped.code == NEEDS_OPERATOR and f'could not restart "{first.name}"' in stopped.err, stopped
+        assert "no_such_library" in stopped.err, "PostgreSQL's reason is quoted"
     trio.wait_healthy(120)
     assert [name for name, time in start_times(trio).items() if time != before[name]] == [first.name]
 

@@ -53,7 +53,7 @@ task<restart_node> examine_standby(const node_services& ctx, node_id id) {
     if (!next)
         node.unavailable = fmt::format("its repld may be too old to check the next start ({})",
                                        next.error().message);
-    else if (node.upstream == 0 && node.facts.apply_delay_ms == 0)
+    else if (node.upstream == 0 && node.facts.in_recovery && node.facts.apply_delay_ms == 0)
         node.unavailable = "it is not streaming";
     co_return node;
 }
