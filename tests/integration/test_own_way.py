@@ -149,6 +149,7 @@ def test_a_host_that_is_shut_down_hands_over(trio):
         assert record.longest_gap(since=moment).seconds < LEASE, "nobody waited for the end of a lease"
         control = old.pg("pg_controldata", "-D", old.data).out
         assert "shut down" in control, control
+        assert "host is shutting down or rebooting" in old.log_text(), "the event of the switchover names its cause"
         assert record.lost(new) == []
         # A standby's host: its server is stopped too.
         other = next(host for host in others(trio, old) if host is not new)
