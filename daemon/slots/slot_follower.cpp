@@ -29,6 +29,7 @@ constexpr duration former_primary_limit = 300ms;
 constexpr duration promotion_advance_limit = 2s;
 // A restart replays the WAL since the last restartpoint. Beyond this, availability comes first.
 constexpr std::int64_t promotion_replay_bytes_max = std::int64_t{1} << 30U;
+constexpr duration absent_member_patience = 30s;
 constexpr const char* orphans_source = "orphaned slots";
 
 std::int64_t clock_ms() {
@@ -341,6 +342,16 @@ void slot_follower::report_orphans(const server_slots& local) {
                          "pg_drop_replication_slot('{}') there.",
                          slot.name),
              "slots"});
+    }
+    // This standby's feedback passes on the last xmin of a member that once streamed from it.
+    for (const member& m : cluster_.state()->members) {
+        const slot_info* slot = find_slot(local.slots, postgres::slot_name(m.id));
+        if (slot != nullptr && slot->holds_xmin && !slot->active && local.feedback &&
+            peers_.silence(m.id).value_or(duration::max()) > absent_member_patience)
+            found.push_back({fmt::format(R"(slot "{}" on this standby holds back VACUUM on the )"
+                                         R"(primary while "{}" is unreachable)",
+                                         slot->name, m.name),
+                             "Bring the node back or unregister it.", "slots"});
     }
     events_.health.set(orphans_source, std::move(found));
 }

@@ -359,7 +359,8 @@ void slot_publisher::warn_of_idle_slots(std::vector<host_trouble>& found) {
                              "slots"});
     for (const member& m : cluster_.state()->members) {
         const slot_info* slot = find_slot(local_.slots, postgres::slot_name(m.id));
-        if (slot != nullptr && slot->catalog_xmin != 0 && idle_for(slot->name) > absence_patience)
+        if (slot != nullptr && (slot->catalog_xmin != 0 || slot->holds_xmin) &&
+            idle_for(slot->name) > absence_patience)
             found.push_back({fmt::format(R"(slot "{}" holds back VACUUM while "{}" is not )"
                                          "streaming from the primary",
                                          slot->name, m.name),

@@ -224,7 +224,9 @@ def test_a_ready_standby_wins_a_tie_and_a_cascade_has_copies(lab):
         ("deep", upstream.name): "feedback_off", ("deep", cascaded.name): "ready"}, 60, "only one standby is ready")
     assert "hot_standby_feedback" in primary.replctl("cluster", "show", check=False).out
     primary.sql("insert into items values (-5)")
-    new, report = promoted(lab, lambda host: host.replctl("node", "prepare-stop", limit=120))
+    end = "select pg_current_wal_flush_lsn()"
+    wait_for(lambda: {host.value("select pg_last_wal_replay_lsn()") for host in standbys(lab)} == {primary.value(end)}, 20, "a tie")
+    new, report = promoted(lab, Host.kill_postmaster)
     assert new is cascaded and all_intact(report) and -5 in changes(new, "deep"), report
     upstream.sql("alter system reset hot_standby_feedback")
     upstream.sql("select pg_reload_conf()")

@@ -130,7 +130,7 @@ class Decoder(Program):
         """In the output of test_decoding or of wal2json."""
         self.keep_running()
         with open(self._path, encoding="utf-8") as file:
-            return {int(number) for number in re.findall(r'(?:id\[bigint\]:|"columnvalues":\[)(\d+)', file.read())}
+            return {int(number) for number in re.findall(r'(?:id\[bigint\]:|"columnvalues":\[)(-?\d+)', file.read())}
 
 
 class Archiver(Program):
