@@ -25,7 +25,7 @@ constexpr int advance_duty_divisor = 10;
 // Create, advance, advance again, verify.
 constexpr int passes_per_report = 4;
 // Clients wait for these.
-constexpr duration former_primary_limit = 300ms;
+constexpr duration former_primary_limit = 1s;
 constexpr duration promotion_advance_limit = 2s;
 // A restart replays the WAL since the last restartpoint. Beyond this, availability comes first.
 constexpr std::int64_t promotion_replay_bytes_max = std::int64_t{1} << 30U;
@@ -45,6 +45,17 @@ std::size_t count_data_nodes(const cluster_state& state) {
 
 bool is_logical_advance(const slot_action& step) {
     return step.what == slot_action::kind::advance && !step.database.empty();
+}
+
+// Of a server that was the primary. Nothing: it may still write, or that is not known yet.
+task<std::optional<wal_position>> final_wal_end(server_service& server) {
+    const server_state state = server.last().core.state;
+    if (state == server_state::standby) co_return server.last().core.position;
+    // Without the lease it only starts as a standby.
+    if (state != server_state::stopped && state != server_state::starting) co_return std::nullopt;
+    const auto end = co_await server.instance().end_of_written_wal(former_primary_limit);
+    if (!end) co_return std::nullopt;
+    co_return *end;
 }
 
 }  // namespace
@@ -390,17 +401,19 @@ task<result<api::no_fields>> slot_follower::restart_to_load() {
 
 task<result<api::final_slots_response>> slot_follower::final_position(
     api::final_slots_request request) {
-    // Without the lease a server only starts as a standby.
-    const auto has_ended = [this] {
-        const server_state state = server_->last().core.state;
-        return state == server_state::stopped || state == server_state::starting ||
-               state == server_state::standby;
-    };
-    if (!has_ended()) co_await server_->observe();
-    if (!has_ended() || cluster_.leads())
-        co_return error{errc::refused, "PostgreSQL may still be running as a primary"};
-    const auto end = co_await server_->instance().end_of_written_wal(former_primary_limit);
-    if (!end) co_return end.error();
+    const boot_time deadline = platform::boot_now() + former_primary_limit / 2;
+    std::optional<wal_position> end;
+    for (;;) {
+        // A slot stays in `left` until this node follows another primary.
+        if (cluster_.leads() || store_.record().left.empty())
+            co_return error{errc::refused, "this node is not the former primary"};
+        end = co_await final_wal_end(*server_);
+        if (end) break;
+        if (platform::boot_now() >= deadline)
+            co_return error{errc::refused, "PostgreSQL may still be running as a primary"};
+        server_->observe_soon();
+        co_await cluster_.changes.next(deadline);
+    }
     std::function<result<api::final_slots_response>()> read =
         [directory = server_->instance().settings().data_directory, wal_end = *end,
          names = std::move(request.slots)] {

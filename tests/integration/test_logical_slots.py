@@ -134,6 +134,10 @@ def test_a_transaction_that_was_open_when_the_slot_was_copied_arrives(lab):
         primary.sql("checkpoint")
         assert changes(primary, "slow") | changes(primary, "slow") == {-1}
         second.commit()
+    server = primary.postmaster()
+    restarted = primary.replctl("cluster", "restart", "--pending", limit=120)
+    assert ("nothing to do" in restarted.out) == (VERSION >= 16) and primary.postmaster() == server, restarted
+    wait_for_copies(primary, "ready")
     primary, report = switch_over(lab)
     assert report.startswith('"slow": intact'), report
     assert -2 in changes(primary, "slow")
@@ -222,7 +226,7 @@ def test_a_ready_standby_wins_a_tie_and_a_cascade_has_copies(lab):
     upstream.sql("select pg_reload_conf()")
     wait_for(lambda: changes(primary, "deep") is not None and copies(primary) == {
         ("deep", upstream.name): "feedback_off", ("deep", cascaded.name): "ready"}, 60, "only one standby is ready")
-    assert "hot_standby_feedback" in primary.replctl("cluster", "show", check=False).out
+    wait_for(lambda: "hot_standby_feedback" in primary.replctl("cluster", "show", check=False).out, 20, "a warning")
     primary.sql("insert into items values (-5)")
     end = "select pg_current_wal_flush_lsn()"
     wait_for(lambda: {host.value("select pg_last_wal_replay_lsn()") for host in standbys(lab)} == {primary.value(end)}, 20, "a tie")
