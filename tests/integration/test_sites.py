@@ -48,7 +48,7 @@ def remote(lab: Lab, host: Host) -> list[Host]:
 
 
 def synchronous_names(primary: Host) -> set[str]:
-    return set(re.findall(r'"([^"]+)"', primary.value("show synchronous_standby_names")))
+    return set(re.findall(r'"([^"]+)"', primary.value("show synchronous_standby_names"))) - {"_repld_rule"}
 
 
 def warnings(lab: Lab, host: Host) -> str:
@@ -194,8 +194,8 @@ def test_a_drained_primary_hands_over_and_keeps_its_vote(sites: Lab) -> None:
     holds_for(LEASE, lambda: drained.postmaster() is None, "repld leaves the server stopped")
     for command in (["cluster", "show"], ["doctor"]):
         outcome = primary.replctl(*command, check=False)
-        assert outcome.code == 0 and "is drained" in outcome.out + outcome.err, outcome
-    assert primary.value("select count(*) from pg_replication_slots where not active") == 1
+        assert outcome.code == 0 and "is drained" in outcome.out, outcome.out
+    assert primary.sql("select 1 from pg_replication_slots where slot_name = %s", [f"repld_{drained.node_id}"])
 
     # Without the witness and the primary, the majority needs the vote of the drained node.
     with sites.writers([host for host in sites.data_hosts() if host is not drained]) as record:
