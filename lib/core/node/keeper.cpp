@@ -168,7 +168,7 @@ void keeper::time_passes() {
             if (durable_.self() == nullptr)
                 return;  // a node that is joining sees to its server itself
             if (durable_.is_out_of_service())
-                return postgres_.explain("drained; PostgreSQL is stopped");
+                return postgres_.explain("drained");
             // R34: a person may have stopped it for the pause, and will start it again.
             if (others_.pause_forbids(*durable_.accepted)) return;
             if ((postgres_.stays_down() || server_.lacks) && others_.leader_to_follow() == 0)
@@ -363,7 +363,7 @@ void keeper::follow_leader() {
 void keeper::follow_while_drained(const upstream_choice& chosen) {
     upstream_.explain(chosen.reason);
     const bool follows = server_.upstream == chosen.upstream;
-    postgres_.explain(follows && server_.streaming ? "" : "drained; PostgreSQL is not streaming");
+    postgres_.explain(follows && server_.streaming ? "" : "drained");
     if (follows || chosen.upstream == 0 || !server_.position || postgres_.strayed()) return;
     if (locate(*durable_.state(), *server_.position).is == lineage::relation::on_branch)
         postgres_.run(follow_upstream{chosen.upstream});
