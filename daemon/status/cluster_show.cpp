@@ -181,7 +181,8 @@ void warn_of_replication(const cluster_picture& c, const member& m, const node_s
 
 void warn_of_member(const cluster_picture& c, const member& m, warning_list& warnings) {
     const node_status& s = c.board.last(m.id);
-    if (m.role == node_role::data && m.id != c.view.leader) warn_of_replication(c, m, s, warnings);
+    if (m.role == node_role::data && m.id != c.view.leader && !m.drained)
+        warn_of_replication(c, m, s, warnings);
     const std::string upstream =
         member_name(c.state, s.upstream != 0 ? s.upstream : c.view.leader).value_or("");
     for (const host_trouble& t : s.troubles)

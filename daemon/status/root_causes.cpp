@@ -39,7 +39,6 @@ const std::vector<causation>& causations() {
     using enum effect_is;
     static const std::vector<causation> table{
         {{"drain"}, peer, {"slots", "connections", "replication connections"}, dropped, true},
-        {{"drain"}, same_node, {"upstream"}, dropped, true},
         {{"drain"}, same_node, {"server", "streaming"}, mentioned, true},
         {{"daemon", "server", "streaming"}, peer, {"slots"}},
         {{"daemon"}, peer, {"links", "peer ports"}},
