@@ -91,7 +91,7 @@ TEST_CASE("long messages are cut") {
     log.info(std::string(100'000, 'x'));
     const auto line = p.read();
     CHECK(line.size() < 10'000);
-    CHECK(line.ends_with(" ... (cut, 100000 bytes)\n"));
+    CHECK(line.ends_with(" ... (truncated, 100000 bytes)\n"));
 }
 
 TEST_CASE("lines that nobody read are counted in the log") {

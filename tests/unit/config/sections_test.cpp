@@ -85,7 +85,7 @@ TEST_CASE("the guard is on unless it is switched off, and has no place on a witn
     CHECK(problem_after("peer:", "guard:\n  enabled: 2\npeer:") ==
           "8: guard.enabled: found \"2\", expected \"on\" or \"off\"");
     CHECK(problem_after("peer:", "guard:\n  enabled: off\n  watchdog: /dev/watchdog\npeer:")
-              .starts_with("9: guard.watchdog: found"));
+              .starts_with("9: guard.watchdog: not allowed"));
     const auto witness = problems_of(
         "node:\n  id: 9\n  name: w\n  role: witness\npeer:\n  listen: 10.0.0.9:7432\n"
         "guard:\n  enabled: on\n");

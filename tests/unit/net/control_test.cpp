@@ -82,7 +82,7 @@ TEST_CASE("without a daemon the error says so") {
     const auto nobody = call_control(folder.socket(), "show", 1s, {});
     REQUIRE_FALSE(nobody);
     CHECK(nobody.error().code == errc::unreachable);
-    CHECK(nobody.error().hint.find("repld runs") != std::string::npos);
+    CHECK(nobody.error().hint.find("repld is running") != std::string::npos);
 }
 
 TEST_CASE("a stale socket is replaced, a living one and other files are not") {
