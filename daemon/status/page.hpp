@@ -1,5 +1,5 @@
-// The status page for people with a browser: one file without outside parts. It asks this node for
-// /cluster and /events, and shows the answers as plain text. Pure.
+// The status page: one self-contained file. It polls this node's /cluster, /config, /failover and
+// /events, and inserts the responses as plain text. Pure.
 #pragma once
 
 #include "net/http_message.hpp"

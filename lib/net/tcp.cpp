@@ -104,7 +104,7 @@ task<result<void>> connect_tcp(tcp_socket_ptr socket, asio::ip::tcp::endpoint en
     }
     co_return repld::error{.code = errc::unreachable,
                            .message = fmt::format("could not connect to {}", to_string(endpoint)),
-                           .detail = guard.fired() ? "Connection timed out." : code.message()};
+                           .detail = guard.fired() ? "Connection timed out" : code.message()};
 }
 
 result<void> listen_on(asio::ip::tcp::acceptor& acceptor, const std::string& host,

@@ -1,83 +1,35 @@
-"""The status page at `/`. On a phone: skipped without Chromium (Debian's package chromium)."""
-import json
+"""The status page at `/`. The tests that need a browser are skipped without Chromium (Debian's package chromium).
+
+With REPLD_SCREENSHOTS=DIRECTORY they save a picture of each state; docs/status-page.png is the one called after.png.
+"""
 import os
-import select
 import shutil
-import subprocess
-import tempfile
 
 import pytest
 
-from lab import http, settings
+from conftest import SETTINGS
+from lab import http
+from lab.browser import DESKTOP, PHONE, Browser
 from lab.lab import wait_for
-
-# As small as phones are.
-WIDTH = 360
-PATIENCE = 60
-
-
-class Phone:
-    """Chromium with the screen of a phone, steered through pipes: JSON, and a zero byte after each message."""
-
-    def __init__(self, program, folder):
-        # It reads from descriptor 3 and writes to 4.
-        self._running = subprocess.Popen(
-            ["sh", "-c", 'exec "$@" 3<&0 4>&1 </dev/null >/dev/null', "sh", program, "--headless", "--no-sandbox",
-             "--disable-gpu", "--remote-debugging-pipe", f"--user-data-dir={folder}"],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0,
-            env=dict(os.environ, HOME=folder, TMPDIR=folder))
-        self._heard = b""
-        self._sent = 0
-        self._tab = {}
-        target = self._call("Target.createTarget", url="about:blank")["targetId"]
-        self._tab = {"sessionId": self._call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]}
-        self._call("Emulation.setDeviceMetricsOverride", width=WIDTH, height=740, deviceScaleFactor=2, mobile=True)
-
-    def _call(self, method, **parameters):
-        self._sent += 1
-        message = {"id": self._sent, "method": method, "params": parameters, **self._tab}
-        self._running.stdin.write(json.dumps(message).encode() + b"\0")
-        while True:
-            answer = json.loads(self._next_message())
-            if answer.get("id") == self._sent:
-                break
-        if "error" in answer:
-            raise RuntimeError(f"{method}: {answer['error']}")
-        return answer["result"]
-
-    def _next_message(self):
-        while b"\0" not in self._heard:
-            ready, _, _ = select.select([self._running.stdout], [], [], PATIENCE)
-            more = self._running.stdout.read(65536) if ready else b""
-            assert more, "Chromium has ended or is silent"
-            self._heard += more
-        message, _, self._heard = self._heard.partition(b"\0")
-        return message
-
-    def open(self, host):
-        self._call("Page.navigate", url=f"http://{host.address}:{settings.HTTP_PORT}/")
-        wait_for(lambda: f"as {host.node_name} sees it" in self.text("summary"), 20, f"the page of {host.node_name}")
-
-    def ask(self, expression):
-        """Its value in the page, in JavaScript."""
-        return self._call("Runtime.evaluate", expression=expression, returnByValue=True)["result"].get("value")
-
-    def text(self, part):
-        return self.ask(f"document.getElementById('{part}').innerText") or ""
-
-    def close(self):
-        self._running.kill()
-        self._running.wait()
 
 
 @pytest.fixture
-def phone(trio):
-    program = shutil.which("chromium")
-    if program is None:
+def browser(trio):
+    if shutil.which("chromium") is None:
         pytest.skip("chromium is not installed")
-    browser = Phone(program, tempfile.mkdtemp(prefix="chromium-", dir=trio.dir))
-    yield browser
-    browser.close()
+    tab = Browser(trio)
+    yield tab
+    tab.close()
+
+
+def capture(browser, name):
+    directory = os.environ.get("REPLD_SCREENSHOTS")
+    if directory:
+        browser.screenshot(os.path.join(directory, f"{name}.png"))
+
+
+def count(browser, selector):
+    return browser.ask(f"document.querySelectorAll('{selector}').length")
 
 
 def test_page(trio):
@@ -90,29 +42,92 @@ def test_page(trio):
         assert http.ask(host, "/").json["node"] == host.node_name
 
 
-def test_on_a_phone(trio, phone):
-    """It changes by itself and fits the screen. Words of people and other hosts are text, never markup."""
+def test_on_a_phone(trio, browser):
+    """It updates itself and fits the screen. Text from users and other hosts is never markup."""
     primary = trio.primary()
-    # Longer than a line, without a blank.
+    # Longer than a line, without a space.
     reason = "<b>planted</b>" + "x" * 80
-    phone.open(primary)
-    assert f"{primary.node_name} is the primary" in phone.text("summary")
-    phone.ask("window.opened = 'once'")
+    browser.resize(PHONE, 1400)
+    browser.open(primary)
+    assert f"{primary.node_name} is the primary" in browser.text("summary")
+    browser.ask("window.opened = 'once'")
     primary.replctl("cluster", "pause", "--reason", reason)
     try:
         for part in ("warnings", "events"):
-            wait_for(lambda: reason in phone.text(part), 20, f"{part} tell of the pause")
-        assert phone.ask("window.opened") == "once", "the page was loaded again"
-        expect_all_in_sight(phone)
-        phone.open(trio["w"])
-        wait_for(lambda: reason in phone.text("warnings"), 20, "the witness tells of the pause")
-        expect_all_in_sight(phone)
+            wait_for(lambda: reason in browser.text(part), 20, f"{part} report the pause")
+        assert browser.ask("window.opened") == "once", "the page was loaded again"
+        expect_all_in_sight(browser)
+        capture(browser, "phone")
+        browser.open(trio["w"])
+        wait_for(lambda: reason in browser.text("warnings"), 20, "the witness reports the pause")
+        expect_all_in_sight(browser)
     finally:
         primary.replctl("cluster", "resume")
 
 
-def expect_all_in_sight(phone):
-    assert phone.ask("document.querySelectorAll('.name').length") == 4, phone.text("nodes")
-    assert phone.ask("document.querySelectorAll('b').length") == 0
-    widths = phone.ask("[document.documentElement.clientWidth, document.documentElement.scrollWidth]")
-    assert widths == [WIDTH, WIDTH], "one has to scroll sideways"
+def expect_all_in_sight(browser):
+    assert count(browser, ".name") == 4, browser.text("nodes")
+    assert count(browser, "b") == 0
+    widths = browser.ask("[document.documentElement.clientWidth, document.documentElement.scrollWidth]")
+    assert widths == [PHONE, PHONE], "one has to scroll sideways"
+
+
+@pytest.fixture
+def synchronous_with_long_lease(trio):
+    """The lease is long enough for the page to poll while the lost primary still holds it."""
+    def change(**values):
+        for name, value in values.items():
+            trio.primary().replctl("cluster", "settings", name, value)
+    change(lease_duration="10s", synchronous="1")
+    yield
+    trio.network.heal()
+    trio.wait_healthy(60)
+    change(synchronous="0", lease_duration=SETTINGS["lease_duration"])
+
+
+def test_before_during_and_after_a_failover(trio, browser, synchronous_with_long_lease):
+    old = trio.primary()
+    witness = trio["w"]
+    browser.open(witness)
+    wait_for(lambda: browser.text("nodes").count("synchronous (quorum)") == 2 and count(browser, ".headline.good"), 30,
+             "both standbys are synchronous")
+    nodes = browser.text("nodes")
+    assert f"{old.address}:{old.port}" in nodes and witness.peer in nodes, nodes
+    assert nodes.count("PostgreSQL 1") == 3 and nodes.count("repld ") == 4, nodes
+    assert browser.ask("document.querySelector('table').offsetWidth") > 0.9 * DESKTOP
+    assert count(browser, ".stale") == 0
+    capture(browser, "before")
+
+    trio.network.cut(old.name)
+    wait_for(lambda: f"Primary {old.node_name} is not reachable" in browser.text("summary"), 20, "the headline names the lost primary")
+    assert "Streaming" not in browser.text("nodes"), "a standby of the lost primary is shown as healthy"
+    capture(browser, "during")
+
+    new = wait_for(lambda: trio.primaries([host for host in trio.data_hosts() if host is not old]), 60, "a failover")[0]
+    wait_for(lambda: f"{new.node_name} is the primary" in browser.text("summary"), 30, "the headline names the new primary")
+    assert count(browser, ".headline.good") == 0, "all is green although a node is lost"
+    browser.open(new)
+    wait_for(lambda: "Streaming from" in browser.text("nodes"), 30, "the other standby follows")
+    wait_for(lambda: f'"{old.node_name}"' in browser.text("failover"), 30, "the page shows the summary of the failover")
+    assert "former primary" in browser.text("nodes")
+    assert count(browser, "#events .major") and count(browser, "#events .step")
+    assert browser.ask("[...document.querySelectorAll('#events .step')].every(step => step.offsetHeight === 0)")
+    browser.resize(DESKTOP, 680)
+    capture(browser, "after")
+    browser.resize(DESKTOP)
+
+    # The browser stays connected to the new primary, which loses all other members.
+    for host in trio.hosts.values():
+        if host is not new:
+            trio.network.cut_pair(new.name, host.name)
+    wait_for(lambda: "lost contact with the majority" in browser.text("summary"), 20, "the node reports its isolation")
+    assert count(browser, "tr.stale") == 3 and count(browser, "#nodes .good") <= 1
+    capture(browser, "isolated")
+
+    trio.network.cut(new.name)
+    wait_for(lambda: count(browser, "#view.stale"), 20, "the page is greyed out")
+    assert "No response from this node since" in browser.text("silence")
+    capture(browser, "silent")
+    trio.network.heal()
+    wait_for(lambda: count(browser, ".stale") == 0 and count(browser, ".headline.good"), 90, "the page recovers")
+    capture(browser, "recovered")
