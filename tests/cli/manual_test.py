@@ -130,6 +130,19 @@ class Manual(unittest.TestCase):
                 checked += 1
         self.assertGreater(checked, 30)
 
+    def test_quoted_messages_exist(self):
+        """Each `text` in the first column of a table whose heading has "says" is part of a message in the sources."""
+        sources = "".join(path.read_text(encoding="utf-8") for part in ("cli", "daemon", "lib")
+                          for path in (REPOSITORY / part).rglob("*.cpp"))
+        messages = re.sub(r'"\s+"', "", re.sub(r"(?m)^\s*//.*", "", sources)).replace('\\"', '"')
+        quoted = []
+        for page in ("recover.md", "certificates.md"):
+            text = (REPOSITORY / "docs" / page).read_text(encoding="utf-8")
+            for rows in re.findall(r"(?m)^\|[^|\n]*\bsays\b.*\n((?:\|.*\n)+)", text):
+                quoted += [code for row in rows.splitlines() for code in re.findall(r"`([^`]+)`", row.split("|")[1])]
+        self.assertGreater(len(quoted), 30)
+        self.assertEqual([text for text in quoted if text not in messages], [])
+
     def test_pages_are_what_man_expects(self):
         names = sorted(path.name for path in PAGES.glob("*.[158]"))
         self.assertIn("replctl.1", names)
