@@ -86,7 +86,7 @@ endif()
 
 # The documents keep their places, so that the links which an operator follows lead somewhere.
 install(FILES README.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
-install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} FILES_MATCHING PATTERN "*.md")
+install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} FILES_MATCHING PATTERN "*.md" PATTERN "*.png")
 install(FILES config/repld.yaml config/haproxy.cfg config/keepalived.conf config/vip-manager
         DESTINATION ${CMAKE_INSTALL_DOCDIR}/config)
 install(DIRECTORY config/ansible config/prometheus config/grafana DESTINATION ${CMAKE_INSTALL_DOCDIR}/config)

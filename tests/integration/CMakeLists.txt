@@ -101,6 +101,7 @@ foreach(topic
     exits
     own_way
     footprint
+    manual
     import_repmgr
     adoption
 )
