@@ -15,7 +15,7 @@ namespace repld {
 namespace {
 
 // The command answers within a second, however many hosts are down.
-constexpr duration whatif_limit = std::chrono::milliseconds(700);
+constexpr duration whatif_limit = std::chrono::milliseconds(600);
 
 node_set linked_members(const peer_service& peers) {
     node_set linked;

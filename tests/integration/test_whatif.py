@@ -93,11 +93,15 @@ def test_one_summary_on_every_node(trio):
 
 def test_explain_does_not_call_blocked_commits_writable(trio):
     primary = trio.primary()
-    primary.replctl("cluster", "settings", "synchronous", "3")
+    standby = next(host for host in trio.data_hosts() if host is not primary)
+    primary.replctl("cluster", "settings", "synchronous", "2")
     primary.replctl("cluster", "settings", "strict", "on")
+    wait_for(lambda: whatif(primary, "--lose", standby.name)["rows"][0]["verdict"] == "blocked", 20, "whatif predicts it")
+    assert "is the primary and accepts writes" in trio["w"].replctl("cluster", "explain").out
+    standby.power_off()
     wait_for(lambda: "does not accept writes: commits are blocked" in trio["w"].replctl("cluster", "explain").out, 20,
              "explain reports it")
-    assert whatif(primary, "--lose", "w")["rows"][0]["verdict"] == "blocked"
+    trio.start_daemon(standby)
     primary.replctl("cluster", "settings", "strict", "off")
     primary.replctl("cluster", "settings", "synchronous", "0")
 
@@ -110,6 +114,8 @@ def degrade(lab):
 def fall_behind(lab):
     lab.network.cut_port("n1", "n2", lab["n1"].port)
     lab["n1"].sql("create table bulk as select n, repeat('x', 500) from generate_series(1, 6000) n")
+    # The election judges by the position in the last heartbeat.
+    wait_for(lambda: "max_lag" in lab["n2"].replctl("cluster", "explain").out, 20, "n2 knows how far it is behind")
 
 
 def cascade(lab):
@@ -181,7 +187,7 @@ def test_the_prediction_comes_true(new_lab, name):
         print(lab["n2"].replctl("cluster", "whatif").out)
         if topology.lose == EAST:
             findings = lab["n1"].replctl("doctor", form="json", check=False).json["findings"]
-            warned = any(each["check"] == "whatif" and each["verdict"] == "warning" and "east" in each["text"] for each in findings)
+            warned = any(each["check"] == "whatif" and each["verdict"] == "warning" and "east" in each["finding"] for each in findings)
             assert warned == (row["verdict"] != "automatic"), findings
         lab.each(lambda lost: lab[lost].power_off(), row["lost"])
         # A primary that has lost its majority writes until its lease ends.
