@@ -378,7 +378,11 @@ void add_side_effects(const forecast_input& input, const loss_scenario& scenario
 
 void add_whatif_findings(const cluster_state& state, const std::vector<api::whatif_row>& rows,
                          std::vector<api::doctor_finding>& findings) {
-    if (rows.empty()) return;
+    const bool host_is_down =
+        std::any_of(findings.begin(), findings.end(), [](const api::doctor_finding& f) {
+            return f.check == "daemon" && f.is != api::doctor_verdict::ok;
+        });
+    if (rows.empty() || host_is_down) return;
     const auto is_safe = [&](const api::whatif_row& row) {
         return row.is_survived() &&
                (state.settings.synchronous == 0 || row.data_loss == commit_loss::none);
