@@ -18,7 +18,7 @@ set_tests_properties(cli.unit PROPERTIES LABELS cli TIMEOUT 120)
 # Rewrite the expectations with: tests/cli/golden.py build/dev/cli/replctl --rewrite
 find_package(Python3 3.9 COMPONENTS Interpreter)
 if(Python3_FOUND)
-  foreach(case check config create daemon doctor dsn event force import join matrix members operation pause rejoin repmgr restore secrets service settings show
+  foreach(case check config create daemon doctor dsn event force import join matrix members operation pause rejoin repmgr restore secrets service settings show whatif
                show_without_daemon prepare_stop start_check switchover token usage watch)
     add_test(NAME cli.${case}
              COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/golden.py $<TARGET_FILE:replctl> ${case})
