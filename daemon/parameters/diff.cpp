@@ -195,12 +195,14 @@ bool server_is_up(const node_services& node, node_id id) {
 
 task<std::vector<api::doctor_finding>> difference_findings(node_services node) {
     constexpr const char* check = "differences";
+    constexpr const char* skipped = "comparison";  // any other finding of that node explains it
     const diff_scope scope{diff_check_limit};
     const auto diff = co_await compare_nodes(node, scope);
     std::vector<api::doctor_finding> found;
-    if (!diff && server_is_up(node, node.cluster.leader()))
-        found.push_back(
-            {{}, {}, check, api::doctor_verdict::warning, diff.error().message, diff_hint});
+    const member* const primary = node.cluster.find(node.cluster.leader());
+    if (!diff && primary != nullptr && server_is_up(node, primary->id))
+        found.push_back({primary->id, primary->name, skipped, api::doctor_verdict::warning,
+                         diff.error().message, diff_hint});
     if (!diff || node.cluster.state() == nullptr) co_return found;
     const std::vector<difference_group> groups = groups_of(*diff);
     for (const member& m : node.cluster.state()->members) {
@@ -212,7 +214,7 @@ task<std::vector<api::doctor_finding>> difference_findings(node_services node) {
                                                               : api::doctor_verdict::warning,
                                  g.sentence(), g.hint});
         if (diff->not_compared.contains(m.name) && server_is_up(node, m.id))
-            found.push_back({m.id, m.name, check, api::doctor_verdict::warning,
+            found.push_back({m.id, m.name, skipped, api::doctor_verdict::warning,
                              not_compared_text(m.name, diff->not_compared.at(m.name)), diff_hint});
         if (found.size() == before &&
             std::count(diff->compared.begin(), diff->compared.end(), m.name) != 0)
@@ -267,8 +269,9 @@ task<std::vector<promotion_concern>> difference_concerns(node_services node, dur
 
 std::string why_unavailable(const api::reply_base& reply, const error& failure) {
     if (!reply.answered) return "repld is not responding";
-    // The handlers of this feature never report a usage error to a peer.
-    if (failure.code == errc::usage) return "its repld version is too old";
+    // That is how a daemon rejects a request that it does not know. The handlers of this feature
+    // use other codes for data nodes.
+    if (failure.code == errc::refused) return "its repld version is too old";
     return failure.message;
 }
 

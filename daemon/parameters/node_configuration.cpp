@@ -28,9 +28,11 @@ SELECT concat_ws(' ', map_name, sys_name, pg_username) AS item
 FROM pg_ident_file_mappings() WHERE error IS NULL)";
 
 constexpr const char* ident_file_sql = R"(
-SELECT item FROM (SELECT btrim(regexp_replace(regexp_replace(line, '#.*|"', '', 'g'), '\s+', ' ', 'g'))
-  FROM regexp_split_to_table(pg_read_file(current_setting('ident_file'), 0, 1048576, true), '\n') line
-) lines (item) WHERE item <> '')";
+SELECT item
+FROM pg_read_file(current_setting('ident_file'), 0, 1048576, true) content,
+  regexp_split_to_table(content, '\n') line,
+  btrim(regexp_replace(regexp_replace(line, '#.*|"', '', 'g'), '\s+', ' ', 'g')) item
+WHERE item <> '')";
 
 constexpr const char* software_sql = R"(
 SELECT 'extension ' || name AS item, coalesce(default_version, 'installed') AS version
@@ -62,7 +64,8 @@ UNION SELECT 'library ' || regexp_replace(probin, '^.*/|\.so$', '', 'g') FROM pg
 UNION SELECT 'library ' || plugin FROM pg_get_replication_slots() WHERE plugin IS NOT NULL
 UNION SELECT 'locale ' || unnest(ARRAY[datcollate, datctype]) FROM db
 UNION SELECT 'collation icu' FROM collations WHERE provider = 'i'
-UNION SELECT 'collation libc' FROM collations WHERE provider = 'c' AND locale !~ '^(C|POSIX)($|\.)')";
+UNION SELECT 'collation libc' FROM collations
+  WHERE provider = 'c' AND locale !~ '^(C|POSIX)($|\.)')";
 
 using item_set = std::set<std::string>;
 

@@ -52,7 +52,7 @@ task<node_step_reply> answer_parameter_step(const node_services& node,
 
 bool is_unavailable(const node_step_reply& reply) {
     return !reply &&
-           (!reply.answered || reply.error().code == errc::usage ||
+           (!reply.answered || reply.error().code == errc::refused ||
             reply.error().code == errc::unreachable || reply.error().code == errc::timed_out);
 }
 
@@ -110,7 +110,7 @@ private:
                 fmt::format(R"(cannot {} {} on node "{}": {})",
                             request_.value || request_.reset ? "change" : "read", request_.name,
                             t.shown.node, why_unavailable(reply, cause)),
-                cause.code == errc::usage ? std::string() : cause.detail, cause.hint};
+                cause.detail, cause.hint};
     }
 
     task<std::optional<error>> examine(step_kind what) {
@@ -163,7 +163,8 @@ private:
             if (left.empty()) co_return failure;
             failure.code = errc::needs_person;
             failure.hint = fmt::format(
-                R"(The previous value could not be restored on {}. Check with "replctl cluster parameter {}", and repeat the command.)",
+                "The previous value could not be restored on {}. Check with \"replctl cluster "
+                "parameter {}\", and repeat the command.",
                 fmt::join(left, ", "), request_.name);
             co_return failure;
         }

@@ -107,9 +107,9 @@ std::optional<error> refuse_change(const api::parameter_state& parameter,
                 "{} can run code or access files, and is not listed in postgres.allow_parameters",
                 name),
             {},
-            fmt::format(
-                R"(Add "allow_parameters: [{}]" to the section "postgres" of repld.yaml on every data node, and run "systemctl reload repld".)",
-                name)};
+            fmt::format("Add \"allow_parameters: [{}]\" to the section \"postgres\" of repld.yaml "
+                        "on every data node, and run \"systemctl reload repld\".",
+                        name)};
     if (!value) return std::nullopt;
     for (const server_role role : {server_role::primary, server_role::standby})
         for (const setting_finding& finding : check_settings({{name, *value}}, role))

@@ -220,7 +220,12 @@ task<step_reply> run_parameter_step(node_services node, api::parameter_step_requ
         co_return error{errc::unreachable, "PostgreSQL is not accepting repld's connections",
                         session.error().detail};
     parameter_step step(node, node.server->instance(), request, **session);
-    co_return co_await step.run();
+    step_reply reply = co_await step.run();
+    if (reply || reply.error().code != errc::refused) co_return reply;
+    // See why_unavailable().
+    error failure = reply.error();
+    failure.code = errc::configuration;
+    co_return failure;
 }
 
 std::string parameter_source(const api::parameter_state& parameter) {

@@ -6,8 +6,8 @@
 
 namespace repld {
 
-// Errors: unreachable (the server is not available); refused (nothing was changed); those of a
-// statement or a reload. Only `apply` changes anything.
+// Errors: unreachable (the server is not available); configuration (nothing was changed); those of
+// a statement or a reload. Only `apply` changes anything.
 [[nodiscard]] task<api::reply<api::parameter_step_response>> run_parameter_step(
     node_services node, api::parameter_step_request request);
 

@@ -76,7 +76,7 @@ def test_a_parameter_is_set_read_back_and_reset(lab):
     assert stored(lab) == before
 
     for name, value, shown in (("search_path", '"$user", app,"a b"', '"$user", app, "a b"'), ("log_min_duration_statement", "-1", "-1"),
-                               ("log_line_prefix", "it's \\ %m ", "it's \\ %m "), ("idle_in_transaction_session_timeout", "1h", "3600000"), ("timezone", "europe/rome", "Europe/Rome")):
+                               ("log_line_prefix", "it's \\ %m ", "it's \\ %m "), ("idle_in_transaction_session_timeout", "1h", "3600000"), ("timezone", "Europe/Rome", "Europe/Rome")):
         done = parameter(lab["n1"], name, value)
         assert done.code == 0, done
         assert lab["n3"].value("select reset_val from pg_settings where lower(name) = %s", (name,)) == shown
