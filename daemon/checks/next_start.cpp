@@ -133,8 +133,9 @@ task<result<std::int64_t>> trial_shared_memory(const start_trial& trial, int ver
     if (!value) co_return value.error();
     const auto size = platform::parse_number<std::int64_t>(*value).value_or(0);
     if (exact) co_return size;
-    const std::vector<std::string> options{"--listen_addresses=", "--unix_socket_directories=",
-                                           "--shared_buffers=1MB", "--huge_pages=off"};
+    const std::vector<std::string> options{
+        "--listen_addresses=", "--unix_socket_directories=", "--shared_buffers=1MB",
+        "--huge_pages=off", "--logging_collector=off"};
     const auto ran = co_await run_trial(trial, options);
     if (!ran) co_return ran.error();
     if (ran->output.find("no socket created for listening") == std::string::npos)

@@ -163,7 +163,7 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
                             ? make_node_report(c)
                             : c.peers.call(m.id, api::node_report_request(), node_report_limit));
     auto replies = co_await all_of(std::move(calls));
-    const auto differences = co_await difference_findings(c);
+    auto differences = co_await difference_findings(c);
     co_await span.async_wait(as_result);
     const auto clocks_after = co_await sample_clocks(c.peers, others);
 
@@ -179,13 +179,14 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
         if (const auto& before = clocks_before[i], &after = clocks_after[i]; before && after)
             if (const auto rate = rate_between(*before, *after)) view.clocks[others[i]] = *rate;
     view.leader = c.cluster.leader();
+    view.differences = std::move(differences);
     co_await c.peers.refresh_statuses();
     view.warnings = cluster_warnings(c);
 
     api::reply<api::doctor_response> reply(
         api::doctor_response{state.cluster, c.host.config.node.name, run_doctor_checks(view)});
     add_whatif_findings(state, whatif_rows(c.cluster, c.peers), reply->findings);
-    reply->findings.insert(reply->findings.end(), differences.begin(), differences.end());
+
     for (const api::doctor_finding& f : reply->findings)
         if (f.is == api::doctor_verdict::problem || f.is == api::doctor_verdict::unknown)
             reply.exit_code = api::exit_problems;

@@ -467,6 +467,7 @@ std::vector<api::doctor_finding> run_doctor_checks(const doctor_view& view) {
     for (const auto check : cluster_checks) check(view, about_cluster);
     for (const member& m : view.state->members) examine_node(view, m, finding_sink(found, &m));
     check_certificates(view, found);
+    found.insert(found.end(), view.differences.begin(), view.differences.end());
     add_remaining_warnings(view, found);
     keep_root_causes(found);
     return found;

@@ -37,7 +37,8 @@ struct doctor_view {
     std::map<node_id, api::node_report> reports;
     std::map<node_id, std::string> failures;  // why a node has no report
     std::map<node_id, clock_rate> clocks;
-    std::vector<api::cluster_warning> warnings;  // of `cluster show`, with their consequences
+    std::vector<api::cluster_warning> warnings;      // of `cluster show`, with their consequences
+    std::vector<api::doctor_finding> differences{};  // of `cluster diff`
 };
 
 [[nodiscard]] std::vector<api::doctor_finding> run_doctor_checks(const doctor_view& view);

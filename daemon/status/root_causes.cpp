@@ -65,6 +65,8 @@ const std::vector<causation>& causations() {
         {{"disk"}, same_node, {"start", "rejoin", "metadata"}, mentioned},
         {{"disk"}, same_node, {"disk of the data directory", "disk of pg_wal"}},
         {{"archive"}, same_node, {"archiving"}},
+        {{"operation"}, cluster, {"comparison", "differences"}},
+        {{}, same_node, {"comparison"}},
 
         {{"synchronous"}, cluster, {"redundancy"}},
         {{}, peer, {"redundancy"}, mentioned},

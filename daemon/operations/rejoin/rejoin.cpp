@@ -12,6 +12,7 @@
 #include "operations/rejoin/clone.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/clone/staging.hpp"
+#include "postgres/format/wal_scan.hpp"
 #include "postgres/rewind/rewind.hpp"
 #include "postgres/rewind/rewind_run.hpp"
 #include "services/join_state.hpp"
@@ -138,7 +139,10 @@ task<api::lost_wal> count_lost_wal(server_service& server, rejoin_outlook found)
     const std::filesystem::path wal = s.data_directory / "pg_wal";
     const auto counted =
         co_await postgres::count_wal(s.bin_directory, wal, from, segment, count_limit);
-    if (counted && !counted->missing) lost.transactions = counted->commits;
+    // A count that stopped at a gap in the WAL would be too low.
+    if (counted && !counted->missing &&
+        counted->end.value + postgres::wal_page_size >= found.own.end.value)
+        lost.transactions = counted->commits;
     co_return lost;
 }
 
