@@ -327,6 +327,9 @@ def test_standbys_that_were_ahead_of_the_new_primary(new_lab):
     lab.add("w", 9, role="witness")
     lab.start(SETTINGS)
     n1, n2, n3, n4 = lab.data_hosts()
+    for name in ("n3", "n4"):
+        wait_for(lambda name=name: n1.replctl("node", "voter", name, "off"), 30, "it gives up its vote")
+    wait_for(lambda: lab.show(n2)["quorum"]["voters"] == 3, 30, "n1, n2 and w vote")
     n1.sql("create table ahead (id int primary key)")
     wait_for(lambda: all(host.sql("select id from ahead") == [] for host in (n2, n3, n4)), 30, "all have the table")
     n4.sql("select pg_wal_replay_pause()")
@@ -335,10 +338,9 @@ def test_standbys_that_were_ahead_of_the_new_primary(new_lab):
     end = n1.value("select pg_current_wal_flush_lsn()")
     wait_for(lambda: n3.sql("select id from ahead") and n4.value("select pg_last_wal_receive_lsn() >= %s::pg_lsn", (end,)),
              30, "they have received it")
-    for host in (n1, n3):
+    for host in (n3, n4, n1):
         lab.network.cut(host.name)
-    lab.network.cut_port("n2", "n4", n4.port)
-    wait_for(lambda: n2.replctl("standby", "promote", "--accept-data-loss", "--yes", check=False).code == 0, 90, "n2 is promoted")
+    wait_for(lambda: lab.primaries([n2]), 30, "n2 is promoted")
     lab.network.heal()
     lab.wait_healthy(90)
     incident, = n2.replctl("cluster", "lost", form="json").json["incidents"]
