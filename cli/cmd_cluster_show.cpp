@@ -2,6 +2,8 @@
 
 #include <spdlog/fmt/ranges.h>
 
+#include <algorithm>
+
 #include "logging/redact.hpp"
 #include "text.hpp"
 
@@ -119,7 +121,7 @@ std::string age_line(const api::cluster_report& report) {
 
 // " by ann@n1 (reason), 5 min ago"
 std::string pause_text(const std::optional<api::pause_report>& pause) {
-    if (!pause || pause->text.empty()) return " yes";
+    if (!pause || pause->text.empty()) return " automatic failover is disabled";
     if (!pause->since_seconds) return pause->text;
     return fmt::format("{}, {} ago", pause->text, seconds_text(*pause->since_seconds));
 }
@@ -128,9 +130,14 @@ void show_table(const session& s, const api::cluster_report& report) {
     const colours use = s.out.stdout_colours;
     s.out.print(node_table(report));
     s.out.print("\n");
-    // The warnings give the reason of a node that is not streaming, or the cause behind it.
+    // The warnings give the reason of a node that is not streaming, or the cause behind it. Those
+    // of an older daemon may not.
+    const bool explained =
+        !report.warnings.empty() &&
+        std::any_of(report.nodes.begin(), report.nodes.end(),
+                    [](const member_report& node) { return !node.repld_version.empty(); });
     for (const member_report& node : report.nodes)
-        if (!node.reason.empty() && (node.streaming == true || report.warnings.empty()))
+        if (!node.reason.empty() && (node.streaming == true || !explained))
             s.out.print(fmt::format("{}: {}\n", node.name, node.reason));
     for (const api::cluster_warning& warning : report.warnings) {
         s.out.print(fmt::format("{} {}\n", tinted("WARNING:", tint::doubtful, use), warning.text));

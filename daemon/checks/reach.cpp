@@ -2,6 +2,9 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
+#include <utility>
+
 #include "config/endpoint.hpp"
 #include "logging/redact.hpp"
 #include "platform/boottime.hpp"
@@ -73,7 +76,13 @@ task<api::probe_result> probe_server(std::string conninfo, sql_kind kind,
     parsed->set("application_name", probe_application_name);
     if (kind == sql_kind::replication) parsed->set("replication", "true");
     auto opened = co_await postgres::connection::open(parsed->to_string(), limit);
-    if (!opened) co_return failed_probe(opened.error());
+    if (!opened) {
+        error why = opened.error();
+        // libpq's own message names the server and quotes its reason.
+        if (!postgres::sqlstate_of(why).empty() && !why.detail.empty())
+            why.message = std::exchange(why.detail, {});
+        co_return failed_probe(why);
+    }
     std::string sql = kind == sql_kind::replication
                           ? "IDENTIFY_SYSTEM"
                           : "SELECT system_identifier::text AS systemid FROM "
@@ -113,10 +122,13 @@ std::string login_hint(const member& from, const member& to, const api::probe_re
             schema::refused_host(failed.failure, at ? at->host : std::string());
         const auto lines = schema::hba_lines(parsed->get("user").value_or("repld"),
                                              parsed->get("dbname").value_or("repld"), {host});
+        std::string entries = fmt::to_string(fmt::join(lines, "; "));
+        const auto both_blank = [](char a, char b) { return a == ' ' && b == ' '; };
+        entries.erase(std::unique(entries.begin(), entries.end(), both_blank), entries.end());
         return fmt::format(
-            "Add to pg_hba.conf of {}, above any line that rejects the connection, and reload "
-            "PostgreSQL: {}",
-            to.name, fmt::join(lines, "; "));
+            "Add to pg_hba.conf of {}, above any line that rejects the connection, and run "
+            "\"replctl node service --action reload\" there: {}",
+            to.name, entries);
     }
     if (failed.refused_by_server)
         return fmt::format(

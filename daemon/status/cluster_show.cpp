@@ -2,6 +2,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
+
 #include "api/doctor.hpp"
 #include "core/placement.hpp"
 #include "core/units.hpp"
@@ -124,8 +126,8 @@ api::cluster_warning warn_unreachable(const cluster_picture& c, const member& m,
     if (const node_id other = still_in_contact_with(c, m.id)) {
         w.text =
             fmt::format("this node, {}, is cut off from primary \"{}\"", c.name(c.self), m.name);
-        w.detail +=
-            fmt::format(" {} still reaches the primary, so there is no failover.", c.name(other));
+        w.detail += fmt::format(" Node {} still reaches the primary, so there is no failover.",
+                                c.name(other));
         w.hint = "Run \"replctl cluster crosscheck\" to find the broken connections.";
         return w;
     }
@@ -133,7 +135,8 @@ api::cluster_warning warn_unreachable(const cluster_picture& c, const member& m,
     w.text = fmt::format("{} \"{}\" is not reachable", role, m.name);
     if (c.board.last(m.id).shutting_down) w.detail = "Its host announced a planned shutdown.";
     if (line.former_primary && c.view.leader != 0)
-        w.detail += fmt::format(" The cluster has failed over to {}.", c.name(c.view.leader));
+        w.detail =
+            fmt::format("The cluster has failed over to {}. {}", c.name(c.view.leader), w.detail);
     if (m.id == c.view.leader && !c.state.paused)
         w.detail += " No other node can be promoted until its lease expires.";
     const bool witness = m.role == node_role::witness;
@@ -219,13 +222,15 @@ api::cluster_warning warn_no_majority(const cluster_picture& c, std::size_t reac
         details.push_back(describe_link_failure(c, m));
     }
     api::cluster_warning w{std::nullopt, "voters"};
-    w.text = fmt::format(
-        "no quorum: this node, {}, is cut off from the majority and reaches only {} of {} voters",
-        c.name(c.self), reached, c.state.voters.size());
+    w.text =
+        fmt::format("no quorum: this node, {}, is cut off from {} and reaches only {} of {} voters",
+                    c.name(c.self), fmt::join(lost, ", "), reached, c.state.voters.size());
+    if (c.board.last(c.self).state == node_status::fenced)
+        details.emplace_back("This node was the primary and has been fenced, so it is read-only.");
     w.detail = fmt::format(
-        "Either {0} {1} down and the cluster has no primary, or the network is split and this "
-        "output is out of date. {2}",
-        fmt::join(lost, ", "), lost.size() == 1 ? "is" : "are", fmt::join(details, " "));
+        "Either those nodes are down, or the network is split and one of them may be the primary. "
+        "{} State of this node: {}.",
+        fmt::join(details, " "), c.view.state);
     w.hint =
         "Run \"replctl cluster show\" on one of those hosts. If they are up, fix the network; if "
         "not, start them. If they are gone for good, run \"replctl cluster explain\" for the "
@@ -386,6 +391,10 @@ api::cluster_report describe_cluster(const status_board& board, const cluster_st
         report.warnings.push_back(
             {.check = "voters", .text = report.notes.back(), .advisory = true});
     }
+
+    // A lost host comes first: the warnings that remain beside it often result from it.
+    std::stable_partition(report.warnings.begin(), report.warnings.end(),
+                          [](const auto& w) { return w.check == "daemon"; });
 
     const node_status* primary = board.find(view.leader);
     // The leader's own report counts: a node that has just started knows of no lease.

@@ -51,7 +51,7 @@ const std::vector<causation>& causations() {
          cluster,
          {"lease", "server", "streaming", "upstream", "connections", "replication connections",
           "metadata", "redundancy", "PostgreSQL versions"}},
-        {{"primary"}, cluster, {"upstream"}},
+        {{"primary"}, cluster, {"upstream", "lease"}},
 
         {{"links"}, same_connection, {"peer ports"}},
         {{"connections", "replication connections"}, same_connection, {"upstream", "streaming"}},
