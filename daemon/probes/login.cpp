@@ -37,6 +37,7 @@ login_watch::login_watch(const node_services& services, secrets_writer& secrets,
 task<void> login_watch::run() {
     unsigned failures = 0;
     while (!host_.stopped()) {
+        const node_id checked_leader = cluster_.leader();
         host_trouble login;
         if (server_) login = co_await check_login();
         failures = login.text.empty() ? 0 : failures + 1;
@@ -50,7 +51,8 @@ task<void> login_watch::run() {
             on_change();
             peers_.publish_status();
         }
-        const bool soon = failures == 1 || cluster_.leader() == 0;
+        const bool soon =
+            failures == 1 || cluster_.leader() == 0 || cluster_.leader() != checked_leader;
         const duration usual = host_.shares_process() ? shared_interval : relogin_interval;
         const duration pause = soon ? recheck_interval : usual;
         co_await wait_for_next_check(pause);
@@ -61,6 +63,7 @@ task<void> login_watch::run() {
 // a node does not wait for long.
 task<void> login_watch::wait_for_next_check(duration limit) {
     const boot_time due = platform::boot_now() + limit;
+    const node_id leader = cluster_.leader();
     for (requested_ = false; !requested_ && !host_.stopped();) {
         const duration left = due - platform::boot_now();
         if (!server_ || left <= recheck_interval) {
@@ -70,6 +73,8 @@ task<void> login_watch::wait_for_next_check(duration limit) {
         }
         co_await host_.beat.next(timer_, recheck_interval);
         if (!cluster_.leads() && !server_->last().core.streaming) co_return;
+        // A failure to log in to the previous primary no longer matters.
+        if (!trouble_.text.empty() && cluster_.leader() != leader) co_return;
     }
 }
 
