@@ -94,9 +94,13 @@ task<void> pooler_keeper::run() {
 
 task<void> pooler_keeper::watch(config::pooler_section how) {
     const activity probing{"pooler", fmt::format("connect to the console of {}", pooler_name(how)),
-                           "Start PgBouncer, or correct poolers.console in repld.yaml."};
+                           "Run \"systemctl start pgbouncer\" on that node, or correct "
+                           "poolers.console in repld.yaml."};
     while (!host_.stopped()) {
-        const auto probed = co_await probe_pooler(how);
+        auto probed = co_await probe_pooler(how);
+        // The message calls every server PostgreSQL; libpq's own words are in the detail.
+        if (!probed && !probed.error().detail.empty())
+            probed = error{probed.error().code, probed.error().detail};
         events_.health.report(probing, probed);
         co_await async::delay(probed ? probe_interval : failed_probe_interval);
     }

@@ -59,6 +59,7 @@ foreach(topic
     lost_versions
     synchronous
     health
+    incidents
     whatif
     membership
     if_needed
