@@ -308,7 +308,8 @@ std::vector<host_trouble> find_disagreements(const config::node_section& file,
                          stated, agreed),
              fmt::format("Apply the file's value with \"replctl node set {} {}='{}'\", or correct "
                          "the file.",
-                         known.name, key, stated)});
+                         known.name, key, stated),
+             "attributes"});
     };
     compare("name", file.name, known.name);
     if (file.states_location) compare("location", file.location, known.location);

@@ -174,6 +174,7 @@ def test_a_file_that_disagrees_is_reported(sites: Lab) -> None:
     settings.write_file(host.config, text.replace("node:\n", "node:\n  priority: 7\n"))
     host.daemon.send_signal(signal.SIGHUP)
     wait_for(lambda: 'node.priority is "7" in repld.yaml' in warnings(sites, sites["w"]), 20, "another node shows it")
+    assert host.replctl("cluster", "show", check=False).code == 0
     assert host.log_text().count("configuration reloaded") == 1
     assert f"replctl node set {host.name} priority=" in host.replctl("doctor", check=False).out
     host.replctl("node", "set", host.name, "priority=7")
