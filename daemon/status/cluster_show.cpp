@@ -193,6 +193,7 @@ void warn_of_member(const cluster_picture& c, const member& m, warning_list& war
                             .check = t.check.empty() ? "configuration" : t.check,
                             .text = fmt::format("node \"{}\": {}", m.name, t.text),
                             .hint = t.hint,
+                            .advisory = t.check == "attributes",  // the cluster itself is healthy
                             .peer = upstream});
     if (s.guard_failed())
         warnings.push_back(
