@@ -32,12 +32,13 @@ def create(lab):
 
 
 class Session:
-    def __init__(self, host, database, lane, dice):
+    def __init__(self, host, database, lane, dice, moves=True):
         self.link = psycopg2.connect(f"{host.local_dsn} dbname={database}")
         self.link.autocommit = True
         self.cursor = self.link.cursor()
         self.run = self.cursor.execute
         self.database, self.lane, self.dice = database, lane, dice
+        self.moves = moves
 
     def body(self):
         """NULL, short, compressed or stored out of line."""
@@ -53,6 +54,8 @@ class Session:
         table = dice.choice(TABLES)
         some = f"lane = {self.lane} and uid %% 7 = {dice.randrange(7)}"
         kind = dice.choice(["insert", "insert", "copy", "hot", "hot", "body", "key", "move", "delete", "upsert", "lock"])
+        if kind == "move" and not self.moves:
+            kind = "hot"
         if kind == "insert":
             self.run(f"insert into {table} values %s, %s", (self.row(), self.row()))
         elif kind == "copy":
@@ -114,6 +117,8 @@ def lose(lab, dice):
     short = [Session(old, database, 0, dice) for database in DATABASES]
     spanning = [Session(old, dice.choice(DATABASES), lane, dice) for lane in range(1, LANES)]
     for session in short:
+        # A move between partitions whose delete was omitted has left the row in both.
+        session.run("delete from parts where uid in (select uid from parts group by uid having count(*) > 1)")
         for table in TABLES:
             session.run(f"delete from {table} where uid not in (select uid from {table} order by uid desc limit 300)")
     busy(short + spanning, dice, 25)
@@ -174,7 +179,7 @@ def cut_off(lab, seed):
     dice = random.Random(seed)
     forget_reports(lab)
     loss, last, prepared = lose(lab, dice)
-    here = {database: Session(loss.new, database, 0, dice) for database in DATABASES}
+    here = {database: Session(loss.new, database, 0, dice, moves=False) for database in DATABASES}
     pending = []
     for name, (database, outcome) in prepared.items():
         end = dice.choice([outcome, "rollback", None])
