@@ -116,10 +116,15 @@ void add_register(CLI::App* group, command& chosen, const char* role) {
     auto* app = add_command(group, "register",
                             "Show whether this node is registered, or how to register it.",
                             primary ? "replctl primary register" : "replctl standby register");
-    const request question = primary ? to_request(api::register_primary_request{})
-                                     : to_request(api::register_standby_request{});
-    app->callback([question, &chosen] {
-        chosen = [question](session& s) { return ask_and_show(s, question, {reading_limit}); };
+    auto options = std::make_shared<api::register_options>();
+    app->add_flag("-F,--force", options->force,
+                  "apply node.location and node.priority in repld.yaml");
+    app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
+    app->callback([primary, options, &chosen] {
+        const request question = primary ? to_request(api::register_primary_request{*options})
+                                         : to_request(api::register_standby_request{*options});
+        const duration limit = options->force ? duration(silence_limit) : duration(reading_limit);
+        chosen = [question, limit](session& s) { return ask_and_show(s, question, {limit}); };
     });
 }
 

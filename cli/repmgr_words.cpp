@@ -210,9 +210,7 @@ private:
         }
         const auto* row = word.starts_with("-") ? row_of(name) : nullptr;
         const bool host = hosts_.contains(at_);
-        // Only "register" prints the same with and without it.
-        const bool changes =
-            name == "--dry-run" && (command_.empty() || command_.back() != "register");
+        const bool changes = name == "--dry-run";
         if (row == nullptr || changes ||
             (!host && ours_.takes(command_, name) && !lacks_unit(name, equals)))
             return out_.arguments.push_back(word);

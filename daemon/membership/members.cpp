@@ -2,6 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "api/member_attributes.hpp"
 #include "api/membership.hpp"
 #include "api/names.hpp"
 #include "core/quorum.hpp"
@@ -99,14 +100,42 @@ api::reply<api::register_response> show_registration(const node_services& ctx, r
     return reply;
 }
 
+// With --force, as in repmgr, the node's record takes the values in its configuration file.
+task<api::reply<api::register_response>> run_register(const node_services& ctx, register_as wanted,
+                                                      api::register_options options) {
+    auto reply = show_registration(ctx, wanted);
+    const member* own = ctx.cluster.find(ctx.cluster.id());
+    if (!reply || own == nullptr || !options.force) co_return reply;
+    const config::node_section& file = ctx.host.config.node;
+    api::node_set_request change{.node = own->name, .dry_run = options.dry_run};
+    if (file.states_location && file.location != own->location)
+        change.assignments.push_back("location=" + file.location);
+    if (file.states_priority && file.priority != own->priority)
+        change.assignments.push_back(fmt::format("priority={}", file.priority));
+    if (change.assignments.empty()) co_return reply;
+    const duration limit = api::node_set_request::command.limit;
+    const auto changed = co_await ctx.peers.call_leader(change, limit);
+    if (!changed) co_return changed.error();
+    reply->text = changed->text;
+    co_return reply;
+}
+
+template <class Request>
+task<api::reply<api::register_response>> register_node(const node_services& ctx, register_as wanted,
+                                                       const Request& request) {
+    return run_register(ctx, wanted, request);
+}
+
 }  // namespace
 
 void add_member_commands(command_table& table, const node_services& services) {
     table.add<api::voter_request>(set_voter, std::ref(services.cluster), std::ref(services.peers));
     table.before_forwarding<api::voter_request>(check_votes);
     table.add<api::adopt_request>(adopt, std::ref(services.cluster), std::ref(services.host));
-    table.add<api::register_primary_request>(show_registration, services, register_as::primary);
-    table.add<api::register_standby_request>(show_registration, services, register_as::standby);
+    table.add<api::register_primary_request>(register_node<api::register_primary_request>, services,
+                                             register_as::primary);
+    table.add<api::register_standby_request>(register_node<api::register_standby_request>, services,
+                                             register_as::standby);
 }
 
 }  // namespace repld

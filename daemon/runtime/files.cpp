@@ -205,10 +205,14 @@ void file_watch::take(const result<config::host_config>& fresh) {
     comparable.log = here_.config.log;
     stated_ = fresh->node;
     if (here_.is_member()) {
-        // No restart applies these; a difference from the cluster is reported instead.
-        comparable.node.name = here_.config.node.name;
-        comparable.node.location = here_.config.node.location;
-        comparable.node.priority = here_.config.node.priority;
+        // No restart applies these. A difference from the cluster is reported instead, and
+        // `register --force` applies the location and the priority.
+        config::node_section& own = here_.config.node;
+        comparable.node.name = own.name;
+        own.location = stated_.location;
+        own.priority = stated_.priority;
+        own.states_location = stated_.states_location;
+        own.states_priority = stated_.states_priority;
     }
     const std::string later = config::differences(here_.config, comparable);
     here_.log.log(

@@ -131,12 +131,19 @@ struct register_response {
     void fields(auto& field) { API_FIELDS(node, id, role, text, registered); }
 };
 
-struct register_primary_request : no_fields {
+struct register_options {
+    bool force = false;  // apply the location and the priority in repld.yaml
+    bool dry_run = false;
+
+    void fields(auto& field) { API_FIELDS_IF_SET(force, dry_run); }
+};
+
+struct register_primary_request : register_options {
     static constexpr command_spec command{.name = "primary register", .needs = condition::none};
     using response = register_response;
 };
 
-struct register_standby_request : no_fields {
+struct register_standby_request : register_options {
     static constexpr command_spec command{.name = "standby register", .needs = condition::none};
     using response = register_response;
 };

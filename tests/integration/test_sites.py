@@ -177,7 +177,8 @@ def test_a_file_that_disagrees_is_reported(sites: Lab) -> None:
     assert host.replctl("cluster", "show", check=False).code == 0
     assert host.log_text().count("configuration reloaded") == 1
     assert f"replctl node set {host.name} priority=" in host.replctl("doctor", check=False).out
-    host.replctl("node", "set", host.name, "priority=7")
+    assert "would set priority=7" in host.replctl("standby", "register", "--force", "--dry-run").out
+    host.replctl("standby", "register", "--force")
     wait_for(lambda: not warnings(sites, sites["w"]), 20, "the warning is gone")
 
 
