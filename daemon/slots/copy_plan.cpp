@@ -66,7 +66,11 @@ private:
         };
         std::erase_if(plan_.record.copies, is_gone_or_used);
         std::erase_if(plan_.record.left, is_gone_or_used);
-        plan_.record.lost.clear();
+        // Remembered here, because the next primary will not know that the slot was lost.
+        plan_.record.lost.insert(in_.primary.lost.begin(), in_.primary.lost.end());
+        std::erase_if(plan_.record.lost, [this](const std::string& name) {
+            return !plan_.record.owns(name) || find_slot(in_.primary.slots, name) != nullptr;
+        });
         plan_.record.expected = expected_slots(in_.primary);
     }
 
@@ -290,7 +294,7 @@ private:
         if (original != nullptr && is_managed(*original)) return;
         const bool managed = in_.enabled && original == nullptr;
         // If the primary has lost the slot, this one is the consumer's only way back.
-        const bool last_instance = managed && in_.primary.lost.contains(slot.name);
+        const bool last_instance = managed && plan_.record.lost.contains(slot.name);
         if (managed && !last_instance) return drop(slot, drop_cause::not_on_primary);
         if (!last_instance && !plan_.record.left.contains(slot.name)) return drop(slot);
         if (last_instance && bytes_between(slot.restart, local_.wal_end) > in_.retention_bytes)

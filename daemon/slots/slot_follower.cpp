@@ -32,6 +32,20 @@ constexpr std::int64_t promotion_replay_bytes_max = std::int64_t{1} << 30U;
 constexpr duration absent_member_patience = 30s;
 constexpr const char* orphans_source = "orphaned slots";
 
+// Why a restart would put the promotion at risk; empty: it would not. pg_file_settings also shows a
+// change that is pending a restart as an error. A pg_hba.conf line that has a type is not fatal.
+constexpr const char* restart_risk_sql = R"(
+SELECT CASE
+  WHEN pg_last_wal_replay_lsn() - redo_lsn > {} THEN 'recovery could take too long'
+  WHEN EXISTS (SELECT FROM pg_file_settings f WHERE error IS NOT NULL AND NOT EXISTS (
+      SELECT FROM pg_settings s WHERE s.name = f.name
+        AND s.source IN ('command line', 'override')))
+    THEN 'the configuration has an error or a change that is pending a restart'
+  WHEN EXISTS (SELECT FROM pg_hba_file_rules() WHERE error IS NOT NULL AND type IS NULL)
+    THEN 'pg_hba.conf has an error'
+  ELSE '' END
+FROM pg_control_checkpoint())";
+
 std::int64_t clock_ms() {
     return std::chrono::duration_cast<std::chrono::milliseconds>(
                platform::boot_now().time_since_epoch())
@@ -70,8 +84,19 @@ slot_follower::slot_follower(const node_services& services, slot_store& store)
       session_(services.host) {}
 
 void slot_follower::add_commands(command_table& table) {
-    table.add<api::sync_slots_request>(&slot_follower::sync, this);
-    table.add<api::load_slots_request>(&slot_follower::restart_to_load, this);
+    // Only the primary may drop slots, stage files or restart this server.
+    table.add<api::sync_slots_request>(
+        [this](api::sync_slots_request request, const request_context& context) {
+            request.primary = context.from;
+            return sync(std::move(request));
+        });
+    table.add<api::load_slots_request>(
+        [this](const api::load_slots_request&,
+               const request_context& context) -> task<result<api::no_fields>> {
+            if (context.from != cluster_.leader())
+                co_return error{errc::refused, "the sender is not this node's primary"};
+            co_return co_await restart_to_load();
+        });
     table.add<api::final_slots_request>(&slot_follower::final_position, this);
 }
 
@@ -160,6 +185,9 @@ task<result<api::sync_slots_response>> slot_follower::sync(api::sync_slots_reque
         co_return error{errc::refused, "the sender is not this node's primary"};
     accept(request);
     request.files.clear();
+    // No primary has a copy of an excluded slot, so its absence there does not mean it was dropped.
+    for (const std::string& name : store_.record().left)
+        if (is_excluded(cluster_.state()->settings.slot_exclude, name)) request.lost.insert(name);
     if (!*following_) co_await follow(std::move(request));
     if (report_ && report_->slots.empty() && !holds_anything() && !*following_) {
         report_.reset();
@@ -455,19 +483,23 @@ task<result<void>> slot_follower::prepare_promotion() {
 
 task<result<void>> slot_follower::load_before_promotion() {
     postgres::local_server& server = server_->instance();
-    std::string sql = fmt::format(
-        "SELECT (pg_last_wal_replay_lsn() - redo_lsn <= {})::text FROM pg_control_checkpoint()",
-        promotion_replay_bytes_max);
-    const auto is_quick = co_await server.query_value(std::move(sql), look_limit);
-    if (!is_quick || *is_quick != "true") {
-        events_.log.warning(
-            "not restarting PostgreSQL to load replication slots: recovery could take too long");
+    std::string sql = fmt::format(restart_risk_sql, promotion_replay_bytes_max);
+    const auto risk = co_await server.query_value(std::move(sql), look_limit);
+    if (!risk || !risk->empty()) {
+        events_.log.warning(fmt::format("not restarting PostgreSQL to load replication slots: {}",
+                                        risk ? *risk : risk.error().message));
         co_return result<void>{};
     }
     events_.record({severity::notice, "restart",
                     "restarting PostgreSQL to load replication slots before the promotion"});
+    evidence_.staged.clear();  // if this fails, the next attempt promotes without a restart
     const auto stopped = co_await server.stop(postgres::stop_mode::fast, start_limit);
-    if (!stopped) co_return stopped;
+    if (!stopped) {
+        // The promotion checks that the server is still a running standby.
+        events_.log.warning(fmt::format("could not stop PostgreSQL to load replication slots: {}",
+                                        stopped.error().message));
+        co_return result<void>{};
+    }
     const auto started = co_await server.start_as_standby(start_limit);
     if (!started) co_return started;
     co_await advance_loaded_copies();

@@ -331,7 +331,10 @@ task<result<void>> local_server::start_as_standby(duration limit, upstream_targe
     std::function<result<void>()> with_slots = [work, installed, load = std::move(load),
                                                 directory = held->settings.data_directory] {
         auto prepared = work();
-        if (prepared) *installed = install_slot_files(directory, load);
+        if (!prepared) return prepared;
+        // A start may be attempted several times, and only the first attempt installs a slot.
+        for (fs::path& slot : install_slot_files(directory, load))
+            installed->push_back(std::move(slot));
         return prepared;
     };
     auto started = co_await held->starter.start_standby(std::move(with_slots), limit);

@@ -204,6 +204,9 @@ TEST_CASE("a slot that the primary lacks is dropped, unless it is the consumer's
     s.primary.lost = {"cdc"};
     CHECK(s.plan().actions.empty());
     CHECK(s.plan().orphans.contains("cdc"));
+    s.record = s.plan().record;
+    s.primary.lost.clear();  // after another switchover
+    CHECK(s.plan().actions.empty());
     s.local.wal_end = lsn{11000};
     CHECK(s.plan().actions.at(0).why == slot_action::cause::over_retention);
     s.enabled = false;
