@@ -99,7 +99,7 @@ void check_host_problems(const examined_node& n, finding_sink& out) {
         // check_certificates() and check_disks() report these two.
         if (n.report.credentials.has_expired() && p.check == "certificate") continue;
         if (!n.report.state_writable && p.check == "state directory") continue;
-        const member* peer = upstream_of(n, p);
+        const member* peer = p.check == "daemon" ? &n.node : upstream_of(n, p);
         (peer != nullptr ? out.concerning(*peer) : out)
             .problem(p.check.empty() ? "configuration" : p.check, p.text, p.hint);
         if (p.check.empty()) configuration_ok = false;

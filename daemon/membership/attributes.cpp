@@ -109,6 +109,34 @@ member_reply rehearse_change(const cluster_state& state, const change_member& ch
     return {response, lost_protection(state, *next)};
 }
 
+// The same, but a standby that is down or not streaming cannot stand in for the changed node.
+member_reply rehearse_live(const node_services& ctx, const cluster_state& state,
+                           const change_member& change, bool dry_run) {
+    member_reply reply = rehearse_change(state, change, dry_run);
+    if (!reply) return reply;
+    cluster_state live = state;
+    node_set absent;
+    for (member& m : live.members) {
+        if (m.id == ctx.cluster.id() || m.role != node_role::data || m.drained) continue;
+        const node_status* status = ctx.peers.status(m.id);
+        if (status != nullptr && status->streaming && ctx.peers.is_linked(m.id)) continue;
+        m.drained = true;
+        absent.insert(m.id);
+    }
+    if (absent.empty()) return reply;
+    auto next = with_change(live, change);
+    if (!next) {
+        error why = std::move(next).error();
+        why.detail += fmt::format(" Not streaming now: {}.", quoted_names(state, absent));
+        return why;
+    }
+    if (reply.notices.empty() && has_successor(live) && !has_successor(*next))
+        reply.notices.push_back(
+            fmt::format("automatic failover is impossible until a standby is streaming again: {}",
+                        quoted_names(state, absent)));
+    return reply;
+}
+
 // Returns when no commit waits for a node that may no longer be a synchronous standby.
 task<result<void>> commit_change(cluster_service& cluster, change_member change) {
     const node_id id = change.id;
@@ -151,7 +179,7 @@ task<member_reply> set_attributes(const node_services& ctx, const api::node_set_
     if (!change) co_return change.error();
     change->id = target->id;
     change->force = request.force;
-    member_reply reply = rehearse_change(state, *change, request.dry_run);
+    member_reply reply = rehearse_live(ctx, state, *change, request.dry_run);
     if (!reply) co_return reply;
     if (reply->node != target->name)
         if (auto why = check_rename(ctx, *target, request.force)) co_return std::move(*why);
@@ -195,7 +223,7 @@ task<member_reply> drain_primary(const node_services& ctx, const api::drain_requ
     for (const contender& successor : successors) {
         cluster_state after = *ctx.cluster.state();
         after.leader = successor.id;
-        member_reply reply = rehearse_change(after, change, request.dry_run);
+        member_reply reply = rehearse_live(ctx, after, change, request.dry_run);
         if (!reply) co_return reply;
         if (after.find(successor.id) == nullptr) continue;
         api::switchover_request order;
@@ -231,7 +259,7 @@ task<member_reply> drain_node(const node_services& ctx, const api::drain_request
     const change_member change{.id = target->id, .drained = true, .force = request.force};
     if (target->id == ctx.cluster.id())
         co_return co_await drain_primary(ctx, request, call, change);
-    member_reply reply = rehearse_change(state, change, request.dry_run);
+    member_reply reply = rehearse_live(ctx, state, change, request.dry_run);
     if (!reply) co_return reply;
     if (request.dry_run) {
         reply->text = reply->changed ? fmt::format("would drain node \"{}\"", reply->node)

@@ -194,7 +194,7 @@ void warn_of_member(const cluster_picture& c, const member& m, warning_list& war
                             .text = fmt::format("node \"{}\": {}", m.name, t.text),
                             .hint = t.hint,
                             .advisory = t.check == "attributes",  // the cluster itself is healthy
-                            .peer = upstream});
+                            .peer = t.check == "daemon" ? m.name : upstream});
     if (s.guard_failed())
         warnings.push_back(
             {m.name, "guard",

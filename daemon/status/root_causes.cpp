@@ -97,9 +97,16 @@ bool lists_check(const std::vector<std::string_view>& checks, std::string_view c
     return std::find(checks.begin(), checks.end(), check) != checks.end();
 }
 
+// "daemon" without a peer is a host that does not respond. With one, it is what a running daemon
+// reports about itself, such as a changed address, and has neither causes nor effects here.
+template <class Finding>
+bool is_daemon_report(const Finding& f) {
+    return f.check == "daemon" && !f.peer.empty();
+}
+
 template <class Finding>
 bool explains(const causation& rule, const Finding& cause, const Finding& effect) {
-    if (&cause == &effect) return false;
+    if (&cause == &effect || is_daemon_report(cause) || is_daemon_report(effect)) return false;
     if (!rule.intended && gravity_of(cause) < gravity_of(effect)) return false;
     if (!rule.causes.empty() && !lists_check(rule.causes, cause.check)) return false;
     switch (rule.scope) {

@@ -380,7 +380,7 @@ void add_whatif_findings(const cluster_state& state, const std::vector<api::what
                          std::vector<api::doctor_finding>& findings) {
     const bool host_is_down =
         std::any_of(findings.begin(), findings.end(), [](const api::doctor_finding& f) {
-            return f.check == "daemon" && f.is != api::doctor_verdict::ok;
+            return f.check == "daemon" && f.peer.empty() && f.is != api::doctor_verdict::ok;
         });
     if (rows.empty() || host_is_down) return;
     const auto is_safe = [&](const api::whatif_row& row) {

@@ -16,18 +16,19 @@ loss_estimate estimate_loss(const election_record& won, bool unsafe_commits) {
     // Another leader in between may have written too.
     if (before.leader != won.last_primary) return {failover_loss::unknown, won.known_loss};
     if (won.last_wal && won.last_wal->timeline == won.position.timeline) {
-        if (*won.last_wal <= won.position) return {failover_loss::none};
+        // With synchronous_commit = off, acknowledged commits may never have been written.
+        if (*won.last_wal <= won.position)
+            return {unsafe_commits ? failover_loss::unknown : failover_loss::none};
         return {failover_loss::known, won.last_wal->end.value - won.position.end.value};
     }
     // Nothing limits how long it acknowledged commits unheard.
     if (won.accepted_loss || before.paused || before.sync)
         return {failover_loss::unknown, won.known_loss};
-    // R28 holds commits two heartbeats after the last one that a majority answered, and otherwise
-    // the lease ends them. The position in that heartbeat was up to two intervals old.
+    // Only the lease is certain to end commits: a daemon that hangs or has died cannot hold them
+    // (R28). The position in the last heartbeat was up to two intervals old.
     const cluster_settings& settings = before.settings;
-    const duration unheard =
-        settings.hold_commits ? 3 * settings.heartbeat_interval : settings.lease_duration;
-    return {failover_loss::unknown, won.known_loss, unheard + 2 * settings.heartbeat_interval};
+    return {failover_loss::unknown, won.known_loss,
+            settings.lease_duration + 2 * settings.heartbeat_interval};
 }
 
 }  // namespace repld

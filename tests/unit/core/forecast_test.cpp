@@ -94,11 +94,13 @@ TEST_CASE("summary: no loss is claimed only with proof") {
         CHECK(is_failover(won, w.leader()));
         CHECK(won.last_primary == 1);
         CHECK(estimate_loss(won, false).is == failover_loss::unknown);
-        CHECK(estimate_loss(won, false).window == 5s);
+        CHECK(estimate_loss(won, false).window == won.before.settings.lease_duration + 2s);
     }
     SECTION("its postmaster dies, and its daemon supplies the rest of the WAL") {
         w.crash_postmaster(1);
-        CHECK(estimate_loss(next_election(w), false).is == failover_loss::none);
+        const election_record won = next_election(w);
+        CHECK(estimate_loss(won, false).is == failover_loss::none);
+        CHECK(estimate_loss(won, true).is == failover_loss::unknown);
     }
     SECTION("a synchronous primary falls silent") {
         make_synchronous(w);

@@ -220,6 +220,25 @@ TEST_CASE("a standby that does not stream is a problem, a spare is not") {
     CHECK(shown.body["notes"].dump().find("spare") != std::string::npos);
 }
 
+TEST_CASE("a running daemon's own report is not folded like a dead host") {
+    status_board board = healthy(boot_time{10s});
+    const auto shown = [&](boot_time now) {
+        api::cluster_report report = describe_cluster(board, three(), leading(), 1, now);
+        keep_root_causes(report.warnings);
+        return api::encode(report)["warnings"].dump();
+    };
+    node_status n1 = *board.find(1);
+    n1.troubles.push_back({"its address has changed", "", "daemon"});
+    board.put(n1, boot_time{10s});
+    node_status n2 = *board.find(2);
+    n2.streaming = false;
+    board.put(n2, boot_time{10s});
+    CHECK(shown(boot_time{10s}).find("not streaming") != std::string::npos);
+    board.put(n1, boot_time{60s});
+    CHECK(shown(boot_time{60s}).find("no quorum") != std::string::npos);
+    CHECK(shown(boot_time{60s}).find("its address has changed") != std::string::npos);
+}
+
 TEST_CASE("a dead standby is one warning with its impact, and its lag grows") {
     status_board board = healthy(boot_time{40s});
     board.put(*board.find(2), boot_time{10s});
