@@ -126,7 +126,8 @@ void metadata_keeper::report_reachability(const std::vector<schema::node_row>& n
     node_set rebooting;
     for (const schema::node_row& n : nodes)
         if (board_.last(n.id).shutting_down) rebooting.insert(n.id);
-    for (const note& event : reachability_->update(nodes, rebooting, now)) events_.record(event);
+    for (const note& change : reachability_->update(nodes, rebooting, now))
+        events_.record(change);
 }
 
 task<void> metadata_keeper::write() {

@@ -80,7 +80,7 @@ bool is_dispensable(const maintenance_context& node) {
 }
 
 // Never returns.
-task<void> report_stop_progress(asio::io_context& loop, const request_context& context) {
+task<void> report_stop_progress(const request_context& context) {
     for (;;) {
         co_await async::delay(stop_report_interval);
         context.report("handover", "waiting until PostgreSQL can be stopped");
@@ -266,7 +266,7 @@ task<api::prepare_stop_response> planned_stop::prepare_unit_stop(api::prepare_st
                               : "systemd is stopping PostgreSQL");
     const auto unit_stop = gate.begin_unit_stop();
     using asio::experimental::awaitable_operators::operator||;
-    auto either = prepare(cause) || report_stop_progress(node_.host.loop, context);
+    auto either = prepare(cause) || report_stop_progress(context);
     co_await std::move(either);
     const node_id primary = node_.cluster.leader();
     response.text = primary == 0 ? "PostgreSQL can be stopped; there is currently no primary"

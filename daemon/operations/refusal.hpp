@@ -19,9 +19,9 @@ template <class Error>
 
 // One line of detail for each finding that prevents the operation. Nothing: none does.
 [[nodiscard]] inline std::optional<api::refusal> refusal_by(
-    const std::vector<api::finding>& findings, bool force, std::string message = {}) {
+    const std::vector<api::finding>& findings, bool force, std::string headline = {}) {
     using verdict = api::finding::verdict;
-    api::refusal why{std::move(message)};
+    api::refusal why{std::move(headline)};
     for (const api::finding& f : findings) {
         if (f.is != verdict::refused && (f.is != verdict::blocked || force)) continue;
         why.detail += fmt::format("{}{}: {}", why.detail.empty() ? "" : "\n", f.check, f.text);

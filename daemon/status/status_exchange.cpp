@@ -36,9 +36,9 @@ std::string pooler_policy(const std::vector<config::pooler_section>& poolers) {
 std::string why_not_streaming(const node_view& v, const std::string& server_reason,
                               const std::string& waits_for) {
     std::string all = v.follows ? "" : v.state;
-    const auto add = [&all](const char* label, const std::string& reason) {
+    const auto add = [&all](const char* prefix, const std::string& reason) {
         if (all.find(reason) == std::string::npos)
-            all += fmt::format("{}{}{}", all.empty() ? "" : "; ", label, reason);
+            all += fmt::format("{}{}{}", all.empty() ? "" : "; ", prefix, reason);
     };
     add("", v.upstream_reason);
     add("", server_reason);

@@ -16,11 +16,11 @@ constexpr std::string_view password =
 constexpr std::string_view probe =
     "repld writes over a persistent connection, which also detects a hung disk.";
 constexpr std::string_view patient = "Nodes rejoin automatically, without a time limit.";
-constexpr std::string_view service = "Used instead of pg_ctl.";
+constexpr std::string_view instead_of_pg_ctl = "Used instead of pg_ctl.";
 constexpr std::string_view lag =
     "\"cluster show\" reports lag in bytes and seconds; set alert thresholds in your monitoring.";
 constexpr std::string_view archiving = "Set alert thresholds for archiving in your monitoring.";
-constexpr std::string_view lease =
+constexpr std::string_view waits_for_lease =
     "repmgrd waits for reconnect_attempts times reconnect_interval; repld waits for the lease to "
     "expire.";
 constexpr std::string_view bdr = "repmgr itself no longer supports BDR.";
@@ -39,10 +39,10 @@ std::vector<option_row> carried_over() {
          "Among equal candidates, the highest priority wins; 0 is never promoted automatically."},
         {"pg_bindir", fate::file, "postgres.bin_directory",
          "If omitted, it is derived from the version of the data directory."},
-        {"service_start_command", fate::file, "postgres.service.start", service},
-        {"service_stop_command", fate::file, "postgres.service.stop", service},
-        {"service_restart_command", fate::file, "postgres.service.restart", service},
-        {"service_reload_command", fate::file, "postgres.service.reload", service},
+        {"service_start_command", fate::file, "postgres.service.start", instead_of_pg_ctl},
+        {"service_stop_command", fate::file, "postgres.service.stop", instead_of_pg_ctl},
+        {"service_restart_command", fate::file, "postgres.service.restart", instead_of_pg_ctl},
+        {"service_reload_command", fate::file, "postgres.service.reload", instead_of_pg_ctl},
         {"log_level", fate::file, "log.level",
          "NOTICE and INFO become \"info\"; ERROR and above become \"error\"."},
         {"event_notification_command", fate::file, "hooks.event",
@@ -53,8 +53,8 @@ std::vector<option_row> carried_over() {
          "Automatic or manual; applies to the whole cluster, not per node."},
         {"monitoring_history", fate::setting, "history",
          "Written to repld.monitoring_history, with the same columns as in repmgr."},
-        {"reconnect_attempts", fate::setting, "lease_duration", lease},
-        {"reconnect_interval", fate::setting, "lease_duration", lease},
+        {"reconnect_attempts", fate::setting, "lease_duration", waits_for_lease},
+        {"reconnect_interval", fate::setting, "lease_duration", waits_for_lease},
         {"recovery_min_apply_delay", fate::server, "",
          "A delayed standby stays delayed and is not promoted automatically; for future clones, "
          "use postgres.standby."},

@@ -174,8 +174,8 @@ task<result<void>> restore_stager::run_tool(staging_server s, backup chosen,
         process::shell_command("exec nice -n 10 /bin/sh -c " + postgres::shell_word(line));
     // cancel() finds the tool by this directory.
     what.working_dir = place.root;
-    what.on_line = [&progress](std::string_view line) {
-        if (const auto done = percent_in(line)) progress.percent(*done);
+    what.on_line = [&progress](std::string_view output) {
+        if (const auto done = percent_in(output)) progress.percent(*done);
     };
     auto outcome = co_await process::run_command(std::move(what), restore_limit);
     const auto log = [file = place.log(),
