@@ -24,6 +24,7 @@ using obstacle_list = std::vector<std::string>;
 constexpr duration start_check_limit = std::chrono::seconds(8);
 constexpr int reports_memory_size = 150000;  // the first version with shared_memory_size
 
+// A "hostssl" line has an error while ssl is off, but it has a type too, and the server starts.
 constexpr const char* start_facts_sql = R"(
 SELECT current_setting('config_file') AS config_file,
   (SELECT count(*) FROM pg_get_replication_slots()) AS max_replication_slots,
@@ -31,7 +32,7 @@ SELECT current_setting('config_file') AS config_file,
   (SELECT count(*) FROM pg_prepared_xact()) AS max_prepared_transactions,
   (SELECT min(slot_name) FROM pg_get_replication_slots() WHERE slot_type = 'logical') AS logical,
   (SELECT format('%s has an error in line %s', current_setting('hba_file'), line_number)
-     FROM pg_hba_file_rules() WHERE error IS NOT NULL LIMIT 1) AS hba_error)";
+     FROM pg_hba_file_rules() WHERE type IS NULL LIMIT 1) AS hba_error)";
 
 // A data directory without data, in which the server's binary can read its configuration.
 struct start_trial {
@@ -91,6 +92,7 @@ task<result<process::command_outcome>> run_trial(const start_trial& trial,
                                    "--data_directory=" + trial.directory.string(),
                                    "--log_destination=stderr",
                                    "--log_line_prefix=",
+                                   "--log_min_messages=warning",
                                    "--log_error_verbosity=default",
                                    "--lc_messages=C"};
     words.insert(words.end(), options.begin(), options.end());
@@ -106,6 +108,8 @@ std::string start_failure_text(const process::command_outcome& outcome) {
     for (std::string line; std::getline(lines, line);) {
         const auto severity = line.find(":  ");
         line.erase(0, severity == std::string::npos ? 0 : severity + 3);
+        // ssl_passphrase_command may contain the passphrase, and this text reaches witnesses.
+        if (line.find("command \"") != std::string::npos) line = "ssl_passphrase_command failed";
         if (!line.empty() && line != "database system is shut down") messages.push_back(line);
     }
     if (messages.empty()) return fmt::format("postgres {}", process::describe(outcome));

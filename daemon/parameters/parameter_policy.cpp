@@ -32,9 +32,16 @@ constexpr std::array<managed_parameter, 8> managed_parameters{{
 }};
 
 // repld finds and reaches the server by these.
-constexpr std::array<std::string_view, 8> host_parameters{
-    "port",     "listen_addresses", "unix_socket_directories", "data_directory", "config_file",
-    "hba_file", "ident_file",       "external_pid_file"};
+constexpr std::array<std::string_view, 10> host_parameters{"port",
+                                                           "listen_addresses",
+                                                           "unix_socket_directories",
+                                                           "data_directory",
+                                                           "config_file",
+                                                           "hba_file",
+                                                           "ident_file",
+                                                           "external_pid_file",
+                                                           "unix_socket_group",
+                                                           "unix_socket_permissions"};
 
 // They may differ, and one value for all nodes is fine too.
 constexpr std::array<std::string_view, 14> local_parameters{"cluster_name",
@@ -52,10 +59,11 @@ constexpr std::array<std::string_view, 14> local_parameters{"cluster_name",
                                                             "archive_cleanup_command",
                                                             "recovery_end_command"};
 
-// By their endings, which covers the parameters of future versions too.
+// By their endings, which covers the parameters of future versions too, and Debian's
+// extension_destdir.
 constexpr std::array<std::string_view, 10> dangerous_endings{
     "_command", "_library",  "_libraries", "_provider",  "_path",
-    "file",     "_filename", "_dir",       "_directory", "_directories"};
+    "file",     "_filename", "dir",        "_directory", "_directories"};
 
 bool is_listed(const auto& entries, std::string_view name) {
     return std::any_of(entries.begin(), entries.end(),

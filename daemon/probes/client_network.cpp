@@ -198,7 +198,9 @@ task<void> client_network_watch::switch_over(interface_address lost) {
         events_.log.warning(fmt::format("switching over to \"{}\" because clients cannot reach {}",
                                         name, lost.address));
         const api::switchover_request request{
-            .to = name, .by = fmt::format("repld (interface {} is down)", lost.interface)};
+            .to = name,
+            .by = fmt::format("repld (interface {} is down)", lost.interface),
+            .automatic = true};
         static_cast<void>(co_await peers_.call_leader(request, peer_service::forward_limit));
         if (cluster_.leads())
             events_.log.warning(

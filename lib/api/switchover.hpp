@@ -55,11 +55,12 @@ struct switchover_request {
     // Set by daemons: the operator, and the id of the scheduled switchover that is due.
     std::string by{};
     nonce planned = 0;
+    bool automatic = false;  // it stands in for a failover, so no difference blocks it
 
     [[nodiscard]] bool is_scheduled() const { return at || in; }
     void fields(auto& field) {
         API_FIELDS(force, dry_run);
-        API_FIELDS_IF_SET(to, if_needed, wait_follows_progress, by, planned);
+        API_FIELDS_IF_SET(to, if_needed, wait_follows_progress, by, planned, automatic);
         field.if_set("at_seconds", at);
         field.if_set("in_seconds", in);
         field.if_set("stop_seconds", stop_limit);

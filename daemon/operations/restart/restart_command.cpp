@@ -91,22 +91,31 @@ task<restart_view> examine_cluster(const node_services& ctx, bool pending_only) 
     co_return view;
 }
 
-// Sets plan.work.successor. Returns why there is none.
+// Sets plan.work.successor. Returns why there is none. A standby that would lock clients out or
+// stop archiving is the last choice.
 task<std::string> choose_successor(const switchover_context& ctx, restart_plan& plan) {
     if (!plan.lowered.empty())
         co_return fmt::format("the primary has to lower {} first", fmt::join(plan.lowered, ", "));
     std::string why = "no standby can take over";
+    std::vector<api::finding> concerns;  // about the successor
     for (const node_id id : plan.candidates) {
         const member* candidate = ctx.cluster.find(id);
         if (candidate == nullptr) continue;
         const api::switchover_request request{.to = candidate->name, .dry_run = true};
         const auto reply = co_await switch_over_for_restart(ctx, request);
         if (reply && !reply->refused) {
+            std::vector<api::finding> found = reply->checks;
+            std::erase_if(found, [](const api::finding& f) { return f.check != "configuration"; });
+            if (plan.work.successor != 0 && !found.empty()) continue;
             plan.work.successor = id;
-            co_return std::string();
+            concerns = std::move(found);
+            if (concerns.empty()) break;
+            continue;
         }
         why = reply ? one_line(reply->refused.value_or(api::refusal{})) : one_line(reply.error());
     }
+    plan.findings.insert(plan.findings.end(), concerns.begin(), concerns.end());
+    if (plan.work.successor != 0) why.clear();
     co_return why;
 }
 

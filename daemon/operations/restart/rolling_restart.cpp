@@ -282,9 +282,12 @@ task<result<void>> rolling_restart::restart_in_place() {
     if (done) done = check_may_continue();
     pause_note why{journal_.by, restart_title, {}, journal_.pause};
     if (done) done = co_await pause_for_work(node_, std::move(why));
-    if (done) done = co_await node_.poolers.hold_for_restart();
+    if (!done) co_return done;
+    done = co_await node_.poolers.hold_for_restart();
     if (done) done = co_await stop_own(node_);
     if (done) done = co_await start_own(node_);
+    // An operator has ended the pause, so end_pause() will not release the clients.
+    if (!has_pause()) co_await node_.poolers.release_all();
     if (done) done = co_await end_pause();
     co_return done;
 }

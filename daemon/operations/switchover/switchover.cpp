@@ -246,13 +246,20 @@ std::shared_ptr<asked_switchover> track_request(asked_switchovers& all, node_id 
 
 enum class switchover_purpose { requested, restart };
 
-std::vector<finding> findings_for(switchover_purpose purpose, const switchover_view& view) {
+std::vector<finding> findings_for(switchover_purpose purpose,
+                                  const api::switchover_request& request,
+                                  const switchover_view& view) {
     std::vector<finding> all = check_switchover(view);
     // The old primary still runs with the values that the restart is about to change.
     if (purpose == switchover_purpose::restart)
         std::erase_if(all, [](const finding& f) {
-            return f.check == "settings" || f.check == "configuration";
+            return f.check == "settings" ||
+                   (f.check == "configuration" && f.is != finding::verdict::blocked);
         });
+    if (purpose == switchover_purpose::requested && !request.automatic) return all;
+    for (finding& f : all)
+        if (f.check == "configuration" && f.is == finding::verdict::blocked)
+            f = {f.check, finding::verdict::warning, f.text, R"(See "replctl cluster diff".)"};
     return all;
 }
 
@@ -272,12 +279,12 @@ task<switchover_reply> run_switchover(const switchover_context& ctx, switchover_
     auto view = co_await examine_switchover(ctx, *asked, limit.at(), call);
     const bool preview = request.dry_run || request.is_scheduled();
     if (view && !preview && ctx.slots.should_wait_for(to) &&
-        !refusal_by(findings_for(purpose, *view), request.force)) {
+        !refusal_by(findings_for(purpose, request, *view), request.force)) {
         co_await wait_for_slots(ctx, *asked, limit.at(), call);
         view = co_await examine_switchover(ctx, *asked, limit.at(), call);
     }
     if (view && !preview && view->facts.contains(to) && should_catch_up(view->facts.at(to)) &&
-        !refusal_by(findings_for(purpose, *view), request.force)) {
+        !refusal_by(findings_for(purpose, request, *view), request.force)) {
         std::string obstacle = co_await wait_for_replay(ctx, *asked, limit, call);
         view = co_await examine_switchover(ctx, *asked, limit.at(), call);
         if (view) view->replay_obstacle = std::move(obstacle);
@@ -286,7 +293,7 @@ task<switchover_reply> run_switchover(const switchover_context& ctx, switchover_
     if (!view) co_return view.error();
     api::switchover_response response{.to = request.to,
                                       .from = ctx.host.config.node.name,
-                                      .checks = findings_for(purpose, *view),
+                                      .checks = findings_for(purpose, request, *view),
                                       .dry_run = request.dry_run};
     ctx.slots.check_switchover(to, preview, response.checks);
     ctx.poolers.check(view->facts, response.checks);

@@ -106,6 +106,11 @@ TEST_CASE("a pg_hba.conf that locks out a client of the primary blocks") {
     CHECK(worst_hba({allow}, {"host all all 10.1.0.0/16 trust"}) == promotion_impact::warning);
 }
 
+TEST_CASE("the case of a time zone or a date style is no difference") {
+    CHECK_FALSE(worst_of(node_with(1, {{"datestyle", "iso, mdy"}, {"timezone", "Etc/UTC"}}),
+                         node_with(2, {{"datestyle", "ISO, MDY"}, {"timezone", "utc"}})));
+}
+
 TEST_CASE("differences show no secrets to a witness") {
     auto primary = configured_node(1, {"host all all all ldap ldapbindpasswd=one"});
     auto standby = configured_node(2, {"host all all all ldap ldapbindpasswd=two"});
@@ -162,14 +167,14 @@ TEST_CASE("parameters that run code need an opt-in, and managed ones are always 
                             const std::vector<std::string>& allowed) {
         return refuse_change({.name = name, .type = type}, value, allowed).has_value();
     };
-    for (const char* name :
-         {"archive_command", "archive_library", "session_preload_libraries", "jit_provider",
-          "dynamic_library_path", "log_directory", "ssl_key_file", "plperl.on_init"}) {
+    for (const char* name : {"archive_command", "archive_library", "session_preload_libraries",
+                             "jit_provider", "dynamic_library_path", "log_directory",
+                             "ssl_key_file", "plperl.on_init", "extension_destdir"}) {
         CHECK(refused(name, "string", "x", {"other"}));
         CHECK_FALSE(refused(name, "string", "x", {name}));
     }
     for (const char* name : {"primary_conninfo", "synchronous_standby_names",
-                             "recovery_target_time", "port", "hba_file"})
+                             "recovery_target_time", "port", "hba_file", "unix_socket_group"})
         CHECK(refused(name, "string", "x", {"*"}));
     CHECK(refused("hot_standby", "bool", "OFF", {"*"}));
     CHECK_FALSE(refused("search_path", "string", "app", {}));
