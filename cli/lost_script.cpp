@@ -482,10 +482,12 @@ std::string prologue_sql(const api::db_text& database, const script_needs& needs
 
 std::string epilogue_sql(const script_needs& needs) {
     std::string sql = final_checks;
+    // After RESTART a sequence has no last value, and only nextval() shows where it stands.
     for (const auto& [sequence, highest] : needs.sequences)
         sql += fmt::format(
-            "SELECT setval(seqrelid, {0}) FROM pg_sequence WHERE seqrelid = to_regclass({1}) AND "
-            "{0} BETWEEN coalesce(pg_sequence_last_value(seqrelid) + 1, seqstart) AND seqmax;\n",
+            "SELECT setval(s, {0}) FROM to_regclass({1}) s WHERE {0} BETWEEN "
+            "coalesce(pg_sequence_last_value(s) + 1, nextval(s)) AND "
+            "(SELECT seqmax FROM pg_sequence WHERE seqrelid = s);\n",
             highest, sql_literal(sequence, needs.sql_ascii));
     return sql + "COMMIT;\n";
 }

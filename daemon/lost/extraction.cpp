@@ -116,6 +116,10 @@ public:
                                                                   server_.settings().data_directory,
                                                                   postgres::file_limit);
         if (!control) co_return;  // a clone is replacing a missing or destroyed data directory
+        // Data from before a major upgrade shares no WAL with the primary, and must not be started
+        // once its files are linked to the upgraded data.
+        const cluster_state* const state = services_.cluster.state();
+        if (state == nullptr || control->system_identifier != state->data_identifier()) co_return;
         control_ = *control;
         result<void> done = co_await find_lost_commits(strayed);
         if (done && lost_->commits.empty() && report_.omissions.empty()) co_return;
@@ -162,6 +166,8 @@ private:
             branch_.source.earlier.push_back({known.counts.timeline, known.counts.end});
         } else if (!rejoin_.afresh && !rejoin_.clone_only) {
             co_return source.error();
+        } else if (!rejoin_.own.end.valid() && report_.timeline != branch_.source.timeline) {
+            co_return source.error();  // a stopped server on another timeline may have diverged
         }
         branch_.fork = report_.fork;
         co_return result<void>();
@@ -221,8 +227,8 @@ private:
         report_.attempts = 1;
         if (!earlier) co_return false;
         report_.attempts += earlier->attempts;
-        // WAL before a checkpoint may have been recycled since.
-        if (earlier->wal_end < report_.wal_end) co_return false;
+        // Only a later commit replaces a report. An attempt to rewind may add a checkpoint.
+        if (earlier->wal_end < lost_->last_commit_end) co_return false;
         co_return earlier->status != api::report_status::interrupted ||
             earlier->attempts >= attempts_max;
     }

@@ -43,7 +43,8 @@ FROM (VALUES {}) f(position, tablespace, number)
 ORDER BY f.position)";
 
 // For any query on a table the planner simplifies the expressions of its indexes and statistics,
-// and so may call their functions.
+// and so may call their functions. One that returns any type, such as hstore's populate_record,
+// may check a domain's constraints.
 constexpr const char* table_sql = R"(
 SELECT n.nspname, c.relname, coalesce(pg_partition_root(c.oid)::oid, c.oid) AS root,
   EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND NOT indimmediate) AS deferrable,
@@ -58,7 +59,8 @@ SELECT n.nspname, c.relname, coalesce(pg_partition_root(c.oid)::oid, c.oid) AS r
                                     ELSE o.oprcode::oid END
      JOIN pg_roles r ON r.oid = p.proowner
      JOIN pg_language l ON l.oid = p.prolang
-   WHERE NOT r.rolsuper AND l.lanname NOT IN ('c', 'internal')) AS untrusted
+   WHERE (NOT r.rolsuper AND l.lanname NOT IN ('c', 'internal'))
+     OR p.prorettype = 'anyelement'::regtype) AS untrusted
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 WHERE c.oid = {} AND c.relkind = 'r')";
 
@@ -273,8 +275,8 @@ task<result<api::lost_table>> table_reader::describe_oid(std::uint32_t oid) {
     if (head->empty()) co_return error{errc::refused, "the table was dropped or rewritten"};
     if (const auto function = head->at(0, "untrusted"))
         co_return error{errc::refused,
-                        fmt::format("an index or statistics object calls function \"{}\", which is "
-                                    "not owned by a superuser",
+                        fmt::format("an index or statistics object calls function \"{}\", which "
+                                    "may run code that no superuser owns",
                                     *function)};
     api::lost_table table;
     const database_entry& database = databases_[database_];

@@ -140,7 +140,10 @@ result<std::string> last_log_lines(const server_paths& paths) {
 }  // namespace
 
 temporary_server::~temporary_server() {
-    for (const postgres::process_life& each : started_)
+    if (!may_exist_) return;
+    const auto found = find_processes(server_.settings().data_directory);
+    if (!found) return;
+    for (const postgres::process_life& each : *found)
         if (postgres::lives(each)) ::kill(each.pid, SIGINT);
 }
 
@@ -197,9 +200,6 @@ task<result<postgres::conninfo>> temporary_server::start(wal_position needed, in
             co_await server_.read_disk(async::job(last_log_lines, paths), postgres::file_limit);
         co_return error{errc::io, "could not start PostgreSQL", log.value_or("")};
     }
-    const auto running =
-        co_await server_.read_disk(async::job(find_processes, paths.data), postgres::file_limit);
-    if (running) started_ = *running;
     // At once, so that an operator's "pg_ctl restart" finds them if this daemon dies.
     auto done = co_await server_.on_disk(async::job(restore_options, paths), postgres::file_limit);
     if (!done) co_return done.error();

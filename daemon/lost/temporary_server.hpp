@@ -4,7 +4,6 @@
 
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "postgres/server/server.hpp"
 #include "postgres/server/server_kill.hpp"
@@ -38,7 +37,6 @@ private:
 
     postgres::local_server& server_;
     host_service& host_;
-    std::vector<postgres::process_life> started_;
     bool may_exist_ = true;
     std::weak_ptr<bool> removal_;  // held by the call of remove() that is in progress
 };
