@@ -29,6 +29,9 @@ std::string reason_for_choice(const election_record& won, node_id winner) {
     if (first.id != winner || own == nullptr || other == nullptr)
         return "the preferred standby did not take over in time";
     if (first.position != second.position) return "it had received the most WAL";
+    if (won.before.switchover && won.before.switchover->to == winner)
+        return fmt::format("it had the same WAL as \"{}\" and was the target of a switchover",
+                           other->name);
     if (is_much_sooner(won.before.settings, first.replay_time, second.replay_time))
         return fmt::format("it had the same WAL as \"{}\" and less of it to replay", other->name);
     if (first.refuses != second.refuses)
@@ -47,7 +50,9 @@ std::string reason_for_choice(const election_record& won, node_id winner) {
 }
 
 std::string loss_sentence(const api::failover_summary& s) {
-    if (s.loss == failover_loss::none) return "No acknowledged commit was lost.";
+    if (s.loss == failover_loss::none)
+        return "No acknowledged commit was lost, unless its synchronous_commit was below \"on\" or "
+               "its wait for a standby was cancelled.";
     if (s.loss == failover_loss::known)
         return fmt::format(
             "The last {} of WAL that \"{}\" wrote did not reach \"{}\"; any commits "

@@ -181,6 +181,11 @@ task<member_reply> set_attributes(const node_services& ctx, const api::node_set_
     change->force = request.force;
     member_reply reply = rehearse_live(ctx, state, *change, request.dry_run);
     if (!reply) co_return reply;
+    if (!request.force && (change->no_sync.value_or(false) || change->no_reads.value_or(false))) {
+        const char* feature = change->no_sync.value_or(false) ? "synchronous=off" : "reads=off";
+        if (auto why = check_absent_upgraded(ctx.cluster, ctx.peers, feature, true))
+            co_return std::move(*why);
+    }
     if (reply->node != target->name)
         if (auto why = check_rename(ctx, *target, request.force)) co_return std::move(*why);
     if (reply->node != target->name || reply->location != target->location ||
@@ -256,6 +261,9 @@ task<member_reply> drain_node(const node_services& ctx, const api::drain_request
     const cluster_state& state = *ctx.cluster.state();
     const member* target = member_called(state, request.node);
     if (target == nullptr) co_return no_such_member(state, request.node);
+    if (!request.force)
+        if (auto why = check_absent_upgraded(ctx.cluster, ctx.peers, "node drain", true))
+            co_return std::move(*why);
     const change_member change{.id = target->id, .drained = true, .force = request.force};
     if (target->id == ctx.cluster.id())
         co_return co_await drain_primary(ctx, request, call, change);
@@ -324,6 +332,34 @@ std::optional<error> check_all_upgraded(const cluster_service& cluster, const pe
                  fmt::format("\"{}\" is not supported by the older version of repld on {}", feature,
                              quoted_names(*cluster.state(), outdated)),
                  "", "Upgrade repld on all members first."};
+}
+
+std::optional<error> check_absent_upgraded(const cluster_service& cluster,
+                                           const peer_service& peers, const char* feature,
+                                           bool has_force) {
+    if (!cluster.leads()) return std::nullopt;
+    const cluster_state& state = *cluster.state();
+    for (const member& m : state.members) {
+        if (m.id == cluster.id() || m.leaving || peers.is_linked(m.id)) continue;
+        const node_status* last = peers.status(m.id);
+        // Readiness came with the same release. A cluster that already uses one of these features
+        // has passed this check.
+        if (last != nullptr ? last->ready.has_value() : state.uses_placement()) continue;
+        return error{
+            errc::refused,
+            last != nullptr
+                ? fmt::format("\"{}\" is not supported by the older version of repld on \"{}\", "
+                              "which is unreachable",
+                              feature, m.name)
+                : fmt::format("\"{}\" may not be supported by \"{}\", which is unreachable and "
+                              "whose version of repld is unknown",
+                              feature, m.name),
+            "An older version would be refused when it returns, and could not vote in a failover.",
+            has_force ? "Start the current version of repld there, or unregister the node. Use "
+                        "--force if it will run the current version when it returns."
+                      : "Start the current version of repld there, or unregister the node."};
+    }
+    return std::nullopt;
 }
 
 std::vector<host_trouble> find_disagreements(const config::node_section& file,

@@ -57,7 +57,9 @@ task<api::reply<api::settings_response>> run_settings(cluster_service& cluster,
 std::optional<error> check_supported(const cluster_service& cluster, const peer_service& peers,
                                      const api::settings_request& request) {
     if (request.key != "survive" || request.value != "location") return std::nullopt;
-    return check_all_upgraded(cluster, peers, "survive = location");
+    constexpr const char* feature = "survive = location";
+    if (auto why = check_all_upgraded(cluster, peers, feature)) return why;
+    return check_absent_upgraded(cluster, peers, feature, false);
 }
 
 }  // namespace

@@ -3,6 +3,8 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
+#include <initializer_list>
+#include <string_view>
 
 #include "api/failover.hpp"
 #include "api/names.hpp"
@@ -149,8 +151,8 @@ void row_writer::explain_standby(const member& m) {
         detail(fmt::format("{} is not a synchronous standby.", name(m.id)));
     } else {
         detail(
-            fmt::format("{} would not get enough votes: another node has more WAL, or cannot "
-                        "tell how much it has.",
+            fmt::format("{} would not get enough votes: another node has more WAL, or its "
+                        "WAL position is unknown.",
                         name(m.id)));
     }
     if (m.drained) suggest(fmt::format("Run \"replctl node undrain {}\".", m.name));
@@ -275,6 +277,40 @@ bool leaves_a_replica(const forecast_input& input, const node_set& lost, node_id
     });
 }
 
+// Whether `found` is a reason why the loss in `row` is not survived safely.
+bool is_cause_of(const cluster_state& state, const api::doctor_finding& found,
+                 const api::whatif_row& row) {
+    if (found.is != api::doctor_verdict::problem) return false;
+    const auto is_any = [&](std::initializer_list<std::string_view> checks) {
+        return std::find(checks.begin(), checks.end(), found.check) != checks.end();
+    };
+    const member* node = state.find(found.node.value_or(0));
+    const bool standby_fails =
+        node != nullptr && node->role == node_role::data && node->id != state.leader &&
+        std::find(row.lost.begin(), row.lost.end(), node->name) == row.lost.end() &&
+        is_any({"server", "streaming", "upstream", "connections", "replication connections",
+                "start", "rejoin", "follow", "lease", "disk", "replay", "guard",
+                "state directory"});
+    switch (row.obstacle) {
+        case loss_obstacle::none: return is_any({"durability", "synchronous"});
+        case loss_obstacle::paused: return is_any({"pause", "operation"});
+        case loss_obstacle::no_primary: return is_any({"primary", "lease", "voters", "operation"});
+        case loss_obstacle::no_majority: return is_any({"voters", "state directory"});
+        case loss_obstacle::stale_state:
+        case loss_obstacle::missing_link: return is_any({"links", "peer ports"});
+        case loss_obstacle::no_candidate:
+            if (state.settings.failover == failover_mode::manual) return false;
+            return is_any({"failover"}) || (standby_fails && node->electable());
+        case loss_obstacle::no_standby:
+        case loss_obstacle::catch_up: return standby_fails && node->electable();
+        case loss_obstacle::synchronous_set:
+        case loss_obstacle::too_few_standbys:
+            return is_any({"synchronous"}) || (standby_fails && node->may_be_synchronous());
+        case loss_obstacle::outdated_release: break;
+    }
+    return false;
+}
+
 api::doctor_finding whatif_warning(const api::whatif_row& row) {
     const bool is_location = row.scope == api::whatif_scope::location;
     const std::string outcome =
@@ -390,21 +426,26 @@ void add_whatif_findings(const cluster_state& state, const std::vector<api::what
     const auto locations = std::find_if(rows.begin(), rows.end(), [](const api::whatif_row& row) {
         return row.scope == api::whatif_scope::location;
     });
-    const auto unsafe_host = std::find_if_not(rows.begin(), locations, is_safe);
-    const bool has_problem = std::any_of(
-        findings.begin(), findings.end(),
-        [](const api::doctor_finding& f) { return f.is == api::doctor_verdict::problem; });
+    const auto needs_warning = [&](const api::whatif_row& row) {
+        return !is_safe(row) &&
+               std::none_of(findings.begin(), findings.end(), [&](const api::doctor_finding& f) {
+                   return is_cause_of(state, f, row);
+               });
+    };
+    const bool hosts_are_safe = std::all_of(rows.begin(), locations, is_safe);
+    const auto unsafe_host = std::find_if(rows.begin(), locations, needs_warning);
     // The check "voters" reports a cluster that is too small.
-    if (unsafe_host != locations && !has_problem && state.voters.size() >= 3)
+    if (unsafe_host != locations && state.voters.size() >= 3)
         findings.push_back(whatif_warning(*unsafe_host));
-    if (unsafe_host == locations)
+    if (hosts_are_safe)
         findings.push_back({.check = "whatif",
                             .is = api::doctor_verdict::ok,
                             .text = "the cluster survives the loss of any one host"});
-    // A location is at least as much as a host, and nothing survives the loss of the only one.
-    if ((unsafe_host != locations && has_problem) || rows.end() - locations < 2) return;
+    // Nothing survives the loss of the only location.
+    if (rows.end() - locations < 2) return;
     for (auto row = locations; row != rows.end(); ++row)
-        if (!is_safe(*row)) findings.push_back(whatif_warning(*row));
+        if (hosts_are_safe ? !is_safe(*row) : needs_warning(*row))
+            findings.push_back(whatif_warning(*row));
 }
 
 }  // namespace repld

@@ -3,7 +3,11 @@
 namespace repld {
 
 bool is_failover(const election_record& won, node_id winner) {
-    const bool planned = won.before.switchover && won.before.switchover->to == winner;
+    // The old primary consents only in the last phase, and its consent counts as a request (R38).
+    // Without it, the primary failed during the switchover.
+    const std::optional<switchover_plan>& plan = won.before.switchover;
+    const bool planned = plan && plan->to == winner &&
+                         plan->at == switchover_plan::phase::handing_over && won.requested;
     return !planned && won.last_primary != winner;
 }
 

@@ -125,4 +125,16 @@ TEST_CASE("summary: no loss is claimed only with proof") {
         w.ask(1, switch_over{2});
         CHECK(!is_failover(next_election(w), 2));
     }
+    SECTION("the primary fails during a switchover, and the target wins") {
+        using enum switchover_plan::phase;
+        election_record won;
+        won.last_primary = 1;
+        for (const auto at : {preparing, stopping, handing_over}) {
+            won.before.switchover = switchover_plan{.from = 1, .to = 2, .at = at};
+            won.requested = false;
+            CHECK(is_failover(won, 2));
+            won.requested = true;
+            CHECK(is_failover(won, 2) == (at != handing_over));
+        }
+    }
 }
