@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <sstream>
+#include <utility>
 
 namespace repld {
 
@@ -33,7 +34,7 @@ public:
 
     copy_plan run() {
         update_ownership();
-        hand_over_ = can_hand_over();
+        hand_over_ = can_hand_over() && seed_hand_over();
         for (const slot_info& slot : in_.primary.slots) plan_.states[slot.name] = plan_slot(slot);
         for (const slot_info& slot : local_.slots) plan_leftover(slot);
         plan_staged_wal();
@@ -68,6 +69,10 @@ private:
         std::erase_if(plan_.record.left, is_gone_or_used);
         // Remembered here, because the next primary will not know that the slot was lost.
         plan_.record.lost.insert(in_.primary.lost.begin(), in_.primary.lost.end());
+        for (const std::string& name : std::exchange(plan_.record.unannounced, {}))
+            if (find_slot(in_.primary.slots, name) == nullptr &&
+                plan_.record.lost.insert(name).second)
+                plan_.newly_lost.insert(name);
         std::erase_if(plan_.record.lost, [this](const std::string& name) {
             return !plan_.record.owns(name) || find_slot(in_.primary.slots, name) != nullptr;
         });
@@ -83,6 +88,41 @@ private:
                    return slot.confirmed >= copy->confirmed &&
                           (slot.active || slot.confirmed > in_.fork);
                });
+    }
+
+    // True if each copy to be handed over has a seed that can stand in for it. A missing seed is
+    // copied from the slowest copy of its database.
+    bool seed_hand_over() {
+        std::map<std::string, const slot_info*> slowest;
+        std::map<std::string, lsn> needed;
+        for (const slot_info& slot : in_.primary.slots) {
+            const slot_info* copy = find_slot(local_.slots, slot.name);
+            if (!is_managed(slot) || !is_synced_natively(slot) || copy == nullptr || copy->synced ||
+                copy->invalid || !plan_.record.owns(slot.name) || !is_same_kind(slot, *copy))
+                continue;
+            const slot_info*& source = slowest.try_emplace(seed_name(slot), copy).first->second;
+            if (copy->confirmed < source->confirmed) source = copy;
+            lsn& position = needed.try_emplace(seed_name(slot), slot.confirmed).first->second;
+            position = std::min(position, slot.confirmed);
+        }
+        bool seeded = true;
+        for (const auto& [name, source] : slowest) {
+            const slot_info* seed = find_slot(local_.slots, name);
+            const bool is_ahead = seed != nullptr && seed->confirmed > needed.at(name);
+            if (seed == nullptr || seed->invalid || !seed->confirmed.valid() || is_ahead)
+                seeded = false;
+            if (seed == nullptr && !take_free_slot()) continue;
+            seeds_[name] = needed.at(name);
+            if (seed == nullptr)
+                plan_.actions.push_back({.what = action_kind::copy,
+                                         .slot = name,
+                                         .database = source->database,
+                                         .source = source->name,
+                                         .plugin = "pgoutput"});
+            else if (is_ahead && !seed->invalid)
+                drop(*seed);
+        }
+        return seeded;
     }
 
     void drop(const slot_info& slot, drop_cause why = drop_cause::routine) {
@@ -140,14 +180,6 @@ private:
         }
         if (!slot.is_logical()) return follow_physical(slot, copy);
         if (!is_synced_natively(slot) || !hand_over_) return follow_logical(slot, copy);
-        if (find_slot(local_.slots, seed_name(slot)) == nullptr &&
-            !seeds_.contains(seed_name(slot)) && take_free_slot())
-            plan_.actions.push_back({.what = action_kind::copy,
-                                     .slot = seed_name(slot),
-                                     .database = slot.database,
-                                     .source = copy.name,
-                                     .plugin = "pgoutput"});
-        keep_seed(slot);
         drop(copy, drop_cause::replaced_by_sync);
         return copy_state::syncing;
     }

@@ -44,6 +44,7 @@ struct slot_record {
     slot_names left{};      // on this server while it was the primary
     slot_names expected{};  // the primary's slots, while this node is a standby
     slot_names lost{};      // in the failover to this node
+    slot_names unannounced{};  // of `left`: a standby may not have heard of them
     bool sets_parameters = false;
     bool operator==(const slot_record&) const = default;
 
@@ -52,7 +53,7 @@ struct slot_record {
     }
     void fields(auto& field) {
         field.required("version", version);
-        API_FIELDS(copies, left, expected, lost, sets_parameters);
+        API_FIELDS(copies, left, expected, lost, unannounced, sets_parameters);
     }
 };
 
@@ -96,6 +97,7 @@ struct copy_plan {
     slot_names guarded{};
     slot_names from_files{};  // slots that only a restart can load
     slot_names orphans{};     // kept although nothing advances them
+    slot_names newly_lost{};  // which the primary cannot report, because it never heard of them
     bool wants_sync_worker = false;
     bool wants_snapshot = false;
 };

@@ -24,7 +24,10 @@ constexpr duration advance_interval = 1500ms;
 constexpr int advance_duty_divisor = 10;
 // Create, advance, advance again, verify.
 constexpr int passes_per_report = 4;
+// A catalog rewrite adds mapping files without moving any slot.
+constexpr duration restage_interval = 5s;
 // Clients wait for these.
+constexpr duration restartpoint_limit = 5s;
 constexpr duration former_primary_limit = 1s;
 constexpr duration promotion_advance_limit = 2s;
 // A restart replays the WAL since the last restartpoint. Beyond this, availability comes first.
@@ -32,7 +35,7 @@ constexpr std::int64_t promotion_replay_bytes_max = std::int64_t{1} << 30U;
 constexpr duration absent_member_patience = 30s;
 constexpr const char* orphans_source = "orphaned slots";
 
-// Why a restart would put the promotion at risk; empty: it would not. pg_file_settings also shows a
+// Why a restart would be a risk; empty: it would not. pg_file_settings also shows a
 // change that is pending a restart as an error. A pg_hba.conf line that has a type is not fatal.
 constexpr const char* restart_risk_sql = R"(
 SELECT CASE
@@ -45,6 +48,13 @@ SELECT CASE
     THEN 'pg_hba.conf has an error'
   ELSE '' END
 FROM pg_control_checkpoint())";
+
+// With restore_command, recovery may still reach the consumer's position.
+constexpr const char* drop_overtaken_sql = R"(
+SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+WHERE slot_name = {} AND NOT active AND pg_is_in_recovery()
+  AND current_setting('restore_command') = ''
+  AND '{}' > greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()))";
 
 std::int64_t clock_ms() {
     return std::chrono::duration_cast<std::chrono::milliseconds>(
@@ -135,7 +145,11 @@ slot_names slot_follower::wanted_files() const {
 }
 
 void slot_follower::accept(api::sync_slots_request report) {
-    if (!report.files.empty()) staged_.files.clear();
+    if (!report.files.empty()) {
+        staged_.files.clear();
+        staged_at_ = platform::boot_now();
+        staged_wal_end_ = report.wal_end.end;
+    }
     for (const auto& [path, text] : std::exchange(report.files, {}))
         if (auto bytes = protocol::from_base64(text)) staged_.files[path] = std::move(*bytes);
     evidence_.staged.clear();
@@ -173,7 +187,9 @@ api::sync_slots_response slot_follower::response() const {
         return slot != nullptr &&
                (!evidence_.staged.contains(name) || evidence_.staged.at(name) != slot->restart);
     });
-    if (outdated) answer.wants_files = std::move(names);
+    const bool may_lack_mappings = report_ && report_->wal_end.end != staged_wal_end_ &&
+                                   platform::boot_now() - staged_at_ >= restage_interval;
+    if (outdated || may_lack_mappings) answer.wants_files = std::move(names);
     return answer;
 }
 
@@ -254,6 +270,10 @@ task<void> slot_follower::follow(api::sync_slots_request report) {
         }
         plan_ = plan_for(report, *local);
         evidence_.guarded = plan_.guarded;
+        std::vector<slot_outcome> lost;
+        for (const std::string& name : plan_.newly_lost)
+            lost.push_back({name, slot_outcome::kind::lost});
+        if (!lost.empty()) events_.record(failover_event(lost));
         const bool recorded = co_await store_.save(plan_.record);
         if (!recorded) break;
         std::vector<slot_action> steps;
@@ -401,6 +421,7 @@ task<void> slot_follower::drop_copies() {
     // Slots from its time as the primary are the operator's now.
     slot_record record = store_.record();
     record.left.clear();
+    record.unannounced.clear();
     co_await store_.save(std::move(record));
     api::sync_slots_request nothing;
     accept(nothing);
@@ -410,7 +431,34 @@ task<void> slot_follower::drop_copies() {
 
 // --- restarts and promotions --------------------------------------------------------------------
 
+// Empty: there is none.
+task<std::string> slot_follower::restart_risk(std::int64_t replay_bytes_max) {
+    std::string sql = fmt::format(restart_risk_sql, replay_bytes_max);
+    const auto answer = co_await server_->instance().query_value(std::move(sql), look_limit);
+    std::string risk = answer ? *answer : answer.error().message;
+    if (!risk.empty())
+        events_.log.warning(
+            fmt::format("not restarting PostgreSQL to load replication slots: {}", risk));
+    co_return risk;
+}
+
+// Replay writes the mapping files of a catalog rewrite, and without a logical slot the next
+// restartpoint removes them all (CheckPointLogicalRewriteHeap()). They may be newer than the staged
+// ones.
+task<void> slot_follower::stage_own_mappings() {
+    auto read = async::job(postgres::read_slot_files, server_->instance().settings().data_directory,
+                           slot_names{});
+    const auto mappings = co_await host_.disk.run(std::move(read), look_limit);
+    if (!mappings || staged_.files.empty()) co_return;
+    for (const auto& [path, bytes] : *mappings)
+        if (std::string& staged = staged_.files[path]; staged.size() < bytes.size()) staged = bytes;
+}
+
 task<result<api::no_fields>> slot_follower::restart_to_load() {
+    const std::string risk = co_await restart_risk(INT64_MAX);
+    if (!risk.empty())
+        co_return error{errc::refused, fmt::format("the standby cannot be restarted: {}", risk)};
+    co_await stage_own_mappings();
     if (server_->last().core.state != server_state::standby || server_->busy() ||
         cluster_.leads() || cluster_.state()->paused)
         co_return error{errc::refused, "the standby cannot be restarted now"};
@@ -477,23 +525,51 @@ task<result<void>> slot_follower::prepare_promotion() {
         return evidence_.staged.contains(name) &&
                plan_.states.at(name) != copy_state::waiting_for_consumer;
     });
-    if (!loads) co_return result<void>{};
-    co_return co_await load_before_promotion();
+    const std::optional<wal_position> position = server_->last().core.position;
+    if (loads) {
+        const auto loaded = co_await load_before_promotion();
+        if (!loaded) co_return loaded;
+    }
+    if (position) co_await drop_overtaken_copies(position->end);
+    co_return result<void>{};
+}
+
+// A consumer that is ahead could use its slot, and skip changes, before finish_promotion() runs.
+task<void> slot_follower::drop_overtaken_copies(lsn wal_end) {
+    if (!report_) co_return;
+    slot_session session(host_);
+    const std::string any_database;
+    const std::vector<slot_info> slots = report_->slots;
+    const boot_time deadline = platform::boot_now() + promotion_advance_limit;
+    for (const slot_info& slot : slots) {
+        const duration left = deadline - platform::boot_now();
+        if (!slot.is_logical() || slot.confirmed <= wal_end ||
+            !store_.record().copies.contains(slot.name) || left <= duration::zero())
+            continue;
+        std::string sql = fmt::format(drop_overtaken_sql, postgres::quote_literal(slot.name),
+                                      to_string(slot.confirmed));
+        // If this fails, finish_promotion() drops it.
+        static_cast<void>(co_await session.query(std::move(sql), any_database, left));
+    }
 }
 
 task<result<void>> slot_follower::load_before_promotion() {
     postgres::local_server& server = server_->instance();
-    std::string sql = fmt::format(restart_risk_sql, promotion_replay_bytes_max);
-    const auto risk = co_await server.query_value(std::move(sql), look_limit);
-    if (!risk || !risk->empty()) {
-        events_.log.warning(fmt::format("not restarting PostgreSQL to load replication slots: {}",
-                                        risk ? *risk : risk.error().message));
-        co_return result<void>{};
-    }
+    const std::string risk = co_await restart_risk(promotion_replay_bytes_max);
+    if (!risk.empty()) co_return result<void>{};
+    co_await stage_own_mappings();
+    // A fast shutdown waits for its restartpoint however long that takes. After this one it has
+    // nothing left to write.
+    slot_session session(host_);
+    const std::string restartpoint = "CHECKPOINT";
+    const std::string any_database;
+    const auto flushed = co_await session.query(restartpoint, any_database, restartpoint_limit);
+    session.close();
+    const auto mode = flushed ? postgres::stop_mode::fast : postgres::stop_mode::immediate;
     events_.record({severity::notice, "restart",
                     "restarting PostgreSQL to load replication slots before the promotion"});
     evidence_.staged.clear();  // if this fails, the next attempt promotes without a restart
-    const auto stopped = co_await server.stop(postgres::stop_mode::fast, start_limit);
+    const auto stopped = co_await server.stop(mode, start_limit);
     if (!stopped) {
         // The promotion checks that the server is still a running standby.
         events_.log.warning(fmt::format("could not stop PostgreSQL to load replication slots: {}",
@@ -597,6 +673,10 @@ task<void> slot_follower::finish_promotion() {
     for (const std::string& name : names) {
         const slot_info* copy = find_slot(local->slots, name);
         const bool ours = enabled && (record.owns(name) || (copy != nullptr && copy->synced));
+        // drop_overtaken_copies() has dropped it already.
+        const slot_info* original = facts.report ? find_slot(facts.report->slots, name) : nullptr;
+        if (copy == nullptr && ours && original != nullptr && original->confirmed > facts.fork.end)
+            copy = original;
         slot_outcome outcome = judge_slot(name, copy, ours, facts);
         if (outcome.is == slot_outcome::kind::lost) record.lost.insert(name);
         if (outcome.drop) {

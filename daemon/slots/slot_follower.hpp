@@ -45,7 +45,10 @@ private:
     void report_drop(const slot_action& step);
     void report_orphans(const server_slots& local);
     task<void> ask_former_primary();
+    task<std::string> restart_risk(std::int64_t replay_bytes_max);
+    task<void> stage_own_mappings();
     task<result<void>> load_before_promotion();
+    task<void> drop_overtaken_copies(lsn wal_end);
     task<void> advance_loaded_copies();
     task<void> complete_copies(slot_session& session, server_slots local, promotion_facts& facts);
 
@@ -60,6 +63,8 @@ private:
 
     std::optional<api::sync_slots_request> report_;  // the last one, without its files
     postgres::slots_to_load staged_;
+    boot_time staged_at_{};
+    lsn staged_wal_end_{};  // the primary's, before it read the files
     copy_evidence evidence_;
     pid_t evidence_postmaster_ = 0;
     copy_plan plan_;

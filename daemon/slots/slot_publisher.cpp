@@ -20,6 +20,8 @@ using namespace std::chrono_literals;
 
 constexpr duration refresh_limit = 3s;
 constexpr duration answer_lifetime = 10s;
+constexpr duration idle_after = 5s;
+constexpr duration idle_interval = 4s;
 // Table synchronization creates slots that live for seconds. They are not worth a restart.
 constexpr duration slot_age_for_restart = 5s;
 constexpr duration snapshot_interval = 2s;
@@ -36,6 +38,13 @@ const activity slot_file_reading{"slots", "read the files of the logical slots"}
 // repmgr's slots served the standbys that repld has adopted.
 bool is_foreign_slot(std::string_view name) {
     return !is_repld_slot(name) && !name.starts_with("repmgr_slot_");
+}
+
+// The observation does not say whether a slot is temporary.
+bool is_base_backup_slot(const postgres::slot_facts& slot) {
+    constexpr std::string_view prefix = "pg_basebackup_";
+    return slot.physical && slot.active && slot.name.starts_with(prefix) &&
+           slot.name.find_first_not_of("0123456789", prefix.size()) == std::string::npos;
 }
 
 bool is_standby_member(const member& m, node_id primary) {
@@ -78,12 +87,29 @@ void slot_publisher::reset() {
 bool slot_publisher::has_work() const {
     return store_.record() != slot_record{} ||
            std::ranges::any_of(server_->last().slots, [](const postgres::slot_facts& slot) {
-               return is_foreign_slot(slot.name) || is_helper_slot(slot.name);
+               return (is_foreign_slot(slot.name) && !is_base_backup_slot(slot)) ||
+                      is_helper_slot(slot.name);
            });
 }
 
+// Not with failover slots: the promise about synchronized_standby_slots has to be renewed.
+bool slot_publisher::is_idle() const {
+    const boot_time now = platform::boot_now();
+    return now - surveyed_at_ < idle_interval && now - changed_at_ > idle_after &&
+           server_->last().wal_end == observed_wal_end_ && server_->last().slots == observed_ &&
+           std::ranges::none_of(slots_, &slot_info::failover);
+}
+
+bool slot_publisher::is_announced(const std::string& slot) const {
+    return std::ranges::all_of(cluster_.state()->members, [&](const member& m) {
+        const auto peer = standbys_.find(m.id);
+        return !is_standby_member(m, cluster_.id()) ||
+               (peer != standbys_.end() && peer->second.known.contains(slot));
+    });
+}
+
 task<void> slot_publisher::publish() {
-    return publish_round(false);
+    if (!is_idle()) co_await publish_round(false);
 }
 
 task<void> slot_publisher::publish_round(bool urgent) {
@@ -125,10 +151,20 @@ task<bool> slot_publisher::survey() {
     auto read = co_await session_.read();
     events_.health.report(slot_survey, read);
     if (!read || read->in_recovery || !cluster_.leads()) co_return false;
-    local_ = std::move(*read);
     surveyed_at_ = platform::boot_now();
+    const auto is_unchanged = [](const slot_info& a, const slot_info& b) {
+        return a.name == b.name && a.restart == b.restart && a.confirmed == b.confirmed &&
+               a.catalog_xmin == b.catalog_xmin;
+    };
+    if (read->wal_end != local_.wal_end ||
+        !std::ranges::equal(read->slots, local_.slots, is_unchanged))
+        changed_at_ = surveyed_at_;
+    observed_ = server_->last().slots;
+    observed_wal_end_ = server_->last().wal_end;
+    local_ = std::move(*read);
     slots_.clear();
     slot_record record = store_.record();
+    record.unannounced.clear();
     std::map<std::string, boot_time> first_seen;
     slot_names names;
     for (slot_info slot : local_.slots) {
@@ -141,6 +177,9 @@ task<bool> slot_publisher::survey() {
         else
             first_seen[slot.name] = record.owns(slot.name) ? boot_time{} : platform::boot_now();
         slot.excluded = is_excluded(cluster_.state()->settings.slot_exclude, slot.name);
+        if (cluster_.state()->settings.slot_failover && !slot.excluded && !slot.invalid &&
+            !is_announced(slot.name))
+            record.unannounced.insert(slot.name);
         slots_.push_back(std::move(slot));
     }
     first_seen_ = std::move(first_seen);
@@ -269,6 +308,12 @@ task<void> slot_publisher::send(node_id id, api::sync_slots_request request) {
     peer.asked = false;
     peer.answer = answer ? std::move(*answer) : api::sync_slots_response{};
     peer.answered_at = platform::boot_now();
+    if (!peer.answer.copies.empty() && peer.answer.copies != peer.known) {
+        peer.known = peer.answer.copies;
+        changed_at_ = peer.answered_at;
+    }
+    if (peer.answer.wants_snapshot || !peer.answer.wants_files.empty())
+        changed_at_ = peer.answered_at;
     // An older daemon does not know the request.
     if (!answer && answer.answered && answer.error().code == errc::usage) peer.answer.idle = true;
     changes_.notify();

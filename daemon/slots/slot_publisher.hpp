@@ -40,6 +40,7 @@ private:
         bool asked = false;  // and it has not answered yet
         api::sync_slots_response answer{};
         boot_time answered_at{};
+        std::map<std::string, copy_state> known{};  // the last answer that named any slot
         std::optional<boot_time> unready_since{};
     };
 
@@ -47,6 +48,8 @@ private:
     task<result<api::slots_response>> list(api::slots_request request);
     task<void> publish_round(bool urgent);
     [[nodiscard]] bool has_work() const;
+    [[nodiscard]] bool is_idle() const;
+    [[nodiscard]] bool is_announced(const std::string& slot) const;
     task<bool> survey();
     task<void> update_gate();
     task<void> log_snapshot();
@@ -71,6 +74,9 @@ private:
     term_number term_ = 0;
     server_slots local_;
     boot_time surveyed_at_{};
+    boot_time changed_at_{};                      // the WAL, a slot or a standby's answer
+    std::vector<postgres::slot_facts> observed_;  // by the server's monitor, at the last survey
+    lsn observed_wal_end_{};
     std::vector<slot_info> slots_;  // the permanent ones of other programs
     std::map<std::string, boot_time> first_seen_;
     std::map<std::string, boot_time> idle_since_;

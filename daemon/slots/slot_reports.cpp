@@ -129,7 +129,9 @@ std::vector<api::finding> switchover_findings(const std::vector<api::slot_status
             state == copy_state::waiting_for_consumer || state == copy_state::syncing;
         api::finding found{"slots", verdict::warning, group.text(), group.copy.hint};
         if (preview && state == copy_state::restart_required) {
-            found.hint = "The switchover restarts the standby first, while the primary serves.";
+            found.hint =
+                "The switchover restarts the standby first, while the primary serves. If it is the "
+                "only synchronous standby, commits wait until it is back.";
         } else if (preview && is_transient(state) && (group.all_active || !needs_consumer)) {
             found.hint = "The switchover waits for that while the primary serves.";
         } else if (blocks_switchover(group)) {

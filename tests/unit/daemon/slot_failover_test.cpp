@@ -214,6 +214,26 @@ TEST_CASE("a slot that the primary lacks is dropped, unless it is the consumer's
     CHECK(s.plan().orphans.contains("cdc"));
 }
 
+TEST_CASE("R48 a slot that the new primary never heard of is kept, and reported as lost once") {
+    slot_standby s(150000);
+    s.with_copy();
+    s.record = {.left = {"cdc"}, .unannounced = {"cdc"}};
+    SECTION("the new primary lacks it") {
+        s.primary.slots.clear();
+        CHECK(s.plan().newly_lost == slot_names{"cdc"});
+        CHECK(s.plan().actions.empty());
+        s.record = s.plan().record;
+        CHECK(s.plan().newly_lost.empty());
+        CHECK(s.plan().orphans.contains("cdc"));
+    }
+    SECTION("the new primary has it, and it is dropped there") {
+        CHECK(s.plan().newly_lost.empty());
+        s.record = s.plan().record;
+        s.primary.slots.clear();
+        CHECK(s.does(step_kind::drop, "cdc"));
+    }
+}
+
 TEST_CASE("PostgreSQL 17 synchronizes failover slots, except to a cascading standby") {
     slot_standby s(170000);
     s.primary.slots[0].failover = true;
@@ -231,8 +251,25 @@ TEST_CASE("PostgreSQL 17 synchronizes failover slots, except to a cascading stan
         s.primary.slots[0].confirmed = lsn{1500};
         CHECK_FALSE(s.does(step_kind::drop, "cdc"));
         s.primary.slots[0].active = true;
-        CHECK(s.does(step_kind::drop, "cdc"));
         CHECK(s.plan().actions.front().slot == "repld_seed_5");
+        CHECK_FALSE(s.does(step_kind::drop, "cdc"));
+        s.local.slots.push_back(logical_slot("repld_seed_5", 1500));
+        CHECK(s.does(step_kind::drop, "cdc"));
+        CHECK_FALSE(s.does(step_kind::drop, "repld_seed_5"));
+        s.local.slots.back().confirmed = lsn{1501};
+        CHECK_FALSE(s.does(step_kind::drop, "cdc"));
+        CHECK(s.does(step_kind::drop, "repld_seed_5"));
+    }
+    SECTION("the seed comes from the slowest copy, and without room for it the copies stay") {
+        s.with_copy();
+        s.primary.slots.emplace_back(logical_slot("slow", 3000)).failover = true;
+        s.local.slots.push_back(logical_slot("slow", 3000));
+        s.record.copies.insert("slow");
+        CHECK(s.plan().actions.front().source == "slow");
+        s.local.max_slots = 5;
+        CHECK_FALSE(s.does(step_kind::copy, "repld_seed_5"));
+        CHECK_FALSE(s.does(step_kind::drop, "cdc"));
+        CHECK(s.state() == copy_state::ready);
     }
     SECTION("in a cascade") {
         s.cascaded = true;
