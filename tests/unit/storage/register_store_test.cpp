@@ -21,10 +21,10 @@ register_store opened(const test::state_directory& state) {
     return std::move(*store);
 }
 
-void save_one(const test::state_directory& state, const std::string& payload) {
+void save_one(const test::state_directory& state, const std::string& content) {
     auto store = opened(state);
     REQUIRE(store.load().has_value());
-    REQUIRE(store.save(payload).has_value());
+    REQUIRE(store.save(content).has_value());
 }
 
 error load_error(const test::state_directory& state) {
