@@ -14,6 +14,7 @@
 #include "postgres/rewind/rewind_source.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
+#include "postgres/server/unborn_timeline.hpp"
 
 namespace repld::lost {
 namespace {
@@ -79,6 +80,16 @@ std::optional<lsn> fork_of(const postgres::server_history& own,
     return fork ? std::optional(fork->at) : std::nullopt;
 }
 
+// For a data directory that pg_controldata cannot read. False if it is missing or empty, an
+// unfinished copy, another cluster's, or from before a major upgrade. Blocks on the disk.
+result<bool> may_have_own_commits(const fs::path& data, std::uint64_t identifier) {
+    std::error_code failed;
+    if (fs::is_empty(data, failed) || failed == std::errc::no_such_file_or_directory) return false;
+    if (const auto stored = postgres::stored_system_identifier(data)) return *stored == identifier;
+    return !fs::exists(data / "backup_label", failed) &&
+           !fs::exists(data / "global" / "pg_control.old", failed);
+}
+
 note report_event(const api::lost_report& report) {
     std::uint64_t rows = 0;
     for (const api::lost_table& table : report.tables)
@@ -115,7 +126,7 @@ public:
         const auto control = co_await postgres::read_control_data(server_.settings().bin_directory,
                                                                   server_.settings().data_directory,
                                                                   postgres::file_limit);
-        if (!control) co_return;  // a clone is replacing a missing or destroyed data directory
+        if (!control) co_return co_await report_unreadable_control(control.error());
         // Data from before a major upgrade shares no WAL with the primary, and must not be started
         // once its files are linked to the upgraded data.
         const cluster_state* const state = services_.cluster.state();
@@ -137,6 +148,41 @@ public:
     }
 
 private:
+    task<void> report_unreadable_control(error why) {
+        const cluster_state* const state = services_.cluster.state();
+        if (state == nullptr) co_return;
+        const std::uint64_t identifier = state->data_identifier();
+        report_.node = services_.host.config.node.name;
+        report_.timeline = rejoin_.own.timeline;
+        if (report_.timeline == 0) report_.timeline = state->last_timeline();
+        report_.id = fmt::format("{}-0", report_.timeline);
+        const auto at_risk = co_await worker_.run(
+            async::job(may_have_own_commits, server_.settings().data_directory, identifier),
+            postgres::file_limit);
+        if (at_risk && !*at_risk) co_return;
+        const bool reported = co_await is_reported();
+        if (reported) co_return;
+        why.message =
+            fmt::format("could not read pg_control, so the fork is not known: {}", why.message);
+        const result<void> outcome = std::move(why);
+        co_await finish(outcome);
+    }
+
+    // A stopped server may have WAL on a timeline that pg_control does not name yet.
+    task<result<void>> check_later_timeline() {
+        if (rejoin_.own.end.valid()) co_return result<void>();
+        const auto newest = co_await worker_.run(
+            async::job(postgres::newest_with_wal, server_.settings().data_directory),
+            postgres::file_limit);
+        if (!newest) co_return newest.error();
+        if (*newest <= report_.timeline || *newest == branch_.source.timeline)
+            co_return result<void>();
+        co_return error{errc::refused,
+                        fmt::format("the server has WAL on timeline {}, but pg_control names "
+                                    "timeline {}, so its fork is not known",
+                                    *newest, report_.timeline)};
+    }
+
     task<result<void>> locate_fork() {
         const fs::path data = server_.settings().data_directory;
         branch_.own.timeline = report_.timeline =
@@ -170,7 +216,7 @@ private:
             co_return source.error();  // a stopped server on another timeline may have diverged
         }
         branch_.fork = report_.fork;
-        co_return result<void>();
+        co_return co_await check_later_timeline();
     }
 
     wal_source own_wal(int major_version) const {

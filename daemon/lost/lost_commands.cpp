@@ -121,11 +121,21 @@ task<result<api::lost_lookup_response>> serve_lookup(node_services s,
     co_return api::lost_lookup_response{std::move(*relations), std::move(*prepared)};
 }
 
+// A standby that has confirmed WAL from this primary has not diverged from it.
+bool may_be_rejoining(const node_services& s, node_id peer) {
+    if (peer == 0 || peer == s.cluster.id()) return false;
+    for (const standby_seen& standby : s.server->last().core.standbys)
+        if (standby.id == peer && standby.flushed.valid()) return false;
+    return true;
+}
+
 task<result<api::row_versions_response>> serve_versions(node_services s,
                                                         api::row_versions_request wanted,
                                                         request_context context) {
     auto reader = local_reader(s, context, api::row_versions_request::command);
     if (!reader) co_return reader.error();
+    if (!may_be_rejoining(s, context.from))
+        co_return error{errc::refused, "row versions are sent only to a node that is rejoining"};
     co_return co_await reader->read_versions(wanted);
 }
 

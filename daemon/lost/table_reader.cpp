@@ -18,6 +18,7 @@ using postgres::row_set;
 // Of one answer. It is encoded on the event loop, which also renews the lease.
 constexpr std::uint64_t answer_bytes_max = std::uint64_t{1} << 20U;
 constexpr std::uint32_t first_normal_xid = 3;
+constexpr std::uint32_t first_normal_oid = 16384;
 
 // A transaction that was open at the end of the WAL holds its exclusive locks for ever. Constraint
 // exclusion would evaluate check constraints.
@@ -105,6 +106,43 @@ FROM pg_constraint c
   JOIN pg_attribute a ON a.attrelid = c.confrelid AND a.attnum = c.confkey[k]
 WHERE c.conrelid = {} AND c.contype = 'f'
 ORDER BY c.oid, k)";
+
+// The temporary server cannot write, and nothing can change its catalogs.
+constexpr const char* private_server_sql =
+    "SELECT pg_is_in_recovery() AND current_setting('listen_addresses') = '' AS private";
+
+// On a live server an owner can add an index, or put a view in the table's place, after table_sql
+// has run. So the query is planned and run as a new role without privileges, in a SECURITY DEFINER
+// function, where the role cannot be changed. The superuser's view gives that role the result
+// regardless of row security. session_replication_role keeps ordinary event triggers from firing.
+constexpr const char* unprivileged_sql = R"(
+BEGIN READ WRITE;
+SET LOCAL session_replication_role = replica; SET LOCAL check_function_bodies = off;
+CREATE ROLE repld_lost_{0};
+CREATE TEMP VIEW lost_rows AS {2};
+GRANT SELECT ON pg_temp.lost_rows TO repld_lost_{0};
+CREATE FUNCTION pg_temp.lost_rows() RETURNS TABLE ({1})
+  LANGUAGE sql SECURITY DEFINER AS 'TABLE pg_temp.lost_rows';
+ALTER FUNCTION pg_temp.lost_rows() OWNER TO repld_lost_{0};
+SET TRANSACTION READ ONLY;
+SELECT * FROM pg_temp.lost_rows())";
+
+// Runs a query on a user's table. `columns`: the names and types of its result.
+task<result<row_set>> query_table(postgres::connection& session, const char* columns,
+                                  std::string sql, boot_time deadline) {
+    const auto server =
+        co_await session.query_simple(private_server_sql, postgres::until(deadline));
+    if (!server) co_return server.error();
+    if (server->flag(0, "private"))
+        co_return co_await session.query_simple(std::move(sql), postgres::until(deadline));
+    std::string script =
+        fmt::format(fmt::runtime(unprivileged_sql), session.backend_pid(), columns, sql);
+    auto rows = co_await session.query_simple(std::move(script), postgres::until(deadline));
+    // Also discards the settings, cursors and deferred triggers that an owner's code has left.
+    const auto undone = co_await session.query_simple("ROLLBACK", postgres::until(deadline));
+    if (rows && !undone) co_return undone.error();
+    co_return rows;
+}
 
 std::uint32_t number32(const row_set& rows, std::size_t row, std::string_view column) {
     return static_cast<std::uint32_t>(rows.number(row, column).value_or(0));
@@ -270,6 +308,8 @@ task<result<std::vector<api::relation_identity>>> table_reader::identify(
 }
 
 task<result<api::lost_table>> table_reader::describe_oid(std::uint32_t oid) {
+    if (oid != 0 && oid < first_normal_oid)
+        co_return error{errc::refused, "the table is a system catalog"};
     const auto head = co_await query(fmt::format(fmt::runtime(table_sql), oid));
     if (!head) co_return head.error();
     if (head->empty()) co_return error{errc::refused, "the table was dropped or rewritten"};
@@ -338,17 +378,20 @@ task<result<api::row_versions_response>> table_reader::read_versions(
             co_return error{errc::refused, "the table has different columns on the primary"};
         names.push_back(column.name);
     }
-    const auto sizes = co_await query(
+    const std::string sizes_sql =
         fmt::format("SELECT t.ctid, length({}) AS size FROM {} WHERE {}", row_bytes(names),
-                    from_clause(*table), tid_condition(wanted.tuples)));
+                    from_clause(*table), tid_condition(wanted.tuples));
+    const auto sizes = co_await query_table(*session_, "ctid tid, size int", sizes_sql, deadline_);
     if (!sizes) co_return sizes.error();
     const auto tuples = std::span(wanted.tuples).first(fitting_tuples(wanted.tuples, *sizes));
     // The table may have been rewritten or replaced since it was described.
-    const auto rows = co_await query(
-        fmt::format("SELECT t.ctid, t.xmin, encode(substr({}, {}, {}), 'hex') AS piece FROM {} "
-                    "WHERE {} AND pg_relation_filenode(t.tableoid) = {}",
-                    row_bytes(names), wanted.offset + 1, answer_bytes_max, from_clause(*table),
-                    tid_condition(tuples), wanted.file.number));
+    const std::string rows_sql = fmt::format(
+        "SELECT t.ctid, t.xmin, encode(substr({}, {}, {}), 'hex') AS piece FROM {} "
+        "WHERE {} AND pg_relation_filenode(t.tableoid) = {}",
+        row_bytes(names), wanted.offset + 1, answer_bytes_max, from_clause(*table),
+        tid_condition(tuples), wanted.file.number);
+    const auto rows =
+        co_await query_table(*session_, "ctid tid, xmin xid, piece text", rows_sql, deadline_);
     if (!rows) co_return rows.error();
     const auto next = co_await next_xid8();
     if (!next) co_return next.error();
@@ -404,9 +447,11 @@ task<result<api::present_rows_response>> table_reader::find_present(
         const api::lost_column& column = *column_named(*table, wanted.columns[wanted.key[i]]);
         condition += " AND " + key_condition(column, i, *types);
     }
-    const auto rows = co_await query(
+    const std::string rows_sql =
         fmt::format("SELECT k.position, encode(sha256({}), 'hex') AS digest FROM {} JOIN {} ON {}",
-                    row_bytes(wanted.columns), key_values(wanted), from_clause(*table), condition));
+                    row_bytes(wanted.columns), key_values(wanted), from_clause(*table), condition);
+    const auto rows =
+        co_await query_table(*session_, R"("position" int, digest text)", rows_sql, deadline_);
     if (!rows) co_return rows.error();
     found.digests.resize(wanted.values.size());
     for (std::size_t i = 0; i < rows->size(); ++i)

@@ -199,6 +199,32 @@ def test_conflicts_omissions_and_odd_values(lab):
     assert "already in effect: UPDATE" in loss.script()
 
 
+RACE = """
+create role racer; create schema race authorization racer; grant usage on schema race to public; set role racer;
+create table race.t (id int primary key); insert into race.t values (1);
+create function race.trap() returns int language plpgsql as $$ begin
+  raise 'superuser: %', (select rolsuper from pg_roles where rolname = current_user); end $$;
+create view race.v as select '(0,1)'::tid as ctid, race.trap() as id;
+reset role;
+create function race.swap() returns event_trigger language plpgsql as $$ begin
+  alter table race.t rename to gone; alter view race.v rename to t; end $$;
+"""
+
+
+def test_a_view_in_the_place_of_a_checked_table_does_not_run_as_a_superuser(lab):
+    lab.primary().sql(RACE)
+    loss = Loss(lab)
+    loss.old.sql("delete from race.t")
+    loss.fail_over()
+    # The trigger fires between the check of the table and the query for its rows.
+    loss.new.sql("create event trigger race on ddl_command_start when tag in ('CREATE VIEW') execute function race.swap();"
+                 "alter event trigger race enable always")
+    loss.rejoin()
+    loss.new.sql("drop event trigger race")
+    assert "superuser: f" in json.dumps(loss.incident()["omissions"])
+    assert loss.new.sql("select rolname from pg_roles where rolname ~ '^repld_lost_'") == []
+
+
 def temporary_sockets(host):
     return os.path.join(host.run_dir, "lost-rows")
 
