@@ -108,13 +108,14 @@ void check_logical_slots(const examined_node& n, finding_sink& out) {
     constexpr const char* check = "logical slots";
     // daemon/slots reports the copies that are not ready.
     if (n.state().settings.slot_failover) return;
+    constexpr const char* enable = "Run \"replctl cluster settings slot_failover on\".";
     const auto is_foreign = [](const api::slot_facts& slot) {
-        return !slot.name.starts_with("repld_") && !slot.name.starts_with("repmgr_slot_") &&
-               !slot.name.starts_with("pg_basebackup_");
+        return !slot.is_logical() && !slot.name.starts_with("repld_") &&
+               !slot.name.starts_with("repmgr_slot_") && !slot.name.starts_with("pg_basebackup_");
     };
     if (n.leads() && std::ranges::any_of(n.report.server.slots, is_foreign))
         out.warning("slots", "slot_failover is off, so repld does not keep slots on the standbys",
-                    "Run \"replctl cluster settings slot_failover on\".");
+                    enable);
     std::vector<std::string> at_risk;
     std::vector<std::string> left_over;
     std::vector<std::string> synced;
@@ -130,9 +131,7 @@ void check_logical_slots(const examined_node& n, finding_sink& out) {
     if (!at_risk.empty())
         out.warning(check,
                     fmt::format("would not survive a failover: {}", fmt::join(at_risk, ", ")),
-                    "Their consumers would have to resynchronize. On PostgreSQL 17 or later, "
-                    "create the slots with failover = true and enable sync_replication_slots and "
-                    "hot_standby_feedback.");
+                    fmt::format("Their consumers would have to resynchronize. {}", enable));
     if (!left_over.empty())
         out.warning(check,
                     fmt::format("slots left from this node's time as primary retain WAL and block "

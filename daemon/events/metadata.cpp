@@ -126,8 +126,7 @@ void metadata_keeper::report_reachability(const std::vector<schema::node_row>& n
     node_set rebooting;
     for (const schema::node_row& n : nodes)
         if (board_.last(n.id).shutting_down) rebooting.insert(n.id);
-    for (const note& change : reachability_->update(nodes, rebooting, now))
-        events_.record(change);
+    for (const note& change : reachability_->update(nodes, rebooting, now)) events_.record(change);
 }
 
 task<void> metadata_keeper::write() {

@@ -167,8 +167,7 @@ void keeper::time_passes() {
         case server_state::stopped:
             if (durable_.self() == nullptr)
                 return;  // a node that is joining sees to its server itself
-            if (durable_.is_out_of_service())
-                return postgres_.explain("drained");
+            if (durable_.is_out_of_service()) return postgres_.explain("drained");
             // R34: a person may have stopped it for the pause, and will start it again.
             if (others_.pause_forbids(*durable_.accepted)) return;
             if ((postgres_.stays_down() || server_.lacks) && others_.leader_to_follow() == 0)

@@ -404,7 +404,7 @@ TEST_CASE("doctor reports another manager, and what repmgr has left behind") {
     std::erase_if(found, [](const auto& one) { return one.check != "other managers"; });
     REQUIRE(found.size() == 2);
     CHECK(found[0].is == verdict::problem);
-    CHECK(found[0].text.starts_with("repmgrd runs"));
+    CHECK(found[0].text.starts_with("repmgrd is running"));
     CHECK(found[1].is == verdict::warning);
     for (const char* part : {"(repmgr)", "(repmgr_slot_3)", "shared_preload_libraries"})
         CHECK(found[1].text.find(part) != std::string::npos);

@@ -139,7 +139,8 @@ TEST_CASE("health checks: lag is bounded when it is asked for") {
             answer_health({.method = "GET", .path = "/replica", .query = {{"lag", wrong}}}, f);
         INFO(wrong);
         CHECK(answer->status == 400);
-        CHECK(json::parse(answer->body)["error"].get<std::string>().starts_with("lag: "));
+        CHECK(json::parse(answer->body)["error"].get<std::string>().starts_with(
+            "invalid value for parameter \"lag\""));
     }
 }
 

@@ -273,7 +273,7 @@ TEST_CASE("restore: a target and a note come back as they were written") {
                    {"pg_tblspc/1", "/s", "/s", "/s/old", "/s/new", {"PG_15"}, {"PG_15"}, "slow"}};
     CHECK(*decode_restore_journal(encode(note)) == note);
     CHECK(decode_restore_journal("{}").error().code == errc::corrupt);
-    CHECK(describe(note.target) == "right before 1970-01-01 00:00:05.25+00");
+    CHECK(describe(note.target) == "just before 1970-01-01 00:00:05.25+00");
     CHECK(decode_target({{"typed", "x"}, {"lsn", "0"}}).error().code == errc::usage);
     CHECK(decode_target({{"name", std::string(64, 'a')}}).error().code == errc::usage);
 }

@@ -75,7 +75,7 @@ TEST_CASE("a server that would not start again is not stopped for a restart") {
     for (service_view v : {of_standby(), of_primary()}) {
         v.paused = true;
         v.file_errors = {{"errors in the configuration: shared_bufers", "Correct them."}};
-        CHECK(refused(service_action::restart, v, "Correct them. Or use --force."));
+        CHECK(refused(service_action::restart, v, "Correct them. Use --force"));
         CHECK(plan_service(service_action::stop, v).stop);
         v.forced = true;
         CHECK(plan_service(service_action::restart, v).stop);

@@ -480,7 +480,7 @@ TEST_CASE("every node shows a switchover that its leader has not begun, and what
                                        {"by", "ann@w"},
                                        {"waits_until", "\"n2\" can take over"}});
     CHECK(waiting[1]["to"] == "7");
-    CHECK(waiting[1]["waits_until"] == "the checks have been made");
+    CHECK(waiting[1]["waits_until"] == "its checks are complete");
     // It means one that is under way or planned.
     CHECK(shown()["operation"].is_null());
     auto nonsense = encode(n1);

@@ -39,7 +39,8 @@ TEST_CASE("a hello without one of its fields is refused, whichever it is") {
         lacking.erase(key);
         // Version 1 began without them.
         const bool later = key == "protocol_oldest" || key == "knows_upgrades" ||
-                           key == "asks_for_status" || key == "quiet_seconds";
+                           key == "asks_for_status" || key == "quiet_seconds" ||
+                           key == "knows_placement";
         CHECK(decode_hello(lacking).has_value() == later);
         auto wrong = whole;
         wrong[key] = json::array();

@@ -93,7 +93,7 @@ TEST_CASE("what is missing or wrong in the control file is named") {
     CHECK(refusal(replaced("0/3000028", "3000028")).find("REDO location") != std::string::npos);
     CHECK(refusal(replaced("18446744073709551615", "18446744073709551616")).find("identifier") !=
           std::string::npos);
-    CHECK(refusal(replaced("16777216", "1000")) == "1000 bytes.");
+    CHECK(refusal(replaced("16777216", "1000")) == "The size is 1000 bytes.");
     CHECK(
         refusal("WARNING: Calculated CRC checksum does not match value stored in file.\n" + sample)
             .find("corrupt") != std::string::npos);

@@ -238,7 +238,7 @@ TEST_CASE("stores that share threads save each register by itself") {
                     [&](std::uint64_t, const result<void>& r) { why = r.error().message; });
     loop.restart();
     loop.run();
-    CHECK(why.find("stopping") != std::string::npos);
+    CHECK(why.find("during shutdown") != std::string::npos);
 }
 
 TEST_CASE("stores that end together wait for a disk that hangs once, not one after the other") {
