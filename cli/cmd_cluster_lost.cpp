@@ -195,11 +195,17 @@ void print_incident_summary(const session& s, const api::lost_report& summary) {
     s.out.print("\n");
 }
 
-void print_summaries(const session& s, const std::vector<lost_incident>& incidents) {
+void print_summaries(const session& s, const std::vector<lost_incident>& incidents, bool complete) {
     for (const lost_incident& each : incidents) print_incident_summary(s, each.report);
-    s.out.print(incidents.empty() ? "No lost transactions are on record.\n"
-                                  : "For the rows add --format json or csv; for a script that "
-                                    "restores them, --sql.\n");
+    if (!incidents.empty())
+        s.out.print(
+            "For the rows add --format json or csv; for a script that restores them, --sql.\n");
+    else if (complete)
+        s.out.print("No lost transactions are on record.\n");
+    if (!complete)
+        s.out.print(incidents.empty()
+                        ? "No lost transactions were found, but the list may be incomplete.\n"
+                        : "The list may be incomplete.\n");
 }
 
 result<void> print_rows(const session& s, const report_client& client, bool sql,
@@ -239,7 +245,7 @@ result<void> print_rows(const session& s, const report_client& client, bool sql,
     return {};
 }
 
-result<void> show_lost(const session& s, const lost_options& options) {
+result<exit_code> show_lost(const session& s, const lost_options& options) {
     if (options.sql && s.out.format != output_format::as_table)
         return error{errc::usage, "--sql and --format cannot be used together"};
     const auto host = load_host_settings(s.config_file);
@@ -262,10 +268,14 @@ result<void> show_lost(const session& s, const lost_options& options) {
         return error{errc::refused, fmt::format("incident \"{}\" was not found", options.incident),
                      "", "Run \"replctl cluster lost\" to list the incidents."};
     drop_duplicates(incidents);
-    if (options.sql || s.out.format != output_format::as_table)
-        return print_rows(s, client, options.sql, incidents, list->warnings);
-    print_summaries(s, incidents);
-    return {};
+    const bool complete = list->warnings.empty();
+    if (options.sql || s.out.format != output_format::as_table) {
+        const auto printed = print_rows(s, client, options.sql, incidents, list->warnings);
+        if (!printed) return printed.error();
+    } else {
+        print_summaries(s, incidents, complete);
+    }
+    return complete ? exit_code::done : exit_code::problems;
 }
 
 }  // namespace
@@ -278,7 +288,7 @@ void add_cluster_lost(CLI::App* group, command& chosen) {
     app->add_option("--incident", options->incident, "only this incident")->type_name("ID");
     on_parsed(app, chosen, options, [](session& s, const lost_options& typed) {
         const auto shown = show_lost(s, typed);
-        return shown ? exit_code::done : fail(s, shown.error());
+        return shown ? *shown : fail(s, shown.error());
     });
 }
 

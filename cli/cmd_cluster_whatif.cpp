@@ -31,6 +31,13 @@ cell verdict_cell(loss_verdict verdict) {
     return {"unknown", tint::doubtful};
 }
 
+std::string successor_text(const api::whatif_row& row, const api::whatif_response& answer) {
+    if (!row.successor) return {};
+    if (row.verdict == loss_verdict::manual && row.successor == answer.primary)
+        return fmt::format("{} (fenced first)", printable(*row.successor));
+    return printable(*row.successor);
+}
+
 std::string downtime_text(const api::whatif_row& row) {
     if (!row.downtime_seconds)
         return row.verdict == loss_verdict::unknown ? "unknown" : "until you act";
@@ -43,6 +50,7 @@ cell data_loss_cell(const api::whatif_row& row) {
         case commit_loss::none: return {"none", tint::good};
         case commit_loss::possible:
             if (!row.lag_bytes) return {"possible", tint::doubtful};
+            if (*row.lag_bytes == 0) return {"possible (commits in flight)", tint::doubtful};
             return {fmt::format("possible (lag is {})",
                                 bytes_text(static_cast<double>(*row.lag_bytes))),
                     tint::doubtful};
@@ -70,8 +78,8 @@ void show_whatif_table(const session& s, const api::whatif_response& answer) {
         text += fmt::format("NOTICE: {}\n", printable(line));
     for (const api::whatif_row& row : answer.rows) {
         const std::string name = failure_name(row, answer);
-        rows.add({name, verdict_cell(row.verdict), printable(row.successor.value_or("")),
-                  downtime_text(row), data_loss_cell(row)});
+        rows.add({name, verdict_cell(row.verdict), successor_text(row, answer), downtime_text(row),
+                  data_loss_cell(row)});
         // A location with a single host may have nothing to add.
         const std::string paragraph = row_paragraph(row);
         if (!paragraph.empty() && shown.emplace(row.lost, paragraph).second)

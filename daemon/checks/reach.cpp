@@ -122,12 +122,12 @@ std::string login_hint(const member& from, const member& to, const api::probe_re
             schema::refused_host(failed.failure, at ? at->host : std::string());
         const auto lines = schema::hba_lines(parsed->get("user").value_or("repld"),
                                              parsed->get("dbname").value_or("repld"), {host});
-        std::string entries = fmt::to_string(fmt::join(lines, "; "));
+        std::string entries = fmt::to_string(fmt::join(lines, "\" and \""));
         const auto both_blank = [](char a, char b) { return a == ' ' && b == ' '; };
         entries.erase(std::unique(entries.begin(), entries.end(), both_blank), entries.end());
         return fmt::format(
-            "Add to pg_hba.conf of {}, above any line that rejects the connection, and run "
-            "\"replctl node service --action reload\" there: {}",
+            "Add to pg_hba.conf of {}, above any line that rejects the connection, the two lines "
+            "\"{}\". Then run \"replctl node service --action reload\" there.",
             to.name, entries);
     }
     if (failed.refused_by_server)

@@ -155,6 +155,12 @@ std::vector<std::string> describe(const remedy& found, const node_reports& repor
                 fmt::format("{} cannot take part in an election: {}. Wait for it or repair it "
                             "before you accept any data loss.",
                             member_names(found, {id}), why));
+    if (found.what == remedy_step::force_quorum && !found.lost.empty() &&
+        !reports.at(found.at).other_era)
+        lines.emplace_back(
+            "If the network is split, another node may be the primary by now, and forcing a quorum "
+            "would create a second one. Run \"replctl cluster show\" on the unreachable hosts "
+            "first.");
     lines.push_back(advice_for(found, reports));
     if (found.what >= remedy_step::promote)
         for (std::string& line : describe_loss(found)) lines.push_back(std::move(line));

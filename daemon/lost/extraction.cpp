@@ -98,8 +98,8 @@ note report_event(const api::lost_report& report) {
         wire_names(report.status).at(static_cast<std::size_t>(report.status));
     return {severity::warning,
             "lost_rows",
-            fmt::format("saved {} rows of {} transactions that the primary does not have (report "
-                        "{}: {}); run \"replctl cluster lost\"",
+            fmt::format("saved {} rows of {} transactions that the primary does not have, not "
+                        "counting repld's own writes (report {}: {}); run \"replctl cluster lost\"",
                         rows, report.transactions, report.id, status),
             {{"incident", report.id},
              {"status", status},

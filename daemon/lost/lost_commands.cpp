@@ -35,8 +35,9 @@ task<api::lost_list_response> list_of_peer(node_services s, node_id peer) {
     auto answer = co_await s.peers.call(peer, wanted);
     if (answer) co_return std::move(*answer);
     api::lost_list_response none;
-    none.warnings.push_back(fmt::format("node {} did not list its lost rows: {}",
-                                        s.cluster.quoted_name(peer), answer.error().message));
+    none.warnings.push_back(fmt::format(
+        "node {} did not list its lost rows, so the list may be incomplete until it returns: {}",
+        s.cluster.quoted_name(peer), answer.error().message));
     co_return none;
 }
 

@@ -245,6 +245,11 @@ private:
                 ? fmt::format(R"(Run "replctl cluster parameter {} VALUE" to set it on all nodes.)",
                               d.name)
                 : R"(Run "replctl cluster restart --pending".)";
+        if (differs_next && needs_opt_in(any))
+            d.hint = fmt::format(
+                "Edit the configuration file on each node, or list {0} in "
+                "postgres.allow_parameters and run \"replctl cluster parameter {0} VALUE\".",
+                d.name);
         found_.push_back(std::move(d));
     }
 

@@ -108,6 +108,17 @@ std::optional<error> refuse_change(const api::parameter_state& parameter,
                      fmt::format("{} is specific to each host", name),
                      {},
                      "Change it in each node's postgresql.conf, together with its repld.yaml."};
+    const bool is_unknown = parameter.type.empty() && name.find('.') != std::string::npos;
+    if (is_unknown && !is_listed(allowed, name))
+        return error{errc::refused,
+                     fmt::format("PostgreSQL does not know {}, so repld cannot verify that it does "
+                                 "not run code or access files",
+                                 name),
+                     {},
+                     fmt::format("Check the spelling. If it is correct, add \"allow_parameters: "
+                                 "[{}]\" to the section \"postgres\" of repld.yaml on every data "
+                                 "node, and run \"systemctl reload repld\".",
+                                 name)};
     if (needs_opt_in(parameter) && !is_listed(allowed, name))
         return error{
             errc::refused,

@@ -52,6 +52,12 @@ std::string alter_system_sql(const api::parameter_step_request& request) {
     return fmt::format("ALTER SYSTEM SET {} = {}", name, fmt::join(values, ", "));
 }
 
+// PostgreSQL ends by naming the file with the error, but only a trial copy of it has the new value.
+std::string without_file_verdict(const std::string& obstacle) {
+    if (!obstacle.ends_with("postgresql.auto.conf\" contains errors")) return obstacle;
+    return obstacle.substr(0, obstacle.rfind("; configuration file \""));
+}
+
 class parameter_step {
 public:
     parameter_step(const node_services& node, postgres::local_server& server,
@@ -135,9 +141,10 @@ private:
         const bool takes_back = !request_.value && !before->empty();
         for (const std::string& obstacle : *after)
             if (!takes_back && std::find(before->begin(), before->end(), obstacle) == before->end())
-                co_return error{
-                    errc::refused,
-                    fmt::format("PostgreSQL would not work with this value: {}", obstacle)};
+                co_return error{errc::refused,
+                                fmt::format("PostgreSQL would not work with this value: {}",
+                                            without_file_verdict(obstacle)),
+                                "Nothing was changed."};
         response_.problem =
             fmt::format("PostgreSQL would fail at its next start: {}", after->front());
         co_return response_;

@@ -94,7 +94,8 @@ task<void> pooler_keeper::run() {
 
 task<void> pooler_keeper::watch(config::pooler_section how) {
     const activity probing{"pooler", fmt::format("connect to the console of {}", pooler_name(how)),
-                           "Run \"systemctl start pgbouncer\" on that node, or correct "
+                           "While the pooler is down, its clients cannot connect. Run \"systemctl "
+                           "start pgbouncer\" on that node, or correct "
                            "poolers.console in repld.yaml."};
     while (!host_.stopped()) {
         auto probed = co_await probe_pooler(how);

@@ -23,7 +23,8 @@ activity task_activity(const server_task& what) {
     if (std::holds_alternative<rejoin_server>(what))
         return {"rejoin", "rejoin the cluster",
                 "repld keeps retrying. If the cause is permanent, such as missing WAL, run "
-                "\"replctl standby clone\" on that node.",
+                "\"replctl standby clone\" on that node. That discards the node's own data; where "
+                "possible, rows that only it has are saved for \"replctl cluster lost\".",
                 true};
     if (std::holds_alternative<promote_server>(what))
         return named("promotion", "promote PostgreSQL");

@@ -21,7 +21,8 @@ std::pair<std::string, std::string> explain_copy(copy_state state, const std::st
                     "date."};
         case copy_state::creating:
             return {"the copy is being created",
-                    "A long-running transaction on the primary delays this."};
+                    "Check again in a few seconds. If this state persists, look for a long-running "
+                    "transaction on the primary."};
         case copy_state::waiting_for_consumer:
             return {"the consumer has not reached the position at which the copy starts",
                     "Start the consumer, or wait until it has caught up."};

@@ -144,6 +144,8 @@ api::cluster_warning warn_unreachable(const cluster_picture& c, const member& m,
         "Check the host and its network, then run \"systemctl status {}\" there. If it is gone for "
         "good, run \"replctl {} unregister --node {}\".",
         witness ? "repld-witness" : "repld", witness ? "witness" : "standby", m.name);
+    if (line.former_primary && c.view.leader != 0)
+        w.hint += " \"replctl cluster explain\" describes the failover.";
     if (line.role == api::member_role::primary)
         w.hint =
             "Check the host and its network, then run \"systemctl status repld\" there. "

@@ -42,9 +42,10 @@ result<void> judge_synchronous(const cluster_state& state, const server_observat
                                  "known to have every acknowledged commit",
                                  std::min(streaming, wanted), wanted, guaranteed),
                      "", "Wait for them to catch up; \"replctl cluster watch\" shows their lag."};
-    const char* hint =
-        "Start or join a standby; synchronous replication then resumes automatically. To require "
-        "fewer, run \"replctl cluster settings synchronous N\".";
+    const std::string hint = fmt::format(
+        "Start or join a standby; synchronous replication then resumes automatically. To {}, run "
+        "\"replctl cluster settings synchronous {}\".",
+        guaranteed == 0 ? "accept that a failover can lose commits" : "require fewer", guaranteed);
     if (guaranteed == 0)
         return error{errc::refused,
                      "no synchronous standby is available; acknowledged commits may exist only on "

@@ -102,6 +102,10 @@ void row_writer::explain_majority() {
     detail(fmt::format("Of the voters ({}), {} would remain; a majority is {}.",
                        quoted_names(state_, state_.voters), left,
                        majority_of(state_.voters.size())));
+    if (predicted_.verdict == loss_verdict::manual && survives(state_.leader))
+        detail(
+            fmt::format("Without a majority, primary {} would be fenced and stop accepting writes.",
+                        name(state_.leader)));
     for (const auto& [id, ready] : input_.nodes)
         if (survives(id) && !ready.cannot_vote.empty())
             detail(fmt::format("{} cannot vote: {}.", name(id), ready.cannot_vote));
@@ -378,6 +382,10 @@ api::whatif_row describe_forecast(const forecast_input& input, const loss_scenar
     if (predicted.exit) row.command = api::remedy_command(*predicted.exit);
     row_writer writer(input, scenario, predicted, row);
     row.summary = writer.summary();
+    const auto is_lost = [&](const member& m) { return scenario.lost.contains(m.id); };
+    if (scenario.scope == api::whatif_scope::location &&
+        std::all_of(state.members.begin(), state.members.end(), is_lost))
+        row.details.emplace_back("All nodes are in this location, so this is the whole cluster.");
     writer.explain_obstacle();
     writer.explain_outcome();
     return row;

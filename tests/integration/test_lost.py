@@ -253,7 +253,8 @@ def test_the_temporary_server_is_private_and_is_cleaned_up(lab, end):
         assert old.pg("pg_isready", "-d", old.dsn, check=False).code == 2
         wait_for(lambda: "reading the lost rows" in json.dumps(lab.glance(old)), 10, "the status says so")
         assert http.ask(old, "/replica").code == 503
-        assert "has not rejoined" in loss.new.replctl("cluster", "lost").err
+        pending = loss.new.replctl("cluster", "lost", check=False)
+        assert pending.code == 25 and "has not rejoined" in pending.err and "may be incomplete" in pending.out, pending
         assert loss.incident()["status"] == "interrupted"
         old.stop_daemon(end, limit=60)  # after SIGTERM it gives a rejoin 25 s
         if end == signal.SIGTERM:
@@ -305,8 +306,8 @@ def test_bounds_are_declared_and_the_rejoin_continues(lab):
         loss.old.sql("delete from bounded0")
         loss.fail_over()
         loss.rejoin()
-        listed = loss.new.replctl("cluster", "lost")
-    assert "No lost transactions" in listed.out and "lost_rows is off" in listed.err
+        listed = loss.new.replctl("cluster", "lost", check=False)
+    assert listed.code == 25 and "No lost transactions" in listed.out and "lost_rows is off" in listed.err
 
 
 @with_all

@@ -103,6 +103,8 @@ def test_refusals_change_nothing(lab):
             ("n1", ("archive_command", "cp %p /x"), 'node "n3"'), ("w", ("work_mem", "1MB"), "witness")):
         refused = parameter(lab[host], *words)
         assert refused.code == 2 and reason in refused.err, refused
+        if reason == "invalid value":
+            assert "Nothing was changed" in refused.err and "contains errors" not in refused.err, refused
     with edited(lab["n2"], "postgresql.conf", lambda text: text + "no_such_parameter = 1\n"):
         assert "postgresql.conf:" in parameter(lab["n1"], "work_mem", "1MB").err
     assert parameter(lab["n1"], "work_mem; select 1", "1").code == 1

@@ -34,7 +34,9 @@ class Loss:
 
     def incident(self, host=None):
         """The only one that is on record."""
-        found, = (host or self.new).replctl("cluster", "lost", form="json", limit=self.patience).json["incidents"]
+        listed = (host or self.new).replctl("cluster", "lost", form="json", limit=self.patience, check=False)
+        assert listed.code in (0, 25) and (listed.code == 25) == bool(listed.json["warnings"]), listed
+        found, = listed.json["incidents"]
         return found
 
     def script(self):

@@ -189,19 +189,19 @@ task<restart_reply> handle_restart(const switchover_context& ctx, api::restart_r
     work.by = call.by;
     work.pause = status->pause.value_or(0);
     describe_steps(ctx.cluster, work, why_in_place, response);
+    const char* const scope = plan.restarts_primary ? "the cluster" : "only standbys";
     if (response.steps.empty()) {
         response.text = "no restart is pending; nothing to do";
     } else if (request.dry_run) {
-        response.text = fmt::format("would restart the cluster, leaving \"{}\" as the primary",
-                                    response.primary);
+        response.text =
+            fmt::format("would restart {}, leaving \"{}\" as the primary", scope, response.primary);
     } else {
         ctx.events.record(
             {severity::notice, "", fmt::format("{} requested a rolling restart", call.by), {}});
         rolling_restart restart(ctx, *status, work, call.progress);
         const auto done = co_await restart.run(false);
         if (!done) co_return done.error();
-        response.text =
-            fmt::format("restarted the cluster; \"{}\" is the primary", response.primary);
+        response.text = fmt::format("restarted {}; \"{}\" is the primary", scope, response.primary);
     }
     const bool verifies = !request.dry_run && (request.force || !response.steps.empty());
     restart_reply reply = std::move(response);

@@ -49,7 +49,8 @@ TEST_CASE_METHOD(lost_fixture, "lost rows: an incident ID names no other file") 
 
 TEST_CASE_METHOD(lost_fixture, "lost rows: a node that does not answer is named") {
     const json warnings = ask_from(0, "cluster lost")["result"]["warnings"];
-    CHECK(warnings == json::array({"node \"n2\" did not list its lost rows: no link"}));
+    CHECK(warnings == json::array({"node \"n2\" did not list its lost rows, so the list may be "
+                                   "incomplete until it returns: no link"}));
 }
 
 TEST_CASE("lost rows: bytes that are not UTF-8 survive JSON") {
