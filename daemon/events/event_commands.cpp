@@ -78,7 +78,7 @@ error refusal_of_witness(const cluster_service& cluster, const peer_service& pee
         if (best == nullptr || m->id == cluster.leader()) best = m;
     }
     if (best == nullptr) return {errc::unreachable, "no data node is reachable"};
-    return {errc::refused, "a witness does not store events", "",
+    return {errc::refused, "a witness does not store events",
             fmt::format("Run the command on \"{}\" ({}).", best->name, best->address)};
 }
 

@@ -143,7 +143,8 @@ def use_tls_from_a_subdirectory(host):
 def test_upgrade_of_a_busy_subscriber(cluster):
     primary, publisher = cluster.primary, cluster.lab["w"]
     start_publisher(publisher)
-    use_tls_from_a_subdirectory(primary)
+    for host in (primary, cluster.standby):
+        use_tls_from_a_subdirectory(host)
     primary.sql("create extension pg_stat_statements")
     primary.sql("create database payments", deadline=30)
     for statement in ("create table orders (n int)",

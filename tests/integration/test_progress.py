@@ -165,7 +165,7 @@ def test_a_switchover_does_not_wait_for_a_host_that_is_down(trio, hosts):
     wait_for(lambda: not next(n for n in trio.show(primary)["nodes"] if n["name"] == away.name)["reachable"], 30,
              "it is known to be down")
     done = target.replctl("standby", "switchover", limit=120)
-    assert done.seconds < 30 and f'"{away.name}" does not stream' in done.err, done
+    assert done.seconds < 30 and f'"{away.name}" is not streaming' in done.err, done
     trio.start_daemon(away)
 
 

@@ -162,7 +162,7 @@ def test_registered_already(trio):
     primary = trio.primary()
     standby = others(trio, primary)[0]
     assert "already" in primary.replctl("primary", "register").out
-    assert "as the standby" in standby.replctl("standby", "register").out
+    assert "as a standby" in standby.replctl("standby", "register").out
     assert trio["w"].replctl("standby", "register", check=False).code == 2
 
 
@@ -175,7 +175,7 @@ def test_follow_is_verified(trio):
     assert standby.replctl("node", "rejoin", "--dry-run", form="json").json["rung"] == "none"
     for words in (["standby", "follow"], ["node", "rejoin"], ["standby", "clone", "--yes"]):
         refused = primary.replctl(*words, check=False)
-        assert refused.code == 2 and "leads" in refused.err, refused
+        assert refused.code == 2 and "is the primary" in refused.err, refused
         assert trio["w"].replctl(*words, check=False).code == 2
 
 
