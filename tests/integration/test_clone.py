@@ -242,7 +242,7 @@ def test_clone_from_pgbackrest(new_lab):
     assert "archive-get" in second.value("show restore_command")
     again = second.replctl("standby", "clone", "--command", f"{theirs} --delta --pg1-path=%d restore", "--yes",
                            form="json", limit=180)
-    assert "by the clone command" in again.json["done"], again
+    assert "with the clone command" in again.json["done"], again
     lab.wait_healthy(60)
 
 
