@@ -107,7 +107,7 @@ def test_chosen_and_shown(four):
     assert upstream(four, "n4") == "n1" and '"n1"' in told.out, told
     told = four["n4"].replctl("standby", "follow", "--upstream-node-id", "3")
     assert upstream(four, "n4") == "n3" and '"n3"' in told.out, told
-    assert "streams from \"n3\"" in four["n4"].replctl("standby", "follow").out
+    assert 'is streaming from "n3"' in four["n4"].replctl("standby", "follow").out
     checked = four["n1"].replctl("node", "check", check=False)
     assert checked.code == 0, checked
 

@@ -24,7 +24,7 @@ def test_last_node_leads_when_a_person_says_so(pair):
     """Fault W1: the witness is down, then the primary dies."""
     primary, left, witness = pair["n1"], pair["n2"], pair["w"]
     refused = force(left, "--yes")
-    assert refused.code == 2 and "answers" in refused.err, refused
+    assert refused.code == 2 and "is reachable" in refused.err, refused
     with pair.writers() as record:
         wait_for(lambda: len(record.acknowledged(primary.name)) > 50, 20, "writes")
         witness.power_off()

@@ -113,7 +113,7 @@ def test_a_failing_task_is_reported(trio):
         refused = primary.replctl("node", "service", "--action", "reload", check=False)
         assert refused.code != 0 and "wal_keep_segments" in refused.err, refused
         settings(trio, synchronous=1)
-        expect_problem(trio, primary, "could not change synchronous_standby_names: PostgreSQL ignores every reload")
+        expect_problem(trio, primary, "could not change synchronous_standby_names: PostgreSQL cannot reload its configuration")
     expect_no_problem(trio)
     assert primary.value("show synchronous_standby_names").startswith("ANY 1 (")
     settings(trio, synchronous=0)

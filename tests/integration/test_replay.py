@@ -31,7 +31,7 @@ def test_pause_and_resume(trio):
     wait_for(lambda: replay(standby, "status")["bytes_behind"] > 1000, 10, "it receives, and does not replay")
     assert count(standby, "paused") == before
     refused = primary.replctl("standby", "replay", "pause", check=False)
-    assert refused.code == 2 and "no running standby" in refused.err, refused
+    assert refused.code == 2 and "not running as a standby" in refused.err, refused
     assert replay(standby, "resume")["paused"] is False
     wait_for(lambda: count(standby, "paused") == before + 1000, 10, "what was received is replayed")
 

@@ -101,10 +101,12 @@ def test_it_excludes_other_operations_and_can_be_aborted(trio):
 def test_it_continues_after_a_crash_of_the_daemon(trio):
     primary = trio.primary()
     before = start_times(trio)
+    logged = len(primary.log_text())
     with held_restart(trio):
         primary.stop_daemon(signal.SIGKILL)
         primary.start_daemon()
-    wait_for(lambda: "completed the rolling restart" in primary.log_text().rpartition("resuming an interrupted")[2], 120, "it is completed")
+    wait_for(lambda: "completed the rolling restart" in primary.log_text()[logged:].partition("resuming an interrupted")[2],
+             120, "it is completed")
     assert trio.wait_healthy(60) is not primary
     assert all(time != before[name] for name, time in start_times(trio).items())
 
