@@ -401,7 +401,7 @@ def test_manual_failover(trio):
     primary = trio.primary()
     standby = others(trio, primary)[0]
     refused = standby.replctl("standby", "promote", check=False)
-    assert refused.code == 2 and "alive" in refused.err and "switchover" in refused.err, refused
+    assert refused.code == 2 and "still running" in refused.err and "switchover" in refused.err, refused
     primary.replctl("cluster", "settings", "failover", "manual")
     primary.power_off()
     holds_for(4 * LEASE, lambda: not trio.primaries(others(trio, primary)), "no node is elected")
