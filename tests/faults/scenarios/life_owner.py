@@ -151,7 +151,7 @@ def slot_has_lost_its_wal(trial):
     trial.power_off(standby)
     write_wal(old, 60)
     old.sql("checkpoint", deadline=60)
-    trial.wait(lambda: trial.told(f'slot "{slot}" had lost its WAL', [old]), 30, "the loss is told")
+    trial.wait(lambda: trial.told(f'recreated slot "{slot}" because it had lost its WAL', [old]), 30, "the loss is told")
     trial.wait(lambda: old.value("select wal_status from pg_replication_slots where slot_name = %s", (slot,)) != "lost", 20,
                "the slot is made anew")
     trial.power_on(standby)
@@ -178,7 +178,7 @@ def slot_of_another_tool_fills_the_disk(trial):
     with open(os.path.join(disk, "filler"), "wb") as file:
         os.posix_fallocate(file.fileno(), 0, (space.f_bavail - space.f_blocks * 8 // 100) * space.f_frsize)
     trial.wait(lambda: standby.value(place) != left_at, 30, "the slot gives way")
-    trial.must_tell('slot "barman" of another tool gave up', standby)
+    trial.must_tell('advanced inactive slot "barman" and released .* of WAL', standby)
     os.unlink(os.path.join(disk, "filler"))
     trial.end(number)
     trial.check(standby.value("select wal_status from pg_replication_slots where slot_name = 'barman'") == "reserved",

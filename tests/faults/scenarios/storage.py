@@ -138,7 +138,7 @@ def state_went_back(trial):
     os.chown(path, os.stat(witness.dir).st_uid, os.stat(witness.dir).st_gid)
     trial.fault(witness, "state of before")
     trial.lab.start_daemon(witness)
-    trial.must_tell("(?i)went back|goes back|older", *trial.lab.hosts.values())
+    trial.must_tell("the state directory is older than|state directory( of this node)? is outdated", *trial.lab.hosts.values())
     trial.whole(what="whole with a witness whose state went back")
     # It counts again: the next failover needs it.
     primary = trial.lab.primary()
