@@ -1,5 +1,5 @@
-// Reads catalogs and rows as a superuser without running any code of the tables' owners. Used on
-// the former primary for the new row versions, and on the primary for the old and the present ones.
+// Reads catalogs and rows so that no code of the tables' owners runs as a superuser. Used on the
+// former primary for the new row versions, and on the primary for the old and the present ones.
 #pragma once
 
 #include <memory>

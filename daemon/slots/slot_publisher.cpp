@@ -460,7 +460,7 @@ task<result<api::slots_response>> slot_publisher::list(api::slots_request reques
 task<std::vector<promotion_concern>> slot_publisher::concerns(duration limit) {
     std::vector<promotion_concern> found;
     const api::slots_request request{.cached = true};
-    result<api::slots_response> answer = error{errc::unreachable, "there is no primary"};
+    api::reply<api::slots_response> answer = error{errc::unreachable, "there is no primary"};
     if (cluster_.leads())
         answer = co_await list(request);
     else if (cluster_.leader() != 0)

@@ -1,4 +1,5 @@
 """Writes that a killed primary has acknowledged and not sent are fetched from its host: asynchronous mode loses nothing."""
+import re
 import time
 
 import pytest
@@ -14,7 +15,7 @@ def test_no_crash_loses_a_write(trio):
     with trio.writers(pace=0) as record:
         kills = [trio.crash_primary(record) for _ in range(CRASHES)]
     gaps = [record.longest_gap(since=moment, until=moment + 10**10).seconds * 1000 for _, _, moment in kills]
-    salvaged = sum(host.log_text().count("salvaged ") for host in trio.data_hosts())
+    salvaged = sum(host.log_text().count(" had not sent (bytes=") for host in trio.data_hosts())
     print(f"longest gaps {sorted(round(gap) for gap in gaps)} ms, salvaged {salvaged} times")
     assert record.lost(trio.primary()) == []
 
@@ -55,7 +56,7 @@ def test_a_burst_that_was_never_sent_is_salvaged(trio, burst):
     _, new, seconds = burst(lambda old: None)
     print(f"another primary after {seconds * 1000:.0f} ms")
     assert new.value("select count(*) from burst") == ROWS
-    assert "salvaged " in new.log_text()
+    assert re.search(r"recovered \S+ of WAL that .* had not sent", new.log_text())
     trio.wait_healthy(60)
 
 
