@@ -163,7 +163,8 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
                             ? make_node_report(c)
                             : c.peers.call(m.id, api::node_report_request(), node_report_limit));
     auto replies = co_await all_of(std::move(calls));
-    auto differences = co_await difference_findings(c);
+    const node_services& services = c;
+    auto differences = co_await difference_findings(services);
     co_await span.async_wait(as_result);
     const auto clocks_after = co_await sample_clocks(c.peers, others);
 

@@ -175,7 +175,8 @@ task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
     } while (boot_of(ctx.peers, asked.to) != examined && platform::boot_now() < deadline);
     const api::probe_result as_standby = co_await probe_upstream(ctx.host, cluster, asked.to);
     const auto configuration = co_await collect_config_facts(ctx.host);
-    auto differences = co_await difference_checks(ctx, asked.to);
+    const node_services& services = ctx;
+    auto differences = co_await difference_checks(services, asked.to);
     // A standby that came back since the last observation would be refused.
     co_await ctx.server->observe();
     co_await ctx.foreign_slots.remember();

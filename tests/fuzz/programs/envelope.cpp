@@ -24,7 +24,7 @@ void try_hello(const net::json& body) {
     // only.
     for (const auto& [key, value] : wire.items())
         require(body.contains(key) || key == "protocol_oldest" || key == "knows_upgrades" ||
-                    key == "asks_for_status",
+                    key == "asks_for_status" || key == "knows_placement",
                 "a hello is not guessed where a field is missing");
 }
 
