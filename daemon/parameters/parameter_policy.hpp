@@ -13,7 +13,8 @@ namespace repld {
 // It naturally differs between the nodes: by host, by role, or because repld sets it.
 [[nodiscard]] bool differs_by_node(std::string_view name);
 
-// Whoever sets it can run code as the PostgreSQL user, or make the server read or write any file.
+// A user who sets it can run code as the PostgreSQL user, or make the server read or write any
+// file.
 [[nodiscard]] bool needs_opt_in(const api::parameter_state& parameter);
 
 // Errors: refused. `value`: nothing for a reset. `allowed`: postgres.allow_parameters.

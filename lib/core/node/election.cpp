@@ -544,7 +544,7 @@ void election::judge_opinions() {
     freeze_self(*c);
 }
 
-// R16, for a promotion by a person in asynchronous mode: after an outage of several hosts a data
+// R16, for a manual promotion in asynchronous mode: after an outage of several hosts a data
 // node with more WAL may be back in a moment. The last primary is not waited for.
 std::optional<std::string> election::worth_waiting_for(const candidacy& c) const {
     const cluster_state& known = *durable_.state();
@@ -762,7 +762,7 @@ tally election::judge_unsure(const cluster_state& newest_value, const candidacy&
     bool pending = false;
     for (const member& m : newest_value.members) {
         if (m.role != node_role::data || m.id == config_.id) continue;
-        // A person has removed it.
+        // An operator has removed it.
         if (m.leaving && !newest_value.sync->members.contains(m.id)) continue;
         const backing other = of(m.id);
         if (other.says == ballot_answer::no) return tally::lost;
@@ -828,7 +828,7 @@ void election::win(const candidacy& c, const accepted_value& basis) {
         return standing_.fail(why->reason, why->details, first_wait);
     value.leader = config_.id;
     ++value.version;
-    value.paused.reset();      // only a person's override comes here with one
+    value.paused.reset();      // only an operator's override gets here with one
     value.switchover.reset();  // an election ends every plan
     keep_as_member(value);
     if (value.sync && !in_force(rule::elected_keeps_set)) {

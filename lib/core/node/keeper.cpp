@@ -495,7 +495,7 @@ bool keeper::keeps_old_era_data(const std::string& command) {
 }
 
 // A rewound server is consistent only with the WAL that its source wrote meanwhile. If the source
-// is lost before all of that came, the next leader goes on without it. Then no start brings the
+// is lost before all of that came, the next leader continues without it. Then no start brings the
 // server up, nor a second rewind, which would have to read that WAL. Nothing: that WAL may still
 // come, or no leader can tell.
 std::optional<std::string> keeper::lacks_for_good() const {
@@ -587,8 +587,8 @@ void keeper::request(std::uint64_t id, const rejoin_now& r) {
     if (found.next == rung::refused)
         return out_.put(reply{
             id, error{errc::refused, fmt::format("cannot rejoin this node: {}", found.reason)}});
-    // A person has seen the earlier failures. So the next attempt begins at once, and its failure
-    // is reported again.
+    // The operator has seen the earlier failures, so the next attempt begins at once, and its
+    // failure is reported again.
     start_failures_ = rejoin_failures_ = 0;
     not_before_ = now_;
     switch (found.next) {

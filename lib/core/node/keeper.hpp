@@ -36,7 +36,7 @@ public:
     void show(node_view& v) const;
 
     // The ladder by which it comes back under the leader: which rung is next and why, and climbing
-    // it when a person asks. By itself it climbs in follow_leader().
+    // it on request. By itself it climbs in follow_leader().
     [[nodiscard]] rejoin_outlook outlook(const rejoin_now& wish) const;
     void request(std::uint64_t id, const rejoin_now& r);
     void wake(alarm& next) const;

@@ -544,7 +544,7 @@ void voter::refuse_grant(node_id leader, const ballot& under, round_number round
 void voter::note_contact(const envelope& from, const ballot& under, const leader_report& report,
                          version_number version) {
     const bool news = others_.follow({under, from.from, report, version, now_});
-    behind_since_.reset();  // the patience of R16 begins anew with every loss of a leader
+    behind_since_.reset();  // the wait of R16 restarts with every loss of a leader
     if (report.writable) out_.change().hear_written({under, report.end});
     if (from.from == config_.id) return;
     standing_.settle();

@@ -52,7 +52,7 @@ constexpr duration look_whether_moved = 1ms;
 
 // Time between the end of a command and the first sign that the server leaves recovery.
 constexpr duration taken_up_within = 500ms;
-// A command without effect by then may wait for a person, and at night nobody comes.
+// A command without effect by then may be waiting for input that will never come.
 constexpr duration hangs_after = 3s;
 
 struct promote_run {
