@@ -62,7 +62,13 @@ def all_intact(report):
     return not any(word in report for word in ("unknown", "lost", "ahead"))
 
 
+def wait_for_answers(lab):
+    """A former primary that has not heard from the new one yet takes a slot that is dropped meanwhile for a lost one."""
+    wait_for(lambda: "unknown" not in copies(lab.primary()).values(), 30, "every standby has reported on its copies")
+
+
 def drop_everywhere(lab, *names):
+    wait_for_answers(lab)
     for name in names:
         wait_for(lambda: lab.primary().sql("select pg_drop_replication_slot(%s)", (name,)), 20, f"{name} is dropped")
     wait_for(lambda: not any(name in names or name.startswith("repld_s") for host in lab.data_hosts() for name in slot_names(host)),
@@ -115,6 +121,7 @@ def test_three_consumers_get_everything_through_a_switchover_and_a_crash(lab):
         wait_for(lambda: decoder.items() == items(primary), 30, "pg_recvlogical has every row")
         segment = primary.value("select pg_walfile_name(pg_current_wal_flush_lsn())")
         wait_for(lambda: archiver.has_everything_up_to(segment), 30, "pg_receivewal has every segment")
+    wait_for_answers(lab)
     subscriber.sql("drop subscription reports", deadline=30)
     subscriber.stop_server()
     drop_everywhere(lab, "cdc", "barman")
