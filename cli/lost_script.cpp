@@ -613,6 +613,8 @@ std::size_t write_script(const api::lost_report& report, const std::vector<api::
         for (const std::string& line : plan.unchecked) print(fmt::format("-- WARNING: {}\n", line));
         for (const std::size_t i : plan.order) {
             const planned_row& each = plan.rows[i];
+            if (!each.conflict.empty() && each.row->moved)
+                print(fmt::format("-- WARNING: the next row was {}\n", api::moved_row_warning));
             if (!each.conflict.empty())
                 print(fmt::format("-- CONFLICT: {} (transaction {})\n-- ", each.conflict,
                                   each.row->xid));

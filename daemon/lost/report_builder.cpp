@@ -153,7 +153,8 @@ std::optional<api::lost_row> row_collector::make_row(const row_change& change,
         return std::nullopt;
     }
     if (change.before != 0 && !before) {
-        omit(omission_kind::overwritten_version, 1, no_old_versions_);
+        omit(omission_kind::overwritten_version, 1,
+             change.moved ? api::moved_row_warning : no_old_versions_);
         if (!after) return std::nullopt;
     }
     if (before && after && before->text == after->text) return std::nullopt;
@@ -164,6 +165,7 @@ std::optional<api::lost_row> row_collector::make_row(const row_change& change,
     row.xid = c_.lost.commits[change.last].xid;
     row.committed_at = commit_time_text(c_.lost.commits[change.last].time);
     row.prepared = c_.lost.commits[change.first].xid8;
+    row.moved = change.moved;
     if (before) row.before = std::move(before->text);
     if (after) row.after = std::move(after->text);
     return row;
@@ -221,7 +223,7 @@ std::vector<row_change> row_collector::reportable_rows(const api::relation_ident
             omit(omission_kind::unreadable, 1,
                  "written by the transaction that truncated or rewrote the table");
         else if (row.before != 0 && !table_.has_key)
-            omit(omission_kind::no_key, 1);
+            omit(omission_kind::no_key, 1, row.moved ? api::moved_row_warning : "");
         else
             rows.push_back(row);
     }

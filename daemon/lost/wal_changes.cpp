@@ -35,6 +35,7 @@ constexpr unsigned heap_update = 0x20;
 constexpr unsigned heap_hot_update = 0x40;
 constexpr unsigned heap2_multi_insert = 0x50;
 constexpr unsigned heap_init_page = 0x80;
+constexpr unsigned heap_partition_move = 0x10;  // in xl_heap_delete.flags
 constexpr unsigned smgr_create = 0x10;
 constexpr unsigned standby_running_xacts = 0x10;
 constexpr unsigned xlog_shutdown_checkpoint = 0x00;
@@ -303,7 +304,11 @@ private:
         relation.changes.commits.insert(commit_);
         byte_reader in(parts.main_data);
         if (inserts) replace(relation, 0, tuple_at(parts.block, in.take<std::uint16_t>()));
-        if (deletes) replace(relation, tuple_at(parts.block, in.skip(4).take<std::uint16_t>()), 0);
+        if (deletes) {
+            const auto line = in.skip(4).take<std::uint16_t>();
+            const bool moved = (in.skip(1).take<std::uint8_t>() & heap_partition_move) != 0;
+            replace(relation, tuple_at(parts.block, line), 0, moved);
+        }
         if (updates) {
             const auto old_line = in.skip(4).take<std::uint16_t>();
             replace(relation, tuple_at(parts.second_block.value_or(parts.block), old_line),
@@ -316,7 +321,7 @@ private:
             replace(relation, 0, tuple_at(parts.block, new_page ? i : in.take<std::uint16_t>()));
     }
 
-    void replace(tracked_relation& relation, tuple_id removed, tuple_id added) {
+    void replace(tracked_relation& relation, tuple_id removed, tuple_id added, bool moved = false) {
         std::vector<row_change>& rows = relation.changes.rows;
         std::size_t position = rows.size();
         if (const auto known = relation.live.find(removed); known != relation.live.end()) {
@@ -332,6 +337,7 @@ private:
         rows[position].after = added;
         rows[position].xmin = xid_;
         rows[position].last = commit_;
+        rows[position].moved = moved;
         if (added != 0) relation.live[added] = position;
     }
 

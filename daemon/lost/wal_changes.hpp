@@ -57,6 +57,7 @@ struct row_change {
     transaction_id xmin = 0;  // of `after`
     commit_index first = 0;
     commit_index last = 0;
+    bool moved = false;  // to another partition, where it is a separate insert
 };
 
 struct relation_changes {

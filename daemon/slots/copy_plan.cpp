@@ -65,16 +65,21 @@ private:
             if (slot == nullptr) return !in_.evidence.staged.contains(name);
             return !slot->consumer.empty();
         };
-        std::erase_if(plan_.record.copies, is_gone_or_used);
-        std::erase_if(plan_.record.left, is_gone_or_used);
-        // Remembered here, because the next primary will not know that the slot was lost.
+        // Remembered here, because the next primary will not know them.
+        plan_.record.dropped = in_.primary.dropped;
         plan_.record.lost.insert(in_.primary.lost.begin(), in_.primary.lost.end());
-        for (const std::string& name : std::exchange(plan_.record.unannounced, {}))
-            if (find_slot(in_.primary.slots, name) == nullptr &&
-                plan_.record.lost.insert(name).second)
-                plan_.newly_lost.insert(name);
-        std::erase_if(plan_.record.lost, [this](const std::string& name) {
-            return !plan_.record.owns(name) || find_slot(in_.primary.slots, name) != nullptr;
+        const auto is_known = [this](const std::string& name) {
+            return find_slot(in_.primary.slots, name) != nullptr ||
+                   in_.primary.dropped.contains(name);
+        };
+        for (slot_names* owned : {&plan_.record.copies, &plan_.record.left}) {
+            for (const std::string& name : *owned)
+                if (in_.enabled && !is_known(name) && plan_.record.lost.insert(name).second)
+                    plan_.newly_lost.insert(name);
+            std::erase_if(*owned, is_gone_or_used);
+        }
+        std::erase_if(plan_.record.lost, [&](const std::string& name) {
+            return !plan_.record.owns(name) || is_known(name);
         });
         plan_.record.expected = expected_slots(in_.primary);
     }
@@ -230,7 +235,8 @@ private:
 
         // Up to the fork the consumer may have confirmed more to an earlier primary than this one
         // knows. Beyond it, the slot has gone back and this copy would skip changes.
-        if (copy.confirmed > std::max(slot.confirmed, in_.fork))
+        if (copy.confirmed > std::max(slot.confirmed, in_.fork) ||
+            !has_mappings(in_.primary, local_, slot, copy))
             return copy_state::waiting_for_consumer;
         if (!local_.feedback) return copy_state::feedback_off;
         if (!readable) return copy_state::creating;
@@ -348,6 +354,15 @@ private:
 
 copy_plan plan_copies(const copy_inputs& in) {
     return copy_planner(in).run();
+}
+
+bool has_mappings(const api::sync_slots_request& primary, const server_slots& local,
+                  const slot_info& slot, const slot_info& copy) {
+    const lsn needed_from = std::max(slot.restart, copy.restart);
+    return std::ranges::all_of(primary.mappings, [&](const auto& file) {
+        return file.second < needed_from || file.second >= local.wal_end ||
+               local.mappings.contains(file.first);
+    });
 }
 
 // Only within one database: a recovery conflict does not invalidate the slots of the others.

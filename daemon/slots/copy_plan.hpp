@@ -33,6 +33,8 @@ struct server_slots {
     bool feedback = false;       // hot_standby_feedback
     bool sync_worker = false;    // sync_replication_slots
     std::string synchronized{};  // synchronized_standby_slots
+    // The files in pg_logical/mappings, each with the position of its catalog rewrite.
+    std::map<std::string, lsn> mappings{};
 };
 
 // Which slots on this server repld may move and drop. It outlives the daemon.
@@ -44,7 +46,7 @@ struct slot_record {
     slot_names left{};      // on this server while it was the primary
     slot_names expected{};  // the primary's slots, while this node is a standby
     slot_names lost{};      // in the failover to this node
-    slot_names unannounced{};  // of `left`: a standby may not have heard of them
+    slot_names dropped{};   // on a primary, until every data node has dropped its copy
     bool sets_parameters = false;
     bool operator==(const slot_record&) const = default;
 
@@ -53,7 +55,7 @@ struct slot_record {
     }
     void fields(auto& field) {
         field.required("version", version);
-        API_FIELDS(copies, left, expected, lost, unannounced, sets_parameters);
+        API_FIELDS(copies, left, expected, lost, dropped, sets_parameters);
     }
 };
 
@@ -103,6 +105,11 @@ struct copy_plan {
 };
 
 [[nodiscard]] copy_plan plan_copies(const copy_inputs& in);
+
+// False if the consumer of `slot` has yet to pass a catalog rewrite whose mapping files this server
+// lacks. A standby without a logical slot removes them at each restartpoint.
+[[nodiscard]] bool has_mappings(const api::sync_slots_request& primary, const server_slots& local,
+                                const slot_info& slot, const slot_info& copy);
 
 // A slot of this server from which `wanted` can be copied without skipping a change, the seed if
 // possible; null: none.

@@ -3,6 +3,8 @@
 #include <spdlog/fmt/fmt.h>
 #include <sys/stat.h>
 
+#include <algorithm>
+
 #include "api/codec.hpp"
 #include "platform/files.hpp"
 #include "postgres/client/conninfo.hpp"
@@ -44,6 +46,11 @@ std::string slots_query(int version) {
         has_sync ? "s.synced" : "false",
         version >= standby_decoding_version ? "s.conflicting" : "false");
 }
+
+// LOGICAL_REWRITE_FORMAT in rewriteheap.h.
+constexpr const char* mappings_sql =
+    "SELECT name, replace(split_part(name, '-', 4), '_', '/') AS lsn "
+    "FROM pg_ls_dir('pg_logical/mappings') name WHERE name LIKE 'map-%'";
 
 slot_info slot_in_row(const postgres::row_set& rows, std::size_t i) {
     return {.name = rows.text(i, "slot_name"),
@@ -127,6 +134,12 @@ task<result<server_slots>> slot_session::read() {
     server.synchronized = rows->text(0, "synchronized");
     for (std::size_t i = 0; i < rows->size(); ++i)
         if (rows->at(i, "slot_name")) server.slots.push_back(slot_in_row(*rows, i));
+    if (std::ranges::none_of(server.slots, &slot_info::is_logical)) co_return server;
+    const std::string listing = mappings_sql;
+    rows = co_await query(listing, any_database, slot_statement_limit);
+    if (!rows) co_return std::move(rows).error();
+    for (std::size_t i = 0; i < rows->size(); ++i)
+        server.mappings[rows->text(i, "name")] = parse_lsn(rows->text(i, "lsn")).value_or(lsn{});
     co_return server;
 }
 

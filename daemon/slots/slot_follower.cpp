@@ -181,6 +181,9 @@ api::sync_slots_response slot_follower::response() const {
         state = copy_state::failed;
         answer.failure = failure->second;
     }
+    if (report_)
+        for (const std::string& name : report_->dropped)
+            if (store_.record().owns(name)) answer.not_dropped.insert(name);
     slot_names names = wanted_files();
     const bool outdated = std::ranges::any_of(names, [this](const std::string& name) {
         const slot_info* slot = report_ ? find_slot(report_->slots, name) : nullptr;
@@ -196,7 +199,8 @@ api::sync_slots_response slot_follower::response() const {
 task<result<api::sync_slots_response>> slot_follower::sync(api::sync_slots_request request) {
     const bool loaded = co_await store_.load();
     if (!loaded) co_return error{errc::io, "could not read the record of slot copies"};
-    if (request.slots.empty() && !report_ && !holds_anything()) co_return response();
+    if (request.slots.empty() && request.dropped.empty() && !report_ && !holds_anything())
+        co_return response();
     if (request.primary != cluster_.leader() || cluster_.leads() || !cluster_.is_member())
         co_return error{errc::refused, "the sender is not this node's primary"};
     accept(request);
@@ -421,7 +425,6 @@ task<void> slot_follower::drop_copies() {
     // Slots from its time as the primary are the operator's now.
     slot_record record = store_.record();
     record.left.clear();
-    record.unannounced.clear();
     co_await store_.save(std::move(record));
     api::sync_slots_request nothing;
     accept(nothing);
@@ -677,8 +680,12 @@ task<void> slot_follower::finish_promotion() {
         const slot_info* original = facts.report ? find_slot(facts.report->slots, name) : nullptr;
         if (copy == nullptr && ours && original != nullptr && original->confirmed > facts.fork.end)
             copy = original;
+        if (copy != nullptr && original != nullptr && copy->is_logical() &&
+            !has_mappings(*facts.report, *local, *original, *copy))
+            facts.states[name] = copy_state::waiting_for_consumer;
         slot_outcome outcome = judge_slot(name, copy, ours, facts);
-        if (outcome.is == slot_outcome::kind::lost) record.lost.insert(name);
+        // The publisher tells the standbys when a slot in `left` has gone.
+        (outcome.is == slot_outcome::kind::lost ? record.lost : record.left).insert(name);
         if (outcome.drop) {
             const auto dropped = co_await session.drop_in_use(name);
             outcome.drop = dropped.has_value();

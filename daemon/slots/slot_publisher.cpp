@@ -30,6 +30,8 @@ constexpr duration switchover_wait_limit = 40s;
 constexpr duration switchover_poll_interval = 250ms;
 constexpr duration transient_patience = 60s;
 constexpr duration absence_patience = 30s;
+// While a data node is away. It reports any further ones as lost, and keeps its copies.
+constexpr std::size_t dropped_slots_max = 1000;
 constexpr const char* readiness_source = "slot readiness";
 const activity slot_survey{"slots", "read the replication slots",
                            "Their copies on the standbys do not advance."};
@@ -100,12 +102,25 @@ bool slot_publisher::is_idle() const {
            std::ranges::none_of(slots_, &slot_info::failover);
 }
 
-bool slot_publisher::is_announced(const std::string& slot) const {
-    return std::ranges::all_of(cluster_.state()->members, [&](const member& m) {
-        const auto peer = standbys_.find(m.id);
-        return !is_standby_member(m, cluster_.id()) ||
-               (peer != standbys_.end() && peer->second.known.contains(slot));
+// A standby drops a copy only when it is told to: a slot that is merely missing here may never have
+// reached this node before its promotion.
+slot_names slot_publisher::dropped_slots(const slot_names& present) const {
+    const cluster_state& state = *cluster_.state();
+    if (!state.settings.slot_failover) return {};
+    const slot_record& record = store_.record();
+    slot_names dropped = record.dropped;
+    std::erase_if(dropped, [&](const std::string& name) {
+        return present.contains(name) || std::ranges::all_of(state.members, [&](const member& m) {
+                   const auto peer = standbys_.find(m.id);
+                   return !is_standby_member(m, cluster_.id()) ||
+                          (peer != standbys_.end() && peer->second.dropped.contains(name));
+               });
     });
+    for (const std::string& name : record.left)
+        if (!present.contains(name) && !record.lost.contains(name) &&
+            !is_excluded(state.settings.slot_exclude, name) && dropped.size() < dropped_slots_max)
+            dropped.insert(name);
+    return dropped;
 }
 
 task<void> slot_publisher::publish() {
@@ -134,7 +149,7 @@ task<void> slot_publisher::publish_round(bool urgent) {
     for (const member& m : cluster_.state()->members) {
         if (!is_standby_member(m, cluster_.id())) continue;
         standby& peer = standbys_[m.id];
-        if (!slots_.empty()) peer.answer.idle = false;
+        if (!slots_.empty() || !store_.record().dropped.empty()) peer.answer.idle = false;
         if (peer.asked || peer.answer.idle || !peers_.is_linked(m.id)) continue;
         peer.asked = true;
         host_.spawn(send(m.id, report_for(m.id, urgent)));
@@ -164,7 +179,6 @@ task<bool> slot_publisher::survey() {
     local_ = std::move(*read);
     slots_.clear();
     slot_record record = store_.record();
-    record.unannounced.clear();
     std::map<std::string, boot_time> first_seen;
     slot_names names;
     for (slot_info slot : local_.slots) {
@@ -177,12 +191,10 @@ task<bool> slot_publisher::survey() {
         else
             first_seen[slot.name] = record.owns(slot.name) ? boot_time{} : platform::boot_now();
         slot.excluded = is_excluded(cluster_.state()->settings.slot_exclude, slot.name);
-        if (cluster_.state()->settings.slot_failover && !slot.excluded && !slot.invalid &&
-            !is_announced(slot.name))
-            record.unannounced.insert(slot.name);
         slots_.push_back(std::move(slot));
     }
     first_seen_ = std::move(first_seen);
+    record.dropped = dropped_slots(names);
     record.copies.clear();
     record.left = std::move(names);
     co_await store_.save(std::move(record));
@@ -265,11 +277,17 @@ api::sync_slots_request slot_publisher::report_for(node_id id, bool urgent) cons
     api::sync_slots_request report{.primary = cluster_.id(),
                                    .wal_end = {cluster_.state()->last_timeline(), local_.wal_end},
                                    .lost = store_.record().lost,
+                                   .dropped = store_.record().dropped,
+                                   .mappings = local_.mappings,
                                    .held_xmin = held_xmin(id),
                                    .synchronized = synchronized_,
                                    .urgent = urgent};
-    std::ranges::copy_if(slots_, std::back_inserter(report.slots),
-                         [](const slot_info& slot) { return !slot.invalid; });
+    for (const slot_info& slot : slots_) {
+        if (slot.invalid)
+            report.dropped.insert(slot.name);
+        else
+            report.slots.push_back(slot);
+    }
     if (synchronized_until_ms_.contains(id))
         report.synchronized_until_ms = synchronized_until_ms_.at(id);
     return report;
@@ -316,6 +334,8 @@ task<void> slot_publisher::send(node_id id, api::sync_slots_request request) {
         changed_at_ = peer.answered_at;
     // An older daemon does not know the request.
     if (!answer && answer.answered && answer.error().code == errc::usage) peer.answer.idle = true;
+    peer.dropped = answer || peer.answer.idle ? std::move(request.dropped) : slot_names{};
+    for (const std::string& name : peer.answer.not_dropped) peer.dropped.erase(name);
     changes_.notify();
 }
 

@@ -41,6 +41,7 @@ private:
         api::sync_slots_response answer{};
         boot_time answered_at{};
         std::map<std::string, copy_state> known{};  // the last answer that named any slot
+        slot_names dropped{};                       // of which it no longer has a copy
         std::optional<boot_time> unready_since{};
     };
 
@@ -49,7 +50,7 @@ private:
     task<void> publish_round(bool urgent);
     [[nodiscard]] bool has_work() const;
     [[nodiscard]] bool is_idle() const;
-    [[nodiscard]] bool is_announced(const std::string& slot) const;
+    [[nodiscard]] slot_names dropped_slots(const slot_names& present) const;
     task<bool> survey();
     task<void> update_gate();
     task<void> log_snapshot();

@@ -207,12 +207,17 @@ struct lost_row {
     std::optional<db_text> after{};
     // The xid8 of the first transaction that changed it, if that was prepared before the fork.
     std::uint64_t prepared = 0;
+    bool moved = false;  // a delete that is half of a move to another partition
 
     void fields(auto& field) {
         API_FIELDS(table, operation, xid, committed_at);
-        API_FIELDS_IF_SET(before, after, prepared);
+        API_FIELDS_IF_SET(before, after, prepared, moved);
     }
 };
+
+// For such a delete that cannot be applied. The WAL does not link it to its insert.
+inline constexpr const char* moved_row_warning =
+    "moved to another partition, so restoring its insert can duplicate the row";
 
 struct report_location {
     node_id node = 0;

@@ -131,9 +131,11 @@ struct sync_slots_response {
     bool wants_snapshot = false;          // it waits for a running-transactions record
     bool idle = false;                    // it needs no report while the primary has no slots
     std::int64_t clock_ms = 0;            // its monotonic clock
+    std::set<std::string> not_dropped{};  // dropped slots of which it still has a copy
 
     void fields(auto& field) {
-        API_FIELDS_IF_SET(copies, failure, wants_files, wants_snapshot, idle, clock_ms);
+        API_FIELDS_IF_SET(copies, failure, wants_files, wants_snapshot, idle, clock_ms,
+                          not_dropped);
     }
 };
 
@@ -145,7 +147,9 @@ struct sync_slots_request {
     node_id primary = 0;
     wal_position wal_end{};
     std::vector<slot_info> slots{};
-    std::set<std::string> lost{};  // in the failover to this primary
+    std::set<std::string> lost{};           // in the failover to this primary
+    std::set<std::string> dropped{};        // or invalidated, on this primary or an earlier one
+    std::map<std::string, lsn> mappings{};  // as server_slots::mappings
     // The catalog_xmin of the physical slot that carries the receiver's feedback; 0: none.
     std::uint32_t held_xmin = 0;
     std::set<std::string> synchronized{};  // repld's part of synchronized_standby_slots
@@ -158,7 +162,8 @@ struct sync_slots_request {
         field.required("primary", primary);
         field.required("slots", slots);
         API_FIELDS(wal_end);
-        API_FIELDS_IF_SET(lost, held_xmin, synchronized, synchronized_until_ms, files, urgent);
+        API_FIELDS_IF_SET(lost, dropped, mappings, held_xmin, synchronized, synchronized_until_ms,
+                          files, urgent);
     }
 };
 

@@ -15,7 +15,7 @@
     silent_host   how long an application waits for one, with the strings of `cluster dsn` and without their limits
     show    replctl cluster show, everything up and one host cut off
     idle    the cost of a data node's daemon when nothing happens
-    slots   what 100 logical slots add to an idle daemon and to a switchover
+    slots   what 100 logical slots add to an idle daemon and to a switchover; how soon a consumer resumes
     witness one process as the witness of --clusters clusters: its cost, and a failover of all of them at once
     growth  idling, `cluster show`, `doctor` and a failover at 3, 10 and 30 data nodes, and with 10 times the tables
     lost    how long saving 10,000 and 100,000 lost rows delays a rejoin, in a database of --megabytes

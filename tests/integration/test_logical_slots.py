@@ -1,13 +1,16 @@
 """Replication slots follow the primary. Judged by what real consumers receive. The witness's host runs the consumers."""
 import contextlib
+import glob
+import json
 import os
+import shutil
 import signal
 import time
 
 import psycopg2
 import pytest
 from conftest import SETTINGS, Shelf, needs_product, with_all
-from lab import consumers, processes, versions
+from lab import consumers, processes, sandbox, versions
 from lab.consumers import Archiver, Decoder, Load, copies, failover_reports, items, primary_of, slot_names, wait_for_copies
 from lab.host import Host
 from lab.lab import NotInTime, find_bin_dir, holds_for, wait_for
@@ -62,13 +65,7 @@ def all_intact(report):
     return not any(word in report for word in ("unknown", "lost", "ahead"))
 
 
-def wait_for_answers(lab):
-    """A former primary that has not heard from the new one yet takes a slot that is dropped meanwhile for a lost one."""
-    wait_for(lambda: "unknown" not in copies(lab.primary()).values(), 30, "every standby has reported on its copies")
-
-
 def drop_everywhere(lab, *names):
-    wait_for_answers(lab)
     for name in names:
         wait_for(lambda: lab.primary().sql("select pg_drop_replication_slot(%s)", (name,)), 20, f"{name} is dropped")
     wait_for(lambda: not any(name in names or name.startswith("repld_s") for host in lab.data_hosts() for name in slot_names(host)),
@@ -121,7 +118,6 @@ def test_three_consumers_get_everything_through_a_switchover_and_a_crash(lab):
         wait_for(lambda: decoder.items() == items(primary), 30, "pg_recvlogical has every row")
         segment = primary.value("select pg_walfile_name(pg_current_wal_flush_lsn())")
         wait_for(lambda: archiver.has_everything_up_to(segment), 30, "pg_receivewal has every segment")
-    wait_for_answers(lab)
     subscriber.sql("drop subscription reports", deadline=30)
     subscriber.stop_server()
     drop_everywhere(lab, "cdc", "barman")
@@ -168,6 +164,81 @@ def test_an_excluded_slot_and_a_slot_of_the_standby_are_left_alone(lab):
     primary.replctl("cluster", "settings", "slot_exclude", "")
     drop_everywhere(lab, "scratch_1", "kept")
     standby.sql("select pg_drop_replication_slot('local')")
+
+
+def test_a_slot_that_was_dropped_while_a_node_was_away_is_dropped_after_a_promotion(lab):
+    old, (successor, away) = lab.primary(), standbys(lab)
+
+    def remembered(host):
+        with open(os.path.join(host.dir, "state", "slot-copies"), encoding="utf-8") as file:
+            return json.load(file)["dropped"]
+    old.sql("select pg_create_physical_replication_slot('retired', true)")
+    wait_for_copies(old, "ready")
+    away.stop_daemon(signal.SIGTERM)
+    old.sql("select pg_drop_replication_slot('retired')")
+    wait_for(lambda: "retired" not in slot_names(successor), 20, "the other standby drops its copy")
+    successor.replctl("standby", "switchover", limit=120)
+    reports = failover_reports(away)
+    lab.start_daemon(away)
+    lab.wait_healthy(90)
+    wait_for(lambda: "retired" not in slot_names(away), 20, "the node that was away drops its copy")
+    assert failover_reports(away) == reports, "the slot is not reported as lost"
+    wait_for(lambda: not any(map(remembered, lab.data_hosts())), 30, "the name is forgotten")
+
+
+@with_all
+def test_a_copy_without_the_mapping_files_of_a_catalog_rewrite_is_not_ready(lab):
+    primary, standby = lab.primary(), standbys(lab)[0]
+    primary.sql("select pg_create_logical_replication_slot('mapped', 'test_decoding')")
+    wait_for(lambda: changes(primary, "mapped") is not None and set(copies(primary).values()) <= set(USABLE), 60, "copies")
+    primary.replctl("cluster", "restart", "--pending", limit=120)
+    wait_for_copies(primary, "ready")
+    primary.sql("create table rewritten (id int)")
+    primary.sql("vacuum full pg_class")
+    end = primary.value("select pg_current_wal_flush_lsn()")
+    wait_for(lambda: standby.value("select pg_last_wal_replay_lsn() >= %s", (end,)), 20, "the rewrite is replayed")
+    wait_for_copies(primary, "ready")
+    for path in glob.glob(os.path.join(standby.data, "pg_logical", "mappings", "*")):
+        os.remove(path)
+    wait_for(lambda: copies(primary)["mapped", standby.name] == "waiting_for_consumer", 20, "the copy is not ready")
+
+    def consumed_and_ready():
+        primary.sql("drop table if exists rewritten; checkpoint")
+        changes(primary, "mapped")
+        return set(copies(primary).values()) == {"ready"}
+    wait_for(consumed_and_ready, 60, "it is ready once the consumer has passed the rewrite")
+    drop_everywhere(lab, "mapped")
+
+
+@with_all
+def test_barman_receives_every_segment_through_a_switchover_and_a_crash(lab):
+    if shutil.which("barman") is None:
+        pytest.skip("barman is not installed")
+    host, source = lab["w"], primary_of(lab.data_hosts())
+    home = os.path.join(host.dir, "log", "barman")
+    os.mkdir(home)
+    sandbox.give(home)
+    config = os.path.join(home, "barman.conf")
+    with open(config, "w", encoding="utf-8") as file:
+        file.write(f"[barman]\nbarman_home = {home}\nbarman_user = {host.run('id', '-un').out.strip()}\nlog_file = {home}/log\n"
+                   f"[main]\nconninfo = {source}\nstreaming_conninfo = {source}\nbackup_method = postgres\n"
+                   f"streaming_archiver = on\nslot_name = backup\npath_prefix = {lab.bin_dir}\n")
+    host.run("barman", "-c", config, "receive-wal", "--create-slot", "main", limit=60)
+
+    def received(barman, primary):
+        """Without a gap. `barman cron` restarts receive-wal in the same way."""
+        primary.sql("insert into items select min(id) - 1 from (table items union select -100) t")
+        segment = primary.value("select pg_walfile_name(pg_switch_wal())")
+        wait_for(lambda: barman.has_everything_up_to(segment), 60, f"Barman has every segment up to {segment}")
+    with consumers.Barman(host, config, os.path.join(home, "main", "streaming")) as barman:
+        wait_for(lambda: lab.primary().value("select active from pg_replication_slots where slot_name = 'backup'"), 60, "streaming")
+        for promote in (switch_over, lambda cluster: promoted(cluster, Host.kill_postmaster)):
+            received(barman, lab.primary())
+            wait_for_copies(lab.primary(), "ready")
+            primary, report = promote(lab)
+            assert all_intact(report), report
+        received(barman, primary)
+    drop_everywhere(lab, "backup")
 
 
 @with_all

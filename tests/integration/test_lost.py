@@ -199,6 +199,21 @@ def test_conflicts_omissions_and_odd_values(lab):
     assert "already in effect: UPDATE" in loss.script()
 
 
+def test_a_move_between_partitions_that_cannot_be_completed_is_marked(lab):
+    lab.primary().sql("create table moving (id int, part int, note text, primary key (id, part)) partition by list (part);"
+                      "create table here partition of moving for values in (1);"
+                      "create table there partition of moving for values in (2);"
+                      "insert into moving select n, 1 from generate_series(1, 4) n")
+    loss = Loss(lab)
+    loss.old.sql("update moving set part = 2 where id < 4; delete from moving where id = 4")
+    loss.fail_over()
+    loss.new.sql("update moving set note = 'before the rejoin' where id in (1, 4)")
+    loss.rejoin()
+    loss.new.sql("update moving set note = 'after the rejoin' where id = 2")
+    warnings = re.findall(r"-- (OMITTED: .*: 1 old row|WARNING).*can duplicate the row", loss.script())
+    assert [text.split(":")[0] for text in warnings] == ["OMITTED", "WARNING"]
+
+
 RACE = """
 create role racer; create schema race authorization racer; grant usage on schema race to public; set role racer;
 create table race.t (id int primary key); insert into race.t values (1);

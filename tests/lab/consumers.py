@@ -102,7 +102,7 @@ class Program:
     """pg_recvlogical and pg_receivewal reconnect by themselves, but only every five seconds."""
 
     def __init__(self, host, words):
-        self._host, self._words = host, [os.path.join(host.lab.bin_dir, words[0]), "--no-loop", *words[1:]]
+        self._host, self._words = host, words
         self._process = None
 
     def __enter__(self):
@@ -123,8 +123,8 @@ class Decoder(Program):
 
     def __init__(self, host, source, slot):
         self._path = os.path.join(host.dir, "log", f"{slot}.changes")
-        super().__init__(host, ["pg_recvlogical", "--start", "--slot", slot, "--file", self._path, "--dbname", source,
-                                "--status-interval", "1", "--fsync-interval", "1"])
+        super().__init__(host, [os.path.join(host.lab.bin_dir, "pg_recvlogical"), "--no-loop", "--start", "--slot", slot,
+                                "--file", self._path, "--dbname", source, "--status-interval", "1", "--fsync-interval", "1"])
 
     def items(self):
         """In the output of test_decoding or of wal2json."""
@@ -133,15 +133,10 @@ class Decoder(Program):
             return {int(number) for number in re.findall(r'(?:id\[bigint\]:|"columnvalues":\[)(-?\d+)', file.read())}
 
 
-class Archiver(Program):
-    """pg_receivewal."""
-
-    def __init__(self, host, source, slot):
-        self._directory = os.path.join(host.dir, "log", f"{slot}.wal")
-        os.mkdir(self._directory)
-        sandbox.give(self._directory)
-        super().__init__(host, ["pg_receivewal", "--slot", slot, "--directory", self._directory, "--dbname", source,
-                                "--synchronous"])
+class WalReceiver(Program):
+    def __init__(self, host, words, directory):
+        super().__init__(host, words)
+        self._directory = directory
 
     def has_everything_up_to(self, segment):
         """No segment is missing between its first and that one."""
@@ -149,6 +144,22 @@ class Archiver(Program):
         names = [name[:24] for name in os.listdir(self._directory) if not name.endswith(".history")]
         numbers = {int(name[16:], 16) for name in names}
         return segment in names and numbers == set(range(min(numbers), max(numbers) + 1))
+
+
+class Archiver(WalReceiver):
+    """pg_receivewal."""
+
+    def __init__(self, host, source, slot):
+        directory = os.path.join(host.dir, "log", f"{slot}.wal")
+        os.mkdir(directory)
+        sandbox.give(directory)
+        super().__init__(host, [os.path.join(host.lab.bin_dir, "pg_receivewal"), "--no-loop", "--slot", slot,
+                                "--directory", directory, "--dbname", source, "--synchronous"], directory)
+
+
+class Barman(WalReceiver):
+    def __init__(self, host, config, directory):
+        super().__init__(host, ["barman", "-c", config, "receive-wal", "main"], directory)
 
 
 def subscribe(subscriber, publishers, name, options=""):

@@ -135,6 +135,14 @@ TEST_CASE("R47 a copy is ready only with its WAL and its catalog rows") {
         s.evidence.guarded.insert("cdc");
         CHECK(s.state() == copy_state::ready);
     }
+    SECTION("it lacks the mapping file of a catalog rewrite") {
+        s.primary.mappings = {{"passed", lsn{5489}}, {"not replayed", lsn{9000}}};
+        CHECK(s.state() == copy_state::ready);
+        s.primary.mappings["needed"] = lsn{5490};
+        CHECK(s.state() == copy_state::waiting_for_consumer);
+        s.local.mappings["needed"] = lsn{5490};
+        CHECK(s.state() == copy_state::ready);
+    }
     SECTION("the primary's slot has gone back") {
         copy.confirmed = lsn{5600};
         CHECK(s.state() == copy_state::waiting_for_consumer);
@@ -195,12 +203,15 @@ TEST_CASE("a slot that is not repld's is neither moved nor dropped") {
     CHECK(s.plan().actions.empty());
 }
 
-TEST_CASE("a slot that the primary lacks is dropped, unless it is the consumer's only way back") {
+TEST_CASE("a dropped slot is dropped, and a lost one is kept as the consumer's only way back") {
     slot_standby s(150000);
     s.with_copy();
     s.record = {.left = {"cdc"}};
     s.primary.slots.clear();
+    s.primary.dropped = {"cdc"};
     CHECK(s.does(step_kind::drop, "cdc"));
+    CHECK(s.plan().record.dropped == slot_names{"cdc"});  // in case this node is promoted
+    s.primary.dropped.clear();
     s.primary.lost = {"cdc"};
     CHECK(s.plan().actions.empty());
     CHECK(s.plan().orphans.contains("cdc"));
@@ -217,7 +228,7 @@ TEST_CASE("a slot that the primary lacks is dropped, unless it is the consumer's
 TEST_CASE("R48 a slot that the new primary never heard of is kept, and reported as lost once") {
     slot_standby s(150000);
     s.with_copy();
-    s.record = {.left = {"cdc"}, .unannounced = {"cdc"}};
+    if (GENERATE(true, false)) s.record = {.left = {"cdc"}};  // it was the primary
     SECTION("the new primary lacks it") {
         s.primary.slots.clear();
         CHECK(s.plan().newly_lost == slot_names{"cdc"});
@@ -226,10 +237,10 @@ TEST_CASE("R48 a slot that the new primary never heard of is kept, and reported 
         CHECK(s.plan().newly_lost.empty());
         CHECK(s.plan().orphans.contains("cdc"));
     }
-    SECTION("the new primary has it, and it is dropped there") {
-        CHECK(s.plan().newly_lost.empty());
-        s.record = s.plan().record;
+    SECTION("it was dropped while this node was away") {
         s.primary.slots.clear();
+        s.primary.dropped = {"cdc"};
+        CHECK(s.plan().newly_lost.empty());
         CHECK(s.does(step_kind::drop, "cdc"));
     }
 }
