@@ -10,6 +10,8 @@
 
 namespace repld {
 
+inline constexpr duration slot_action_limit = std::chrono::seconds(60);
+
 // A session of its own, opened on first use: decoding may take long, and must not hold up the
 // statements of a fence or a promotion. One call at a time.
 class slot_session {

@@ -56,11 +56,14 @@ slot_keeper::slot_keeper(const node_services& services)
       failover_timer_(host_.loop),
       store_(services),
       follower_(services, store_),
+      promotion_(services, store_, follower_),
       publisher_(services, store_) {}
 
 void slot_keeper::add_commands(command_table& table) {
     publisher_.add_commands(table);
-    if (server_ != nullptr) follower_.add_commands(table);
+    if (server_ == nullptr) return;
+    follower_.add_commands(table);
+    promotion_.add_commands(table);
 }
 
 // A standby has nothing to do here: it acts on the primary's reports.
@@ -72,7 +75,7 @@ task<void> slot_keeper::run_failover() {
                !host_.upgrading() && !cluster_.state()->switchover;
     };
     while (!host_.stopped()) {
-        if (is_serving()) co_await follower_.finish_promotion();
+        if (is_serving()) co_await promotion_.finish_promotion();
         if (is_serving())
             co_await publisher_.publish();
         else if (!cluster_.leads())

@@ -9,7 +9,7 @@
 
 #include "api/server_facts.hpp"
 #include "services/services.hpp"
-#include "slots/slot_follower.hpp"
+#include "slots/slot_promotion.hpp"
 #include "slots/slot_publisher.hpp"
 
 namespace repld {
@@ -25,6 +25,7 @@ public:
     }
     void add_commands(command_table& table);
     [[nodiscard]] slot_follower& follower() { return follower_; }
+    [[nodiscard]] slot_promotion& promotion() { return promotion_; }
     [[nodiscard]] slot_publisher& publisher() { return publisher_; }
     [[nodiscard]] const slot_publisher& publisher() const { return publisher_; }
     // Called at the end of the daemon: without repld a server must not keep WAL for ever. The next
@@ -66,6 +67,7 @@ private:
     asio::steady_timer failover_timer_;
     slot_store store_;
     slot_follower follower_;
+    slot_promotion promotion_;
     slot_publisher publisher_;
     bool failed_ = false;  // the last round
     struct admitted_host {

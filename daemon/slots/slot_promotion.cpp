@@ -1,0 +1,337 @@
+#include "slots/slot_promotion.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+
+#include "postgres/server/server_files.hpp"
+#include "services/limits.hpp"
+
+namespace repld {
+
+namespace {
+
+using namespace std::chrono_literals;
+
+// Clients wait for these.
+constexpr duration restartpoint_limit = 5s;
+constexpr duration former_primary_limit = 1s;
+constexpr duration promotion_advance_limit = 2s;
+// A restart replays the WAL since the last restartpoint. Beyond this, availability comes first.
+constexpr std::int64_t promotion_replay_bytes_max = std::int64_t{1} << 30U;
+
+// Why a restart would be a risk; empty: it would not. pg_file_settings also shows a
+// change that is pending a restart as an error. A pg_hba.conf line that has a type is not fatal.
+constexpr const char* restart_risk_sql = R"(
+SELECT CASE
+  WHEN pg_last_wal_replay_lsn() - redo_lsn > {} THEN 'recovery could take too long'
+  WHEN EXISTS (SELECT FROM pg_file_settings f WHERE error IS NOT NULL AND NOT EXISTS (
+      SELECT FROM pg_settings s WHERE s.name = f.name
+        AND s.source IN ('command line', 'override')))
+    THEN 'the configuration has an error or a change that is pending a restart'
+  WHEN EXISTS (SELECT FROM pg_hba_file_rules() WHERE error IS NOT NULL AND type IS NULL)
+    THEN 'pg_hba.conf has an error'
+  ELSE '' END
+FROM pg_control_checkpoint())";
+
+// With restore_command, recovery may still reach the consumer's position.
+constexpr const char* drop_overtaken_sql = R"(
+SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+WHERE slot_name = {} AND NOT active AND pg_is_in_recovery()
+  AND current_setting('restore_command') = ''
+  AND '{}' > greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()))";
+
+// Of a server that was the primary. Nothing: it may still write, or that is not known yet.
+task<std::optional<wal_position>> final_wal_end(server_service& server) {
+    const server_state state = server.last().core.state;
+    if (state == server_state::standby) co_return server.last().core.position;
+    // Without the lease it only starts as a standby.
+    if (state != server_state::stopped && state != server_state::starting) co_return std::nullopt;
+    const auto end = co_await server.instance().end_of_written_wal(former_primary_limit);
+    if (!end) co_return std::nullopt;
+    co_return *end;
+}
+
+}  // namespace
+
+void slot_promotion::add_commands(command_table& table) {
+    table.add<api::load_slots_request>(
+        [this](const api::load_slots_request&,
+               const request_context& context) -> task<result<api::no_fields>> {
+            if (context.from != cluster_.leader())
+                co_return error{errc::refused, "the sender is not this node's primary"};
+            co_return co_await restart_to_load();
+        });
+    table.add<api::final_slots_request>(&slot_promotion::final_position, this);
+}
+
+// Empty: there is none.
+task<std::string> slot_promotion::restart_risk(std::int64_t replay_bytes_max) {
+    std::string sql = fmt::format(restart_risk_sql, replay_bytes_max);
+    const auto answer = co_await server_->instance().query_value(std::move(sql), look_limit);
+    std::string risk = answer ? *answer : answer.error().message;
+    if (!risk.empty())
+        events_.log.warning(
+            fmt::format("not restarting PostgreSQL to load replication slots: {}", risk));
+    co_return risk;
+}
+
+// Replay writes the mapping files of a catalog rewrite, and without a logical slot the next
+// restartpoint removes them all (CheckPointLogicalRewriteHeap()). They may be newer than the staged
+// ones.
+task<void> slot_promotion::stage_own_mappings() {
+    auto read = async::job(postgres::read_slot_files, server_->instance().settings().data_directory,
+                           slot_names{});
+    const auto mappings = co_await host_.disk.run(std::move(read), look_limit);
+    if (!mappings || copies_.staged.files.empty()) co_return;
+    for (const auto& [path, bytes] : *mappings)
+        if (std::string& staged = copies_.staged.files[path]; staged.size() < bytes.size())
+            staged = bytes;
+}
+
+task<result<api::no_fields>> slot_promotion::restart_to_load() {
+    const std::string risk = co_await restart_risk(INT64_MAX);
+    if (!risk.empty())
+        co_return error{errc::refused, fmt::format("the standby cannot be restarted: {}", risk)};
+    co_await stage_own_mappings();
+    if (server_->last().core.state != server_state::standby || server_->busy() ||
+        cluster_.leads() || cluster_.state()->paused)
+        co_return error{errc::refused, "the standby cannot be restarted now"};
+    events_.record({severity::notice, "restart",
+                    "restarting PostgreSQL to load replication slots before the switchover"});
+    server_->instance().start_by_restart();
+    const auto stopped = co_await server_->instance().stop(postgres::stop_mode::fast, start_limit);
+    if (!stopped) co_return stopped.error();
+    server_->expect_no_restart();
+    co_await server_->observe();
+    // Refused if the core has already begun to start it.
+    const rejoin_now order;
+    static_cast<void>(co_await cluster_.request(order, commit_limit));
+    co_return api::no_fields{};
+}
+
+task<result<api::final_slots_response>> slot_promotion::final_position(
+    api::final_slots_request request) {
+    const boot_time deadline = platform::boot_now() + former_primary_limit / 2;
+    std::optional<wal_position> end;
+    for (;;) {
+        // A slot stays in `left` until this node follows another primary.
+        if (cluster_.leads() || store_.record().left.empty())
+            co_return error{errc::refused, "this node is not the former primary"};
+        end = co_await final_wal_end(*server_);
+        if (end) break;
+        if (platform::boot_now() >= deadline)
+            co_return error{errc::refused, "PostgreSQL may still be running as a primary"};
+        server_->observe_soon();
+        co_await cluster_.changes.next(deadline);
+    }
+    std::function<result<api::final_slots_response>()> read =
+        [directory = server_->instance().settings().data_directory, wal_end = *end,
+         names = std::move(request.slots)] {
+            api::final_slots_response answer{wal_end};
+            for (const std::string& name : names)
+                if (const auto state = postgres::read_slot_state(directory, name))
+                    answer.catalog_xmin[name] = state->catalog_xmin;
+            return result<api::final_slots_response>(std::move(answer));
+        };
+    co_return co_await host_.disk.run(std::move(read), former_primary_limit);
+}
+
+// Before the promotion: afterwards a rewind may replace that node's WAL.
+task<void> slot_promotion::ask_former_primary() {
+    if (!copies_.report) co_return;
+    const node_id former = copies_.report->primary;
+    const auto silence = peers_.silence(former);
+    if (!silence || *silence > cluster_.interval() * 2) co_return;
+    api::final_slots_request request;
+    for (const auto& [name, state] : copies_.plan.states)
+        if (state != copy_state::ready) request.slots.insert(name);
+    auto answer = co_await peers_.call(former, request, former_primary_limit);
+    if (answer) former_ = std::move(*answer);
+}
+
+task<result<void>> slot_promotion::prepare_promotion() {
+    former_.reset();
+    if (!copies_.report || copies_.report->slots.empty()) co_return result<void>{};
+    // The former primary's lease is over, so it has stopped serving by now.
+    was_synchronized_ = monotonic_ms() < copies_.report->synchronized_until_ms;
+    co_await ask_former_primary();
+    const bool loads =
+        std::ranges::any_of(copies_.plan.from_files, [this](const std::string& name) {
+            return copies_.evidence.staged.contains(name) &&
+                   copies_.plan.states.at(name) != copy_state::waiting_for_consumer;
+        });
+    const std::optional<wal_position> position = server_->last().core.position;
+    if (loads) {
+        const auto loaded = co_await load_before_promotion();
+        if (!loaded) co_return loaded;
+    }
+    if (position) co_await drop_overtaken_copies(position->end);
+    co_return result<void>{};
+}
+
+// A consumer that is ahead could use its slot, and skip changes, before finish_promotion() runs.
+task<void> slot_promotion::drop_overtaken_copies(lsn wal_end) {
+    if (!copies_.report) co_return;
+    slot_session session(host_);
+    const std::string any_database;
+    const std::vector<slot_info> slots = copies_.report->slots;
+    const boot_time deadline = platform::boot_now() + promotion_advance_limit;
+    for (const slot_info& slot : slots) {
+        const duration left = deadline - platform::boot_now();
+        if (!slot.is_logical() || slot.confirmed <= wal_end ||
+            !store_.record().copies.contains(slot.name) || left <= duration::zero())
+            continue;
+        std::string sql = fmt::format(drop_overtaken_sql, postgres::quote_literal(slot.name),
+                                      to_string(slot.confirmed));
+        // If this fails, finish_promotion() drops it.
+        static_cast<void>(co_await session.query(std::move(sql), any_database, left));
+    }
+}
+
+task<result<void>> slot_promotion::load_before_promotion() {
+    postgres::local_server& server = server_->instance();
+    const std::string risk = co_await restart_risk(promotion_replay_bytes_max);
+    if (!risk.empty()) co_return result<void>{};
+    co_await stage_own_mappings();
+    // A fast shutdown waits for its restartpoint however long that takes. After this one it has
+    // nothing left to write.
+    slot_session session(host_);
+    const std::string restartpoint = "CHECKPOINT";
+    const std::string any_database;
+    const auto flushed = co_await session.query(restartpoint, any_database, restartpoint_limit);
+    session.close();
+    const auto mode = flushed ? postgres::stop_mode::fast : postgres::stop_mode::immediate;
+    events_.record({severity::notice, "restart",
+                    "restarting PostgreSQL to load replication slots before the promotion"});
+    copies_.evidence.staged.clear();  // if this fails, the next attempt promotes without a restart
+    const auto stopped = co_await server.stop(mode, start_limit);
+    if (!stopped) {
+        // The promotion checks that the server is still a running standby.
+        events_.log.warning(fmt::format("could not stop PostgreSQL to load replication slots: {}",
+                                        stopped.error().message));
+        co_return result<void>{};
+    }
+    const auto started = co_await server.start_as_standby(start_limit);
+    if (!started) co_return started;
+    co_await advance_loaded_copies();
+    co_return result<void>{};
+}
+
+// The position in a state file is older than the one that the consumer has confirmed.
+task<void> slot_promotion::advance_loaded_copies() {
+    slot_session session(host_);
+    const auto local = co_await session.read();
+    if (!local || !copies_.report) co_return;
+    const boot_time deadline = platform::boot_now() + promotion_advance_limit;
+    const std::vector<slot_info> slots = copies_.report->slots;
+    for (const slot_info& slot : slots) {
+        const slot_info* copy = find_slot(local->slots, slot.name);
+        const duration left = deadline - platform::boot_now();
+        if (copy == nullptr || !copies_.plan.from_files.contains(slot.name) ||
+            left <= duration::zero())
+            continue;
+        slot_action step{.what = slot_action::kind::advance,
+                         .slot = slot.name,
+                         .database = slot.database,
+                         .to = std::max(slot.confirmed, copy->confirmed)};
+        const auto advanced = co_await session.run(std::move(step), true, left);
+        if (advanced) copies_.evidence.readable.insert(slot.name);
+    }
+}
+
+// Creates the slots for which a seed stood in, and restores the flag that a copy lacks.
+task<void> slot_promotion::complete_copies(slot_session& session, server_slots local,
+                                           promotion_facts& facts) {
+    if (!facts.report) co_return;
+    const std::vector<slot_info> slots = facts.report->slots;
+    for (const slot_info& slot : slots) {
+        if (!slot.is_logical() || slot.excluded || slot.confirmed > facts.fork.end) continue;
+        const slot_info* copy = find_slot(local.slots, slot.name);
+        const slot_info* source = find_source(local, store_.record(), slot);
+        // Only a seed: a consumer may be advancing any other slot by now.
+        if (copy == nullptr && source != nullptr && is_helper_slot(source->name) &&
+            !slot.two_phase) {
+            slot_action step{
+                slot_action::kind::copy, slot.name, slot.database, source->name, slot.plugin,
+                slot.confirmed};
+            auto done = co_await session.run(step, false, slot_action_limit);
+            if (!done) continue;
+            slot_record record = store_.record();
+            record.copies.insert(slot.name);
+            co_await store_.save(std::move(record));
+            step.what = slot_action::kind::advance;
+            done = co_await session.run(step, false, slot_action_limit);
+            if (done) facts.readable.insert(slot.name);
+        } else if (copy == nullptr || copy->failover || !store_.record().owns(slot.name)) {
+            continue;
+        }
+        if (!slot.failover) continue;
+        const auto enabled = co_await session.enable_failover(slot);
+        if (!enabled)
+            events_.log.warning(fmt::format(R"(could not set failover = true for slot "{}": {})",
+                                            slot.name, enabled.error().message));
+    }
+}
+
+task<void> slot_promotion::finish_promotion() {
+    const bool loaded = co_await store_.load();
+    if (!loaded || (store_.record().expected.empty() && !copies_.report)) co_return;
+    slot_session session(host_);
+    auto local = co_await session.read();
+    const timeline_id timeline = server_->last().timeline;
+    const cluster_state* state = cluster_.state();
+    if (!local || local->in_recovery || state == nullptr || state->last_timeline() != timeline)
+        co_return;
+    const timeline_id parent = state->timelines.back().parent;
+    const bool enabled = state->settings.slot_failover;
+    const auto fork =
+        co_await host_.disk.run(async::job(postgres::timeline_begin,
+                                           server_->instance().settings().data_directory, timeline),
+                                look_limit);
+    if (!fork && fork.error().code == errc::timed_out) co_return;
+    promotion_facts facts{copies_.report, copies_.plan.states, copies_.evidence.readable,
+                          former_,        was_synchronized_,   {parent, fork.value_or(lsn{})},
+                          local->version};
+    if (!fork) facts.report.reset();  // no position can be compared
+    slot_names names = store_.record().expected;
+    if (copies_.report) names = expected_slots(*copies_.report);
+    const auto is_settled = [&](const slot_info& slot) {
+        const slot_info* copy = find_slot(local->slots, slot.name);
+        return copy != nullptr && copy->failover == slot.failover;
+    };
+    if (enabled && copies_.report && !std::ranges::all_of(copies_.report->slots, is_settled)) {
+        co_await complete_copies(session, *local, facts);
+        local = co_await session.read();
+        if (!local) co_return;
+    }
+    std::vector<slot_outcome> outcomes;
+    slot_record record = store_.record();
+    for (const std::string& name : names) {
+        const slot_info* copy = find_slot(local->slots, name);
+        const bool ours = enabled && (record.owns(name) || (copy != nullptr && copy->synced));
+        // drop_overtaken_copies() has dropped it already.
+        const slot_info* original = facts.report ? find_slot(facts.report->slots, name) : nullptr;
+        if (copy == nullptr && ours && original != nullptr && original->confirmed > facts.fork.end)
+            copy = original;
+        if (copy != nullptr && original != nullptr && copy->is_logical() &&
+            !has_mappings(*facts.report, *local, *original, *copy))
+            facts.states[name] = copy_state::waiting_for_consumer;
+        slot_outcome outcome = judge_slot(name, copy, ours, facts);
+        // The publisher tells the standbys when a slot in `left` has gone.
+        (outcome.is == slot_outcome::kind::lost ? record.lost : record.left).insert(name);
+        if (outcome.drop) {
+            const auto dropped = co_await session.drop_in_use(name);
+            outcome.drop = dropped.has_value();
+        }
+        outcomes.push_back(std::move(outcome));
+    }
+    if (!outcomes.empty()) events_.record(failover_event(outcomes));
+    former_.reset();
+    was_synchronized_ = false;
+    follower_.forget();
+    record.expected.clear();
+    co_await store_.save(std::move(record));
+}
+
+}  // namespace repld

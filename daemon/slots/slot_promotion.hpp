@@ -1,0 +1,53 @@
+// Hands a standby's copies to their consumers at a promotion, and reports the outcome (R48).
+#pragma once
+
+#include "slots/slot_follower.hpp"
+#include "slots/slot_outcome.hpp"
+
+namespace repld {
+
+class slot_promotion {
+public:
+    slot_promotion(const node_services& services, slot_store& store, slot_follower& follower)
+        : cluster_(services.cluster),
+          peers_(services.peers),
+          events_(services.events),
+          host_(services.host),
+          server_(services.server),
+          store_(store),
+          follower_(follower),
+          copies_(follower.copies()) {}
+    void add_commands(command_table& table);
+
+    // Asks the former primary how far it got, and restarts the server if that loads missing
+    // copies. Errors: the server could not be restarted.
+    task<result<void>> prepare_promotion();
+    // On a primary: reports what became of each slot, once.
+    task<void> finish_promotion();
+
+private:
+    task<result<api::no_fields>> restart_to_load();
+    task<result<api::final_slots_response>> final_position(api::final_slots_request request);
+
+    task<void> ask_former_primary();
+    task<std::string> restart_risk(std::int64_t replay_bytes_max);
+    task<void> stage_own_mappings();
+    task<result<void>> load_before_promotion();
+    task<void> drop_overtaken_copies(lsn wal_end);
+    task<void> advance_loaded_copies();
+    task<void> complete_copies(slot_session& session, server_slots local, promotion_facts& facts);
+
+    cluster_service& cluster_;
+    peer_service& peers_;
+    event_service& events_;
+    host_service& host_;
+    server_service* server_;
+    slot_store& store_;
+    slot_follower& follower_;
+    standby_copies& copies_;
+
+    std::optional<api::final_slots_response> former_;
+    bool was_synchronized_ = false;
+};
+
+}  // namespace repld
