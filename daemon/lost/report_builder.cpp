@@ -153,8 +153,10 @@ std::optional<api::lost_row> row_collector::make_row(const row_change& change,
         return std::nullopt;
     }
     if (change.before != 0 && !before) {
-        omit(omission_kind::overwritten_version, 1,
-             change.moved ? api::moved_row_warning : no_old_versions_);
+        std::string detail = no_old_versions_;
+        if (change.moved)
+            detail += fmt::format("{}{}", detail.empty() ? "" : "; ", api::moved_row_warning);
+        omit(omission_kind::overwritten_version, 1, detail);
         if (!after) return std::nullopt;
     }
     if (before && after && before->text == after->text) return std::nullopt;

@@ -160,7 +160,10 @@ private:
         if (synced || is_synced_natively(slot)) {
             plan_.wants_sync_worker = local_.feedback;
             if (!local_.feedback && (copy == nullptr || synced)) return copy_state::feedback_off;
-            if (usable && slot.failover) return copy_state::ready;
+            if (usable && slot.failover)
+                return has_mappings(in_.primary, local_, slot, *copy)
+                           ? copy_state::ready
+                           : copy_state::waiting_for_consumer;
             if (copy == nullptr || synced) return await_sync_worker(slot);
         }
         if (copy != nullptr) return plan_existing(slot, *copy);
@@ -359,9 +362,11 @@ copy_plan plan_copies(const copy_inputs& in) {
 bool has_mappings(const api::sync_slots_request& primary, const server_slots& local,
                   const slot_info& slot, const slot_info& copy) {
     const lsn needed_from = std::max(slot.restart, copy.restart);
-    return std::ranges::all_of(primary.mappings, [&](const auto& file) {
-        return file.second < needed_from || file.second >= local.wal_end ||
-               local.mappings.contains(file.first);
+    return std::ranges::all_of(primary.mappings, [&](const auto& rewrite) {
+        const lsn at = parse_lsn(rewrite.first).value_or(lsn{});
+        const auto here = local.mappings.find(rewrite.first);
+        return at < needed_from || at >= local.wal_end ||
+               (here == local.mappings.end() ? 0 : here->second) >= rewrite.second;
     });
 }
 

@@ -33,8 +33,9 @@ struct server_slots {
     bool feedback = false;       // hot_standby_feedback
     bool sync_worker = false;    // sync_replication_slots
     std::string synchronized{};  // synchronized_standby_slots
-    // The files in pg_logical/mappings, each with the position of its catalog rewrite.
-    std::map<std::string, lsn> mappings{};
+    // The bytes in pg_logical/mappings, by the LSN of their catalog rewrite.
+    std::map<std::string, std::uint64_t> mappings{};
+};
 };
 
 // Which slots on this server repld may move and drop. It outlives the daemon.

@@ -49,8 +49,9 @@ std::string slots_query(int version) {
 
 // LOGICAL_REWRITE_FORMAT in rewriteheap.h.
 constexpr const char* mappings_sql =
-    "SELECT name, replace(split_part(name, '-', 4), '_', '/') AS lsn "
-    "FROM pg_ls_dir('pg_logical/mappings') name WHERE name LIKE 'map-%'";
+    "SELECT replace(split_part(name, '-', 4), '_', '/') AS lsn, "
+    "sum((pg_stat_file('pg_logical/mappings/' || name, true)).size) AS bytes "
+    "FROM pg_ls_dir('pg_logical/mappings') name WHERE name LIKE 'map-%' GROUP BY 1";
 
 slot_info slot_in_row(const postgres::row_set& rows, std::size_t i) {
     return {.name = rows.text(i, "slot_name"),
@@ -139,7 +140,8 @@ task<result<server_slots>> slot_session::read() {
     rows = co_await query(listing, any_database, slot_statement_limit);
     if (!rows) co_return std::move(rows).error();
     for (std::size_t i = 0; i < rows->size(); ++i)
-        server.mappings[rows->text(i, "name")] = parse_lsn(rows->text(i, "lsn")).value_or(lsn{});
+        server.mappings[rows->text(i, "lsn")] =
+            static_cast<std::uint64_t>(rows->number(i, "bytes").value_or(0));
     co_return server;
 }
 

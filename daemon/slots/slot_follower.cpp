@@ -154,6 +154,9 @@ task<result<api::sync_slots_response>> slot_follower::sync(api::sync_slots_reque
     // No primary has a copy of an excluded slot, so its absence there does not mean it was dropped.
     for (const std::string& name : store_.record().left)
         if (is_excluded(cluster_.state()->settings.slot_exclude, name)) request.lost.insert(name);
+    for (const std::string& name : store_.record().copies)
+        if (is_excluded(cluster_.state()->settings.slot_exclude, name))
+            request.dropped.insert(name);
     if (!*following_) co_await follow(std::move(request));
     if (copies_.report && copies_.report->slots.empty() && !holds_anything() && !*following_) {
         copies_.report.reset();

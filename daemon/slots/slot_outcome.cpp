@@ -26,10 +26,9 @@ bool consumer_is_behind(const slot_info& slot, const api::sync_slots_request& re
 bool copy_is_verified(const slot_info& copy, bool ours, const promotion_facts& facts) {
     const auto known = facts.states.find(copy.name);
     const copy_state state = known == facts.states.end() ? copy_state::unknown : known->second;
+    if (state == copy_state::waiting_for_consumer) return false;
     if (state == copy_state::ready || copy.synced) return true;
-    if (!ours || !copy.is_logical() || !facts.readable.contains(copy.name) ||
-        state == copy_state::waiting_for_consumer)
-        return false;
+    if (!ours || !copy.is_logical() || !facts.readable.contains(copy.name)) return false;
     if (facts.version >= standby_decoding_version) return true;
     // The former primary's slot has protected the catalog rows to the end.
     return facts.former && facts.former->catalog_xmin.contains(copy.name) &&

@@ -320,6 +320,7 @@ task<void> slot_promotion::finish_promotion() {
         slot_outcome outcome = judge_slot(name, copy, ours, facts);
         // The publisher tells the standbys when a slot in `left` has gone.
         (outcome.is == slot_outcome::kind::lost ? record.lost : record.left).insert(name);
+        record.dropped.erase(name);  // of an earlier slot with this name
         if (outcome.drop) {
             const auto dropped = co_await session.drop_in_use(name);
             outcome.drop = dropped.has_value();

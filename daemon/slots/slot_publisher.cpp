@@ -30,7 +30,7 @@ constexpr duration switchover_wait_limit = 40s;
 constexpr duration switchover_poll_interval = 250ms;
 constexpr duration transient_patience = 60s;
 constexpr duration absence_patience = 30s;
-// While a data node is away. It reports any further ones as lost, and keeps its copies.
+// Beyond this they are not kept for a node that is away, which then reports its copies as lost.
 constexpr std::size_t dropped_slots_max = 1000;
 constexpr const char* readiness_source = "slot readiness";
 const activity slot_survey{"slots", "read the replication slots",
@@ -109,16 +109,18 @@ slot_names slot_publisher::dropped_slots(const slot_names& present) const {
     if (!state.settings.slot_failover) return {};
     const slot_record& record = store_.record();
     slot_names dropped = record.dropped;
+    const bool is_full = dropped.size() > dropped_slots_max;
     std::erase_if(dropped, [&](const std::string& name) {
         return present.contains(name) || std::ranges::all_of(state.members, [&](const member& m) {
                    const auto peer = standbys_.find(m.id);
                    return !is_standby_member(m, cluster_.id()) ||
+                          (is_full && !peers_.is_linked(m.id)) ||
                           (peer != standbys_.end() && peer->second.dropped.contains(name));
                });
     });
     for (const std::string& name : record.left)
         if (!present.contains(name) && !record.lost.contains(name) &&
-            !is_excluded(state.settings.slot_exclude, name) && dropped.size() < dropped_slots_max)
+            !is_excluded(state.settings.slot_exclude, name))
             dropped.insert(name);
     return dropped;
 }

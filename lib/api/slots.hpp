@@ -147,9 +147,9 @@ struct sync_slots_request {
     node_id primary = 0;
     wal_position wal_end{};
     std::vector<slot_info> slots{};
-    std::set<std::string> lost{};           // in the failover to this primary
-    std::set<std::string> dropped{};        // or invalidated, on this primary or an earlier one
-    std::map<std::string, lsn> mappings{};  // as server_slots::mappings
+    std::set<std::string> lost{};     // in the failover to this primary
+    std::set<std::string> dropped{};  // or invalidated, on this primary or an earlier one
+    std::map<std::string, std::uint64_t> mappings{};  // as server_slots::mappings
     // The catalog_xmin of the physical slot that carries the receiver's feedback; 0: none.
     std::uint32_t held_xmin = 0;
     std::set<std::string> synchronized{};  // repld's part of synchronized_standby_slots

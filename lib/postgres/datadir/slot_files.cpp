@@ -168,7 +168,10 @@ std::vector<fs::path> install_slot_files(const fs::path& data_directory,
         (fs::status(data_directory, failed).permissions() & fs::perms::group_read) != fs::perms{};
     const mode_t mode = S_IRUSR | S_IWUSR | (group_access ? S_IRGRP : 0);
     for (const auto& [path, bytes] : load.files) {
-        if (!is_decoding_file(path) || fs::exists(data_directory / path, failed)) continue;
+        if (!is_decoding_file(path)) continue;
+        // After a restartpoint in the middle of a rewrite, replay fills a mapping file with zeros.
+        const std::uintmax_t size = fs::file_size(data_directory / path, failed);
+        if (!failed && (!path.starts_with(mapping_directory) || size > bytes.size())) continue;
         if (!platform::write_file_durably(data_directory / path, bytes, mode)) return installed;
     }
     const fs::path slots = data_directory / "pg_replslot";

@@ -136,11 +136,16 @@ TEST_CASE("R47 a copy is ready only with its WAL and its catalog rows") {
         CHECK(s.state() == copy_state::ready);
     }
     SECTION("it lacks the mapping file of a catalog rewrite") {
-        s.primary.mappings = {{"passed", lsn{5489}}, {"not replayed", lsn{9000}}};
+        // Passed by the consumer, cancelled, and not replayed yet.
+        s.primary.mappings = {
+            {to_string(lsn{5489}), 36}, {to_string(lsn{6000}), 0}, {to_string(lsn{9000}), 36}};
         CHECK(s.state() == copy_state::ready);
-        s.primary.mappings["needed"] = lsn{5490};
+        const std::string needed = to_string(lsn{5490});
+        s.primary.mappings[needed] = 72;
         CHECK(s.state() == copy_state::waiting_for_consumer);
-        s.local.mappings["needed"] = lsn{5490};
+        s.local.mappings[needed] = 36;
+        CHECK(s.state() == copy_state::waiting_for_consumer);
+        s.local.mappings[needed] = 72;
         CHECK(s.state() == copy_state::ready);
     }
     SECTION("the primary's slot has gone back") {
