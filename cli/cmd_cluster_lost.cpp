@@ -1,5 +1,6 @@
 // `replctl cluster lost`: the rows that a failover discarded, as a summary, JSON, CSV or SQL.
 #include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
 
 #include <algorithm>
 #include <memory>
@@ -268,6 +269,14 @@ result<exit_code> show_lost(const session& s, const lost_options& options) {
         return error{errc::refused, fmt::format("incident \"{}\" was not found", options.incident),
                      "", "Run \"replctl cluster lost\" to list the incidents."};
     drop_duplicates(incidents);
+    // Incidents can conflict with each other, and an earlier one may have been restored already.
+    std::set<std::string> ids;
+    for (const lost_incident& each : incidents) ids.insert(printable(each.report.id));
+    if (options.sql && ids.size() > 1)
+        return error{errc::refused,
+                     fmt::format("there are {} incidents: {}", ids.size(), fmt::join(ids, ", ")),
+                     "",
+                     "Choose one with --incident. Apply its script before you generate the next."};
     const bool complete = list->warnings.empty();
     if (options.sql || s.out.format != output_format::as_table) {
         const auto printed = print_rows(s, client, options.sql, incidents, list->warnings);

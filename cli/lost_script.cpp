@@ -336,6 +336,9 @@ private:
     void spread_conflicts() {
         std::vector<std::size_t> pending;
         for (std::size_t i = 0; i < rows.size(); ++i) {
+            // Both sides have changed it. An equal result may be that of two increments.
+            if (rows[i].row->operation == row_operation::update && !rows[i].row->before)
+                rows[i].in_effect = false;
             if (rows[i].in_effect) rows[i].conflict.clear();
             if (!rows[i].conflict.empty()) pending.push_back(i);
         }
@@ -409,11 +412,15 @@ std::string insert_sql(const api::lost_table& table, const planned_row& planned)
             append_item(conditions, " AND ",
                         fmt::format("NOT EXISTS (SELECT FROM ONLY {} t WHERE {})", table_sql(table),
                                     key_sql(table, key, planned.after)));
-    return fmt::format("INSERT INTO {} ({}) OVERRIDING SYSTEM VALUE {}{};", table_sql(table),
+    // An insert that meets a conflict must stop the script, or its children would be attached to
+    // the other row. Deferrable constraints are off with the triggers, but \gset fails without a
+    // row.
+    const bool must_return = table.deferrable && !table.keys.empty();
+    return fmt::format("INSERT INTO {} ({}) OVERRIDING SYSTEM VALUE {}{}", table_sql(table),
                        columns,
                        conditions.empty() ? fmt::format("VALUES ({})", values)
                                           : fmt::format("SELECT {} WHERE {}", values, conditions),
-                       table.deferrable ? "" : " ON CONFLICT DO NOTHING");
+                       must_return ? " RETURNING true AS key_was_free \\gset" : ";");
 }
 
 std::string statement_sql(const api::lost_table& table, const planned_row& planned) {
@@ -440,13 +447,17 @@ struct script_needs {
     std::size_t conflicts = 0;
     bool sql_ascii = false;
     std::set<std::uint64_t> prepared{};
+    std::set<std::uint32_t> conflicting{};  // transactions
     std::set<std::string> keyless{};
     std::map<api::db_text, std::int64_t> sequences{};  // the highest restored value
 
     void add(const api::lost_table& table, const planned_row& planned) {
         sql_ascii = table.sql_ascii;
         if (planned.row->prepared != 0) prepared.insert(planned.row->prepared);
-        if (!planned.conflict.empty()) ++conflicts;
+        if (!planned.conflict.empty()) {
+            ++conflicts;
+            conflicting.insert(planned.row->xid);
+        }
         if (!planned.conflict.empty() || planned.in_effect) return;
         ++statements;
         if (!table.has_key) keyless.insert(display_name(table.name));
@@ -582,8 +593,9 @@ std::string script_header() {
 -- The last commits may never have been acknowledged, so clients may have retried them on the new
 -- primary. Restoring such a commit repeats it.
 --
--- Each statement is the net change of one row, and does nothing if that row or its key has changed
--- since. Known conflicts are commented out, but the rest of their transactions is not.
+-- Each statement is the net change of one row. Known conflicts are commented out, but the rest of
+-- their transactions is not. An update or delete is skipped if its row has changed since. A key
+-- that has been taken since stops the script and rolls that database back: generate it again.
 -- Triggers do not fire, because their effects are among the rows. Foreign keys are checked last.
 \set ON_ERROR_STOP on
 )";
@@ -618,7 +630,11 @@ std::size_t write_script(const api::lost_report& report, const std::vector<api::
             if (!each.conflict.empty())
                 print(fmt::format("-- CONFLICT: {} (transaction {})\n-- ", each.conflict,
                                   each.row->xid));
-            if (each.in_effect) print("-- already in effect: ");
+            else if (each.in_effect)
+                print("-- already in effect: ");
+            else if (needs.conflicting.contains(each.row->xid))
+                print(
+                    fmt::format("-- PARTIAL: transaction {} also has a conflict\n", each.row->xid));
             print(statement_sql(report.tables[each.row->table], each) + "\n");
         }
         if (connects) print(epilogue_sql(needs));

@@ -67,12 +67,20 @@ WHERE c.oid = {} AND c.relkind = 'r')";
 
 constexpr const char* columns_sql = R"(
 SELECT a.attname, a.attnum, a.atttypid, a.attgenerated <> '' AS generated,
-  (SELECT min(s.seqrelid::regclass::text)
+  coalesce((SELECT min(s.seqrelid::regclass::text)
    FROM pg_attribute o
      JOIN pg_depend d ON d.refclassid = 'pg_class'::regclass AND d.refobjid = o.attrelid
        AND d.refobjsubid = o.attnum AND d.classid = 'pg_class'::regclass
      JOIN pg_sequence s ON s.seqrelid = d.objid AND s.seqincrement > 0
-   WHERE o.attrelid = {1} AND o.attname = a.attname) AS sequence
+   WHERE o.attrelid = {1} AND o.attname = a.attname),
+  (SELECT min(s.seqrelid::regclass::text)
+   FROM pg_attrdef f
+     JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid
+     JOIN pg_sequence s ON s.seqrelid = d.refobjid AND s.seqincrement > 0
+     JOIN pg_class q ON q.oid = s.seqrelid
+   WHERE f.adrelid = a.attrelid AND f.adnum = a.attnum
+     AND q.relowner = (SELECT relowner FROM pg_class WHERE oid = a.attrelid)
+     AND pg_get_expr(f.adbin, 0) = format('nextval(%L::regclass)', q.oid::regclass))) AS sequence
 FROM pg_attribute a
 WHERE a.attrelid = {0} AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated <> 'v'
 ORDER BY a.attnum)";

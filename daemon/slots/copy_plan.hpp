@@ -36,7 +36,6 @@ struct server_slots {
     // The bytes in pg_logical/mappings, by the LSN of their catalog rewrite.
     std::map<std::string, std::uint64_t> mappings{};
 };
-};
 
 // Which slots on this server repld may move and drop. It outlives the daemon.
 struct slot_record {

@@ -78,7 +78,7 @@ struct lost_column {
     int number = 0;
     std::uint32_t type = 0;
     bool generated = false;
-    db_text sequence{};  // the ascending sequence that it owns, quoted for SQL
+    db_text sequence{};  // the ascending sequence that numbers it, quoted for SQL
 
     void fields(auto& field) {
         API_FIELDS(name, number, type);
@@ -111,7 +111,7 @@ struct lost_table {
     std::vector<lost_column> columns{};
     std::vector<lost_key> keys{};
     bool has_key = false;     // the first of `keys` identifies every row
-    bool deferrable = false;  // has a deferrable constraint, which ON CONFLICT rejects
+    bool deferrable = false;  // has a deferrable constraint, which the script must check itself
     std::vector<lost_reference> references{};
     std::uint64_t inserted = 0;
     std::uint64_t updated = 0;

@@ -216,7 +216,7 @@ def cut_off(lab, seed):
         here[database].run(f"rollback prepared '{name}'")
     script = loss.script()
     assert loss.apply(script).err == ""
-    conflicts = taken | {key for key in overwritten & rows.keys() if present.get(key) != last[key]}
+    conflicts = taken | (overwritten & rows.keys())
     assert script.count("\n-- CONFLICT") == len(conflicts), f"seed {seed}"
     restored = present | {key: new for key, (_, _, new) in rows.items() if key not in conflicts}
     assert snapshot(here.values()) == {key: row for key, row in restored.items() if row}, f"seed {seed}"

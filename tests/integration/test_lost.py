@@ -214,6 +214,39 @@ def test_a_move_between_partitions_that_cannot_be_completed_is_marked(lab):
     assert [text.split(":")[0] for text in warnings] == ["OMITTED", "WARNING"]
 
 
+def test_a_key_that_is_taken_after_the_review_stops_the_script(lab):
+    lab.primary().sql("create sequence numbers; create table invoices (id int primary key default nextval('numbers'), who text);"
+                      "create unique index on invoices (lower(who)); create table items (invoice int references invoices);"
+                      "create table deferred (id int primary key deferrable);"
+                      "create table counters (id int primary key, n int); insert into counters values (1, 10)")
+    loss = Loss(lab)
+    loss.old.sql("insert into invoices values (100, 'first'); insert into items values (100); insert into deferred values (1);"
+                 "update counters set n = n + 1")
+    loss.fail_over()
+    loss.new.sql("update counters set n = n + 1")
+    loss.rejoin()
+    script = loss.script()
+    assert (script.count("-- CONFLICT"), script.count("-- PARTIAL")) == (1, 3), "both sides have incremented the counter"
+    for table, row in (("invoices", "100, 'second'"), ("invoices", "101, 'FIRST'"), ("deferred", "1")):
+        loss.new.sql(f"insert into {table} values ({row})")
+        stopped = loss.apply(script, check=False)
+        assert stopped.code == 3 and loss.new.sql("table items") == [], stopped
+        assert table in script.splitlines()[int(re.search(r"lost.sql:(\d+)", stopped.err)[1]) - 1]
+        loss.new.sql(f"delete from {table}")
+    assert loss.apply(script).err == ""
+    assert loss.new.value("select nextval('numbers')") == 101
+
+    # The first incident must not be replayed along with the second.
+    first = loss.incident()["id"]
+    loss = Loss(lab)
+    loss.old.sql("insert into deferred values (2)")
+    loss.fail_over()
+    loss.rejoin()
+    refused = loss.new.replctl("cluster", "lost", "--sql", check=False)
+    assert refused.code == 2 and first in refused.err and "--incident" in refused.err and refused.out == "", refused
+    assert "VALUES ('100'" in loss.new.replctl("cluster", "lost", "--sql", "--incident", first).out
+
+
 RACE = """
 create role racer; create schema race authorization racer; grant usage on schema race to public; set role racer;
 create table race.t (id int primary key); insert into race.t values (1);
