@@ -169,3 +169,17 @@ def test_a_standby_that_lacks_commits(new_lab):
     lab.start_daemon(primary, limit=30)
     assert lab.wait_healthy(90) is standby
     assert set(orders(standby)) == {"kept", "new"}
+
+
+def test_accepting_data_loss_does_not_wait_for_wal_that_cannot_be_fetched(new_lab):
+    """n3 is ahead and its daemon answers, but a firewall blocks its PostgreSQL port."""
+    lab = new_lab().build(data=3, witness=False, settings_={**SETTINGS, "failover": "manual"})
+    n1, n2, n3 = lab.data_hosts()
+    for other in (n1, n3):
+        lab.network.cut_port(other.name, n2.name, other.port)
+    n1.sql("create table orders (note text)")
+    wait_for(lambda: standby_orders(n3) == [], 20, "only n3 has the table")
+    n1.power_off()
+    recommendation(n3, "promote")
+    n2.replctl("standby", "promote", "--accept-data-loss", "--yes", limit=90)
+    assert lab.primaries([n2, n3]) == [n2]

@@ -258,7 +258,10 @@ void election::caught_up(const server_task_done& e) {
     auto* c = candidate();
     if (c == nullptr || c->at != candidacy::phase::catching_up) return;
     postgres_.cut_off(e.position);
-    if (!e.position) return standing_.fail("could not fetch the missing WAL", e.text, first_wait);
+    if (!e.position) {
+        standing_.count_failed_fetch(c->position);
+        return standing_.fail("could not fetch the missing WAL", e.text, first_wait);
+    }
     ask(*c);
 }
 
@@ -560,7 +563,9 @@ std::optional<std::string> election::worth_waiting_for(const candidacy& c) const
 
 // R16: a candidate behind a node that cannot lead fetches the missing WAL from it.
 bool election::catch_up_first(candidacy& c) {
-    if (!in_force(rule::catches_up) || voter_.lease_granted()) return false;
+    if (!in_force(rule::catches_up) || voter_.lease_granted() ||
+        standing_.gives_up_fetching(c.position))
+        return false;
     const cluster_state known = newest_known(c).value;
     const unsigned attempts_max = known.sync || standing_.waives_missing_wal() ? 3 : 1;
     if (c.caught_up >= attempts_max || locate(known, c.position).is != lineage::relation::on_branch)

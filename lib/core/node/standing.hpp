@@ -42,6 +42,7 @@ public:
         asked_until_ = end;
         patient_until_ = std::min(end, out_.now() + patience);
         with_loss_ = insists_ = waives_ = false;
+        failed_fetches_ = 0;
     }
     void accept_loss(bool accepted) { with_loss_ = accepted; }
     [[nodiscard]] bool is_asked() const { return out_.now() < asked_until_; }
@@ -56,6 +57,14 @@ public:
     // R43: the operator accepts that acknowledged commits may be missing on this node.
     void waive() { with_loss_ = insists_ = waives_ = true; }
     [[nodiscard]] bool waives_missing_wal() const { return waives_ && is_asked(); }
+    // R43: a standby whose WAL cannot be fetched must not block that promotion.
+    void count_failed_fetch(wal_position from) {
+        failed_fetches_ = from == fetched_from_ ? failed_fetches_ + 1 : 1;
+        fetched_from_ = from;
+    }
+    [[nodiscard]] bool gives_up_fetching(wal_position from) const {
+        return waives_missing_wal() && from == fetched_from_ && failed_fetches_ >= fetches_max;
+    }
     // Of two equals the preferred one goes first, but not for ever.
     [[nodiscard]] bool is_polite() const;
     void defer() { ++deferred_; }
@@ -85,6 +94,7 @@ public:
 private:
     enum class role { follower, candidate, elected, leader };
     static constexpr duration patience = std::chrono::seconds(10);
+    static constexpr unsigned fetches_max = 3;  // without progress
 
     outbox& out_;
     role is_ = role::follower;
@@ -92,6 +102,8 @@ private:
     unsigned failed_ = 0, deferred_ = 0;
     boot_time asked_until_{}, patient_until_{};
     bool with_loss_ = false, insists_ = false, waives_ = false;
+    wal_position fetched_from_{};
+    unsigned failed_fetches_ = 0;
     std::string reason_;
     std::string failure_;  // the same without the details of the last attempt
     boot_time told_{};
