@@ -181,7 +181,7 @@ slot_findings check_slots(const cluster_state& state, node_id self, server_role 
     for (const api::slot_facts& slot : facts.slots) {
         present_or_coming.insert(slot.name);
         if (slot.is_lost()) found.lost.push_back(slot.name);
-        if (slot.active || slot.is_copy || cascaded.contains(slot.name)) continue;
+        if (slot.active || slot.is_copy || slot.is_lost() || cascaded.contains(slot.name)) continue;
         if (as == server_role::standby && slot.is_logical()) {
             if (!slot.is_synced()) found.idle_logical.push_back(slot);
         } else if (as == server_role::primary || !slot.name.starts_with("repld_")) {

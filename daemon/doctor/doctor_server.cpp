@@ -59,7 +59,8 @@ void check_replication_slots(const examined_node& n, finding_sink& out) {
         out.problem(
             "slots",
             fmt::format("required WAL has been removed for: {}", fmt::join(found.lost, ", ")),
-            "Run \"replctl standby clone\" on the standbys that used these slots.");
+            "Run \"replctl standby clone\" on the standbys that used these slots. Drop the slot of "
+            "any other consumer, and resynchronize that consumer.");
     if (!found.missing.empty())
         out.problem("slots", fmt::format("missing: {}", fmt::join(found.missing, ", ")),
                     "repld creates them automatically. Run \"replctl daemon status\" on that node "

@@ -327,6 +327,9 @@ task<void> slot_promotion::finish_promotion() {
         }
         outcomes.push_back(std::move(outcome));
     }
+    if (facts.report)
+        for (const std::string& name : facts.report->invalid)
+            outcomes.push_back({name, slot_outcome::kind::lost});
     if (!outcomes.empty()) events_.record(failover_event(outcomes));
     former_.reset();
     was_synchronized_ = false;

@@ -286,10 +286,11 @@ api::sync_slots_request slot_publisher::report_for(node_id id, bool urgent) cons
                                    .urgent = urgent};
     for (const slot_info& slot : slots_) {
         if (slot.invalid)
-            report.dropped.insert(slot.name);
+            report.invalid.insert(slot.name);
         else
             report.slots.push_back(slot);
     }
+    report.dropped.insert(report.invalid.begin(), report.invalid.end());
     if (synchronized_until_ms_.contains(id))
         report.synchronized_until_ms = synchronized_until_ms_.at(id);
     return report;
@@ -345,6 +346,7 @@ task<void> slot_publisher::send(node_id id, api::sync_slots_request request) {
 
 copy_state slot_publisher::state_of(node_id id, const slot_info& slot) const {
     if (slot.excluded) return copy_state::excluded;
+    if (slot.invalid) return copy_state::invalidated;
     const auto peer = standbys_.find(id);
     if (peer == standbys_.end() || !peers_.is_linked(id) ||
         platform::boot_now() - peer->second.answered_at > answer_lifetime)
@@ -400,7 +402,8 @@ void slot_publisher::warn_of_standbys(std::vector<host_trouble>& found) {
         for (const unready_slots& group : unready_on(*all, m.name)) {
             const copy_state state = group.copy.state;
             const bool may_pass = is_transient(state) || state == copy_state::unknown;
-            if (state != copy_state::excluded && (!may_pass || now - *since > transient_patience))
+            if (state != copy_state::excluded && state != copy_state::invalidated &&
+                (!may_pass || now - *since > transient_patience))
                 found.push_back({group.text(), group.copy.hint, "slots"});
         }
     }
@@ -445,6 +448,13 @@ void slot_publisher::warn_of_idle_slots(std::vector<host_trouble>& found) {
                                          "pg_drop_replication_slot('{}') on the primary.",
                                          slot.name),
                              "slots"});
+    for (const slot_info& slot : slots_)
+        if (slot.invalid && settings.slot_failover && !slot.excluded)
+            found.push_back(
+                {fmt::format(
+                     R"(replication slot "{}" has been invalidated, so its consumer cannot resume)",
+                     slot.name),
+                 invalid_slot_hint, "slots"});
     idle_since_ = std::move(idle_since);
 }
 

@@ -57,6 +57,8 @@ std::pair<std::string, std::string> explain_copy(copy_state state, const std::st
         case copy_state::excluded: return {"the slot is excluded by slot_exclude", ""};
         case copy_state::disabled:
             return {"slot_failover is off", "Run \"replctl cluster settings slot_failover on\"."};
+        case copy_state::invalidated:
+            return {"PostgreSQL has invalidated the slot on the primary", invalid_slot_hint};
     }
     return {};
 }
@@ -66,7 +68,8 @@ bool resolves_in_switchover(copy_state state) {
 }
 
 bool blocks_switchover(const unready_slots& group) {
-    return group.any_logical && group.copy.state != copy_state::excluded;
+    return group.any_logical && group.copy.state != copy_state::excluded &&
+           group.copy.state != copy_state::invalidated;
 }
 
 }  // namespace
@@ -98,8 +101,7 @@ std::vector<unready_slots> unready_on(const std::vector<api::slot_status>& slots
     std::vector<unready_slots> groups;
     for (const api::slot_status& slot : slots) {
         const auto copy = std::ranges::find(slot.standbys, node, &api::slot_copy::node);
-        if (slot.invalid || copy == slot.standbys.end() || copy->state == copy_state::ready)
-            continue;
+        if (copy == slot.standbys.end() || copy->state == copy_state::ready) continue;
         auto group = std::ranges::find_if(
             groups, [&](const unready_slots& each) { return each.copy.state == copy->state; });
         if (group == groups.end()) group = groups.insert(groups.end(), unready_slots{*copy});

@@ -6,6 +6,9 @@
 
 namespace repld {
 
+inline constexpr const char* invalid_slot_hint =
+    "Drop the slot, create it again and resynchronize its consumer. Check max_slot_wal_keep_size.";
+
 // Adds the explanation and the remedy to a state. `failure`: the standby's error message.
 [[nodiscard]] api::slot_copy describe_copy(std::string node, api::copy_state state,
                                            const std::string& failure);

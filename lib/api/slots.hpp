@@ -54,7 +54,8 @@ enum class copy_state {
     name_conflict,
     failed,
     excluded,
-    disabled
+    disabled,
+    invalidated
 };
 
 constexpr auto wire_names(copy_state) {
@@ -71,7 +72,8 @@ constexpr auto wire_names(copy_state) {
                       "name_conflict",
                       "failed",
                       "excluded",
-                      "disabled"};
+                      "disabled",
+                      "invalidated"};
 }
 
 struct slot_copy {
@@ -149,6 +151,7 @@ struct sync_slots_request {
     std::vector<slot_info> slots{};
     std::set<std::string> lost{};     // in the failover to this primary
     std::set<std::string> dropped{};  // or invalidated, on this primary or an earlier one
+    std::set<std::string> invalid{};  // those of `dropped` that still exist
     std::map<std::string, std::uint64_t> mappings{};  // as server_slots::mappings
     // The catalog_xmin of the physical slot that carries the receiver's feedback; 0: none.
     std::uint32_t held_xmin = 0;
@@ -162,8 +165,8 @@ struct sync_slots_request {
         field.required("primary", primary);
         field.required("slots", slots);
         API_FIELDS(wal_end);
-        API_FIELDS_IF_SET(lost, dropped, mappings, held_xmin, synchronized, synchronized_until_ms,
-                          files, urgent);
+        API_FIELDS_IF_SET(lost, dropped, invalid, mappings, held_xmin, synchronized,
+                          synchronized_until_ms, files, urgent);
     }
 };
 

@@ -187,6 +187,30 @@ def test_a_slot_that_was_dropped_while_a_node_was_away_is_dropped_after_a_promot
 
 
 @with_all
+def test_an_invalidated_slot_is_reported(lab):
+    """Patroni issue 3641."""
+    old = lab.primary()
+    old.sql("select pg_create_physical_replication_slot('dead', true)")
+    wait_for_copies(old, "ready")
+    old.sql("alter system set max_slot_wal_keep_size = '64MB'")
+    old.sql("select pg_reload_conf()")
+
+    def is_invalidated():
+        old.sql("select pg_logical_emit_message(true, 'lab', ''), pg_switch_wal()")
+        lab.wait_healthy(60)
+        old.sql("checkpoint")
+        return old.value("select wal_status = 'lost' from pg_replication_slots where slot_name = 'dead'")
+    wait_for(is_invalidated, 90, "PostgreSQL invalidates the slot")
+    old.sql("alter system reset max_slot_wal_keep_size")
+    old.sql("select pg_reload_conf()")
+    wait_for_copies(old, "invalidated")
+    wait_for(lambda: '"dead" has been invalidated' in old.replctl("cluster", "show", check=False).out, 20, "a warning")
+    assert "has invalidated the slot" in standbys(lab)[0].replctl("standby", "switchover", "--dry-run").out
+    assert switch_over(lab)[1].startswith('"dead": lost')
+    wait_for(lambda: not any("dead" in slot_names(host) for host in lab.data_hosts()), 30, "it is dropped everywhere")
+
+
+@with_all
 def test_a_copy_without_the_mapping_files_of_a_catalog_rewrite_is_not_ready(lab):
     primary, standby = lab.primary(), standbys(lab)[0]
     primary.sql("select pg_create_logical_replication_slot('mapped', 'test_decoding')")

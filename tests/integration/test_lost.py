@@ -199,6 +199,20 @@ def test_conflicts_omissions_and_odd_values(lab):
     assert "already in effect: UPDATE" in loss.script()
 
 
+def test_a_row_that_reuses_the_line_pointer_of_a_deleted_row_is_not_reported(lab):
+    """R49."""
+    lab.primary().sql("create table reused (id int primary key); insert into reused values (1)")
+    loss = Loss(lab)
+    loss.old.sql("delete from reused")
+    loss.fail_over()
+    for statement in ("delete from reused", "vacuum reused", "insert into reused values (2)"):
+        loss.new.sql(statement)
+    assert loss.new.value("select ctid::text from reused") == "(0,1)"
+    loss.rejoin()
+    incident = loss.incident()
+    assert (incident["rows"], omissions(incident)) == ([], {("overwritten_version", "reused"): 1})
+
+
 def test_a_move_between_partitions_that_cannot_be_completed_is_marked(lab):
     lab.primary().sql("create table moving (id int, part int, note text, primary key (id, part)) partition by list (part);"
                       "create table here partition of moving for values in (1);"
