@@ -80,7 +80,8 @@ SELECT a.attname, a.attnum, a.atttypid, a.attgenerated <> '' AS generated,
      JOIN pg_class q ON q.oid = s.seqrelid
    WHERE f.adrelid = a.attrelid AND f.adnum = a.attnum
      AND q.relowner = (SELECT relowner FROM pg_class WHERE oid = a.attrelid)
-     AND pg_get_expr(f.adbin, 0) = format('nextval(%L::regclass)', q.oid::regclass))) AS sequence
+     AND pg_get_expr(f.adbin, f.adrelid)
+       = format('nextval(%L::regclass)', q.oid::regclass))) AS sequence
 FROM pg_attribute a
 WHERE a.attrelid = {0} AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated <> 'v'
 ORDER BY a.attnum)";
