@@ -403,24 +403,25 @@ std::string insert_sql(const api::lost_table& table, const planned_row& planned)
         append_item(values, ", ", sql_literal(planned.after.at(i), table.sql_ascii));
     }
     if (columns.empty()) return fmt::format("INSERT INTO {} DEFAULT VALUES;", table_sql(table));
-    std::string conditions;
-    if (planned.row->prepared != 0)
-        conditions =
-            fmt::format("pg_xact_status('{}') IS DISTINCT FROM 'committed'", planned.row->prepared);
+    // No ON CONFLICT: if the insert were skipped, its children would be attached to the other row.
+    return fmt::format(
+        "INSERT INTO {} ({}) OVERRIDING SYSTEM VALUE {};", table_sql(table), columns,
+        planned.row->prepared == 0
+            ? fmt::format("VALUES ({})", values)
+            : fmt::format("SELECT {} WHERE pg_xact_status('{}') IS DISTINCT FROM 'committed'",
+                          values, planned.row->prepared));
+}
+
+// Follows a statement. Deferrable constraints are off with the triggers, but \gset fails unless it
+// gets exactly one row.
+std::string deferrable_checks_sql(const api::lost_table& table, const planned_row& planned) {
+    std::string sql;
     for (const api::lost_key& key : table.keys)
-        if (table.deferrable)
-            append_item(conditions, " AND ",
-                        fmt::format("NOT EXISTS (SELECT FROM ONLY {} t WHERE {})", table_sql(table),
-                                    key_sql(table, key, planned.after)));
-    // An insert that meets a conflict must stop the script, or its children would be attached to
-    // the other row. Deferrable constraints are off with the triggers, but \gset fails without a
-    // row.
-    const bool must_return = table.deferrable && !table.keys.empty();
-    return fmt::format("INSERT INTO {} ({}) OVERRIDING SYSTEM VALUE {}{}", table_sql(table),
-                       columns,
-                       conditions.empty() ? fmt::format("VALUES ({})", values)
-                                          : fmt::format("SELECT {} WHERE {}", values, conditions),
-                       must_return ? " RETURNING true AS key_was_free \\gset" : ";");
+        if (table.deferrable && planned.acquired(key.columns))
+            sql += fmt::format(
+                "SELECT true AS is_unique FROM ONLY {} t WHERE {} HAVING count(*) <= 1 \\gset\n",
+                table_sql(table), key_sql(table, key, planned.after));
+    return sql;
 }
 
 std::string statement_sql(const api::lost_table& table, const planned_row& planned) {
@@ -636,6 +637,8 @@ std::size_t write_script(const api::lost_report& report, const std::vector<api::
                 print(
                     fmt::format("-- PARTIAL: transaction {} also has a conflict\n", each.row->xid));
             print(statement_sql(report.tables[each.row->table], each) + "\n");
+            if (each.conflict.empty() && !each.in_effect)
+                print(deferrable_checks_sql(report.tables[each.row->table], each));
         }
         if (connects) print(epilogue_sql(needs));
     }

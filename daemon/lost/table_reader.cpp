@@ -75,10 +75,11 @@ SELECT a.attname, a.attnum, a.atttypid, a.attgenerated <> '' AS generated,
    WHERE o.attrelid = {1} AND o.attname = a.attname),
   (SELECT min(s.seqrelid::regclass::text)
    FROM pg_attrdef f
+     JOIN pg_attribute o ON o.attrelid = f.adrelid AND o.attnum = f.adnum
      JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid
      JOIN pg_sequence s ON s.seqrelid = d.refobjid AND s.seqincrement > 0
      JOIN pg_class q ON q.oid = s.seqrelid
-   WHERE f.adrelid = a.attrelid AND f.adnum = a.attnum
+   WHERE f.adrelid IN ({0}, {1}) AND o.attname = a.attname
      AND q.relowner = (SELECT relowner FROM pg_class WHERE oid = a.attrelid)
      AND pg_get_expr(f.adbin, f.adrelid)
        = format('nextval(%L::regclass)', q.oid::regclass))) AS sequence

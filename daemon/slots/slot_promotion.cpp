@@ -86,7 +86,7 @@ task<void> slot_promotion::stage_own_mappings() {
     if (!mappings || copies_.staged.files.empty()) co_return;
     for (const auto& [path, bytes] : *mappings)
         if (std::string& staged = copies_.staged.files[path]; staged.size() < bytes.size())
-            staged = bytes;
+            staged += bytes.substr(staged.size());
 }
 
 task<result<api::no_fields>> slot_promotion::restart_to_load() {

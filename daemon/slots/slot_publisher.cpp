@@ -111,7 +111,8 @@ slot_names slot_publisher::dropped_slots(const slot_names& present) const {
     slot_names dropped = record.dropped;
     const bool is_full = dropped.size() > dropped_slots_max;
     std::erase_if(dropped, [&](const std::string& name) {
-        return present.contains(name) || std::ranges::all_of(state.members, [&](const member& m) {
+        return present.contains(name) || is_excluded(state.settings.slot_exclude, name) ||
+               std::ranges::all_of(state.members, [&](const member& m) {
                    const auto peer = standbys_.find(m.id);
                    return !is_standby_member(m, cluster_.id()) ||
                           (is_full && !peers_.is_linked(m.id)) ||
@@ -285,12 +286,11 @@ api::sync_slots_request slot_publisher::report_for(node_id id, bool urgent) cons
                                    .synchronized = synchronized_,
                                    .urgent = urgent};
     for (const slot_info& slot : slots_) {
-        if (slot.invalid)
-            report.invalid.insert(slot.name);
-        else
-            report.slots.push_back(slot);
+        if (!slot.invalid) report.slots.push_back(slot);
+        if (!slot.invalid || slot.excluded) continue;
+        report.invalid.insert(slot.name);
+        report.dropped.insert(slot.name);
     }
-    report.dropped.insert(report.invalid.begin(), report.invalid.end());
     if (synchronized_until_ms_.contains(id))
         report.synchronized_until_ms = synchronized_until_ms_.at(id);
     return report;

@@ -258,10 +258,7 @@ void election::caught_up(const server_task_done& e) {
     auto* c = candidate();
     if (c == nullptr || c->at != candidacy::phase::catching_up) return;
     postgres_.cut_off(e.position);
-    if (!e.position) {
-        standing_.count_failed_fetch(c->position);
-        return standing_.fail("could not fetch the missing WAL", e.text, first_wait);
-    }
+    if (!e.position) return standing_.fail("could not fetch the missing WAL", e.text, first_wait);
     ask(*c);
 }
 
@@ -563,9 +560,7 @@ std::optional<std::string> election::worth_waiting_for(const candidacy& c) const
 
 // R16: a candidate behind a node that cannot lead fetches the missing WAL from it.
 bool election::catch_up_first(candidacy& c) {
-    if (!in_force(rule::catches_up) || voter_.lease_granted() ||
-        standing_.gives_up_fetching(c.position))
-        return false;
+    if (!in_force(rule::catches_up) || voter_.lease_granted()) return false;
     const cluster_state known = newest_known(c).value;
     const unsigned attempts_max = known.sync || standing_.waives_missing_wal() ? 3 : 1;
     if (c.caught_up >= attempts_max || locate(known, c.position).is != lineage::relation::on_branch)
@@ -573,7 +568,8 @@ bool election::catch_up_first(candidacy& c) {
     node_id source = 0;
     wal_position best = locate(known, c.position).counts;
     for (const auto& [id, opinion] : c.opinions) {
-        if (!opinion.can_serve || !opinion.position) continue;
+        if (!opinion.can_serve || !opinion.position || standing_.gives_up_on(id, c.position))
+            continue;
         if (could_lead(known, id, opinion) && !standing_.waives_missing_wal()) continue;
         // A server that left the history would send WAL that does not belong to it.
         if (by_history(known, opinion.ancestors, *opinion.position) != *opinion.position ||
@@ -588,6 +584,7 @@ bool election::catch_up_first(candidacy& c) {
              fmt::format("fetching missing WAL up to {} from {} before promotion", to_string(best),
                          durable_.name_of(source)));
     ++c.caught_up;
+    standing_.count_fetch(source, c.position);
     c.at = candidacy::phase::catching_up;
     c.deadline = now_ + catch_up_limit + std::chrono::seconds(1);
     c.majority_since.reset();

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <map>
 #include <string>
 #include <utility>
 
@@ -42,7 +43,7 @@ public:
         asked_until_ = end;
         patient_until_ = std::min(end, out_.now() + patience);
         with_loss_ = insists_ = waives_ = false;
-        failed_fetches_ = 0;
+        fetches_.clear();
     }
     void accept_loss(bool accepted) { with_loss_ = accepted; }
     [[nodiscard]] bool is_asked() const { return out_.now() < asked_until_; }
@@ -58,12 +59,14 @@ public:
     void waive() { with_loss_ = insists_ = waives_ = true; }
     [[nodiscard]] bool waives_missing_wal() const { return waives_ && is_asked(); }
     // R43: a standby whose WAL cannot be fetched must not block that promotion.
-    void count_failed_fetch(wal_position from) {
-        failed_fetches_ = from == fetched_from_ ? failed_fetches_ + 1 : 1;
+    void count_fetch(node_id source, wal_position from) {
+        if (from != fetched_from_) fetches_.clear();
         fetched_from_ = from;
+        ++fetches_[source];
     }
-    [[nodiscard]] bool gives_up_fetching(wal_position from) const {
-        return waives_missing_wal() && from == fetched_from_ && failed_fetches_ >= fetches_max;
+    [[nodiscard]] bool gives_up_on(node_id source, wal_position from) const {
+        return waives_missing_wal() && from == fetched_from_ && fetches_.contains(source) &&
+               fetches_.at(source) >= fetches_max;
     }
     // Of two equals the preferred one goes first, but not for ever.
     [[nodiscard]] bool is_polite() const;
@@ -103,7 +106,7 @@ private:
     boot_time asked_until_{}, patient_until_{};
     bool with_loss_ = false, insists_ = false, waives_ = false;
     wal_position fetched_from_{};
-    unsigned failed_fetches_ = 0;
+    std::map<node_id, unsigned> fetches_;  // attempts from that position, by source
     std::string reason_;
     std::string failure_;  // the same without the details of the last attempt
     boot_time told_{};
