@@ -184,7 +184,9 @@ def test_conflicts_omissions_and_odd_values(lab):
     loss.new.sql("""insert into lines overriding system value values (50, 5, 1)""")
     stopped = loss.apply(script, check=False)
     assert stopped.code != 0 and "lines_order_fkey" in stopped.err
-    loss.new.sql("delete from lines; delete from audit; update orders set note = 'after the script' where id = 3")
+    loss.new.sql("delete from lines; delete from audit")
+    script = loss.script()  # the first database has been restored
+    loss.new.sql("update orders set note = 'after the script' where id = 3")
     assert "others were skipped" in loss.apply(script).err
     assert loss.new.sql("select id, email, note from orders order by id") == [
         (1, "1", "newer"), (2, "2", "after the rejoin"), (3, "3", "after the script"), (4, "4", "newer"),
