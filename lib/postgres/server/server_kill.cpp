@@ -162,6 +162,12 @@ result<bool> drop_stale_pid_file(const std::filesystem::path& data_directory) {
     const auto path = data_directory / "postmaster.pid";
     auto text = platform::read_file(path, 64 * 1024);
     if (!text) return text.error().code == errc::refused ? result<bool>(false) : text.error();
+    if (text->empty()) {
+        const auto living = living_server_processes(data_directory);
+        if (!living || !living->empty()) return false;
+        if (auto gone = platform::remove_file_durably(path); !gone) return gone.error();
+        return false;
+    }
     const auto file = parse_postmaster_file(*text);
     if (!file) return false;
     // Another program that has got the number, as after a reboot, holds a start up as well, but

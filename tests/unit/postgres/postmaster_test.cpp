@@ -157,6 +157,13 @@ TEST_CASE(
     CHECK(lock_stays(elsewhere.path()));  // the socket is another server's now
 }
 
+TEST_CASE("an empty postmaster.pid, which prevents a start, is removed") {
+    const testing::temporary_directory dir;
+    put_pid_file(dir.path(), "");
+    REQUIRE(drop_stale_pid_file(dir.path()));
+    CHECK_FALSE(std::filesystem::exists(dir.path() / "postmaster.pid"));
+}
+
 TEST_CASE("how to reach the server locally") {
     auto f = *parse_postmaster_file(whole_file);
     CHECK(local_conninfo(f, "u").to_string() ==
