@@ -10,6 +10,8 @@ namespace repld::postgres {
 namespace {
 
 constexpr std::size_t word_digits = 8;
+constexpr std::string_view upgrade_reason =
+    upgrade_history_line.substr(upgrade_history_line.rfind('\t') + 1);
 
 std::string hex(std::uint32_t n) {
     constexpr std::string_view digits = "0123456789ABCDEF";
@@ -120,11 +122,11 @@ result<std::vector<timeline_switch>> parse_history(std::string_view text, timeli
         text.remove_prefix(std::min(content.size() + 1, text.size()));
         if (content.ends_with('\r')) content.remove_suffix(1);
         content.remove_prefix(std::min(content.find_first_not_of(" \t"), content.size()));
-        if (content.empty() || content.starts_with('#') || content == upgrade_history_line)
-            continue;
+        if (content.empty() || content.starts_with('#')) continue;
 
         auto entry = parse_line(content, line);
         if (!entry) return std::move(entry).error();
+        if (entry->timeline == 1 && entry->reason == upgrade_reason) continue;
         if (!history.empty() && entry->timeline <= history.back().timeline) {
             return bad_line(line, "timeline IDs must be in increasing sequence");
         }
