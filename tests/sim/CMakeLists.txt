@@ -46,6 +46,11 @@ target_link_libraries(repld_sim_engine PUBLIC repld_sim_text repld_core_switches
 # As "sim/script.hpp" for the unit tests of the core.
 target_include_directories(repld_sim_engine INTERFACE ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_precompile_headers(repld_sim_engine PRIVATE world.hpp)
+if(REPLD_SANITIZE)
+  # Unoptimized, the simulations of unit.core take three minutes.
+  target_compile_options(repld_sim_engine PRIVATE -Og)
+  target_compile_options(repld_core_switches PRIVATE -Og)
+endif()
 
 # --- the program around the engine
 add_library(repld_sim_search STATIC
