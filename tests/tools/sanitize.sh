@@ -15,6 +15,10 @@ export ASAN_OPTIONS=log_path=$reports/asan UBSAN_OPTIONS=log_path=$reports/ubsan
 
 status=0
 ctest --preset asan -R '^unit\.' || status=$?
+# OpenSSL does not free the random generator of a worker thread that is still running at exit. Only the slow unwinder finds its frame.
+export ASAN_OPTIONS=$ASAN_OPTIONS:fast_unwind_on_malloc=0:malloc_context_size=16
+export LSAN_OPTIONS=suppressions=$reports/.suppressions:print_suppressions=0
+echo leak:RAND_get0_public > "$reports/.suppressions"
 (cd tests/integration && REPLD_BUILD=$OLDPWD/build/asan LAB_MEMORY=1 LAB_PATIENCE=3 /usr/bin/python3 -B -m pytest \
     -q -p no:cacheprovider --tb=short test_failover.py::test_crash_failover) || status=$?
 if [ -n "$(ls "$reports")" ]; then
