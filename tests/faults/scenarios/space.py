@@ -75,7 +75,7 @@ def wal_disk_full_on_the_primary(trial):
         trial.check(starts <= 6, f"its server was started {starts} times within {5 * LEASE:g} s", "I5")
     trial.end(number)
     # The server dies of it, or, started again, lacks the room for its first segment.
-    trial.must_tell("No space left|exited unexpectedly", host)
+    trial.must_tell("No space left|pg_wal is full|exited unexpectedly", host)
 
 
 @scenario("S2", topology="trio", failover="yes", fresh=True)
