@@ -449,8 +449,8 @@ def test_endurance(new_lab, version):
     with Load(lab.data_hosts()) as load:
         for number, fault in enumerate("sscsshsscsshscshcc"):
             wait_for_copies(primary, *USABLE)
-            if fault == "h" and version >= 17:
-                # Until the primary has listed the standbys and told them so, a lost host is reported as unknown.
+            if fault != "s" and version >= 17:
+                # Until the primary has listed the standbys and told them so, unsent WAL is reported as unknown.
                 wait_for(lambda: primary.value("show synchronized_standby_slots").count("repld_") == 2, 30, "both are listed")
                 wait_for_copies(primary, *USABLE)
             if fault == "s":
