@@ -1,5 +1,7 @@
 #include "postgres/server/server_starting.hpp"
 
+#include <utility>
+
 #include <spdlog/fmt/fmt.h>
 
 #include "postgres/format/controldata.hpp"
@@ -102,8 +104,17 @@ task<std::string> halted_recovery::find_no_stream_cause(boot_time deadline) {
 }
 
 task<void> halted_recovery::explain_no_stream(observation& seen, boot_time deadline) {
-    if (seen.core.streaming || seen.primary_conninfo.empty()) {
+    if (seen.primary_conninfo.empty()) {
         no_stream_ = {};
+        co_return;
+    }
+    if (seen.core.streaming) {
+        // A walreceiver reports "streaming" as soon as it has connected, even if the upstream then
+        // rejects its slot or position. Only one that survives has solved the problem.
+        if (std::exchange(no_stream_.walreceiver, seen.walreceiver) != seen.walreceiver)
+            no_stream_.solved_at = platform::boot_now() + no_stream_interval;
+        else if (passed(no_stream_.solved_at))
+            no_stream_ = {};
         co_return;
     }
     if (no_stream_.upstream != seen.primary_conninfo) {

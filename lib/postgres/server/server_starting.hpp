@@ -29,6 +29,8 @@ private:
         log_position log{};      // older messages are about something else
         boot_time next_check{};
         std::string cause{};
+        pid_t walreceiver = 0;  // the last one that was seen connected
+        boot_time solved_at{};  // if it is still connected then
     } no_stream_{};
     kept_link& link_;
     struct {

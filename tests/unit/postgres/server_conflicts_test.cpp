@@ -95,12 +95,13 @@ TEST_CASE("a standby that does not stream reports the logged error, or the query
             [&] { return b->observe().core.reason.find(text) != std::string::npos; }, 60s);
     };
     b->sql("ALTER SYSTEM SET max_standby_streaming_delay = -1");
-    b->sql("ALTER SYSTEM SET wal_retrieve_retry_interval = 200");
+    // Walreceivers come and go so often that some are seen connected.
+    b->sql("ALTER SYSTEM SET wal_retrieve_retry_interval = 10");
     must(group.loop().run(b->server().follow(a->conninfo_as("b"), "missing")));
     CHECK(reports(R"(replication slot "missing" does not exist)"));
 
     must(group.loop().run(b->server().follow(a->conninfo_as("b"), "")));
-    REQUIRE(b->wait_for("SELECT status FROM pg_stat_wal_receiver", "streaming"));
+    REQUIRE(a->wait_for("SELECT state FROM pg_stat_replication", "streaming"));
     CHECK(b->observe().core.reason.empty());
 
     pending_statement report(group.loop(), b->conninfo_as("report"),
