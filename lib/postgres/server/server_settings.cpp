@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <csignal>
+#include <set>
 
 #include "async/disk_worker.hpp"
 #include "platform/files.hpp"
@@ -40,13 +41,13 @@ bool somebody_alters(pid_t postmaster) {
 
 constexpr int repair_rounds_max = 20;
 
-// The values in force that the next reload would drop, since their files no longer set them.
-constexpr const char* orphaned_values_query = R"(
-WITH f AS MATERIALIZED (SELECT * FROM pg_catalog.pg_show_all_file_settings())
-SELECT s.name, s.reset_val, s.sourcefile FROM pg_catalog.pg_show_all_settings() s
-  WHERE s.source = 'configuration file' AND s.sourcefile NOT LIKE '%/postgresql.auto.conf'
-    AND NOT EXISTS (SELECT FROM f WHERE lower(f.name) = lower(s.name)
-                    AND f.sourcefile NOT LIKE '%/postgresql.auto.conf'))";
+constexpr const char* running_values_query = R"(
+SELECT lower(name) AS key, name, reset_val, sourcefile FROM pg_catalog.pg_show_all_settings()
+  WHERE source = 'configuration file' AND sourcefile NOT LIKE '%/postgresql.auto.conf')";
+
+constexpr const char* configured_names_query = R"(
+SELECT lower(name) AS key FROM pg_catalog.pg_show_all_file_settings()
+  WHERE sourcefile NOT LIKE '%/postgresql.auto.conf')";
 
 std::vector<config_error> reload_blockers(const row_set& rows) {
     auto errors = read_config_errors(nlohmann::json::parse(rows.text(0, "errors"), nullptr, false));
@@ -196,7 +197,13 @@ task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) 
             });
         };
         const bool first = edited_file_.empty();
-        if (first) edited_file_ = wrong.file;
+        if (first) {
+            // Before the edit: the signal of the blocked reload may reach this session after it.
+            auto running = co_await link_.statement_until(running_values_query, deadline);
+            if (!running) co_return running.error();
+            running_values_ = std::move(*running);
+            edited_file_ = wrong.file;
+        }
         const auto done = co_await server_.disk.run(std::move(edit), until(deadline));
         if (!done && first && done.error().code != errc::timed_out) edited_file_.clear();
         if (!done)
@@ -218,15 +225,19 @@ task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) 
 task<result<void>> running_settings::keep_running_values(boot_time deadline) {
     if (edited_file_.empty()) co_return result<void>{};
     const std::string file = edited_file_;
-    const auto rows = co_await link_.statement_until(orphaned_values_query, deadline);
+    const auto rows = co_await link_.statement_until(configured_names_query, deadline);
     if (!rows) co_return rows.error();
+    std::set<std::string> configured;
+    for (std::size_t row = 0; row < rows->size(); ++row) configured.insert(rows->text(row, "key"));
     std::string lines;
     mode_t mode_mask = 07777U;
-    for (std::size_t row = 0; row < rows->size(); ++row) {
-        lines += rows->text(row, "name") + " = " + quote_setting(rows->text(row, "reset_val")) +
-                 "  # added by repld: the value in force\n";
+    for (std::size_t row = 0; row < running_values_.size(); ++row) {
+        if (configured.contains(running_values_.text(row, "key"))) continue;
+        lines += fmt::format("{} = {}  # added by repld: the value in force\n",
+                             running_values_.text(row, "name"),
+                             quote_setting(running_values_.text(row, "reset_val")));
         // A file that is no longer included may have been a private one.
-        if (rows->text(row, "sourcefile") != file) mode_mask = 0600U;
+        if (running_values_.text(row, "sourcefile") != file) mode_mask = 0600U;
     }
     // At the top, so that the owner's corrected line wins.
     std::function<result<void>()> prepend = [file, lines, mode_mask] {

@@ -30,6 +30,7 @@ private:
     server_base& server_;
     kept_link& link_;
     std::string edited_file_;  // a line was disabled there, and its running value is yet to be kept
+    row_set running_values_;   // from before that edit
 };
 
 }  // namespace repld::postgres

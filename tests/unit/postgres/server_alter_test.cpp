@@ -1,4 +1,8 @@
-// Settings of a running server that allows nobody to use ALTER SYSTEM (PostgreSQL 17 and later).
+// Changing the settings of a running server when ALTER SYSTEM or the reload is refused.
+#include <csignal>
+#include <fstream>
+#include <sstream>
+
 #include "platform/boottime.hpp"
 #include "postgres/format/settings_file.hpp"
 #include "server_fixture.hpp"
@@ -34,4 +38,28 @@ TEST_CASE("a server without ALTER SYSTEM is frozen, follows and gets its commit 
     const auto stored = postgres::read_auto_setting(a->data(), "synchronous_standby_names");
     REQUIRE(stored.has_value());
     CHECK(stored->value_or("").find("b") != std::string::npos);
+}
+
+TEST_CASE("a mistyped parameter keeps its value although the blocked reload arrives late") {
+    test_group group;
+    auto a = group.primary("a");
+    a->set({"work_mem = 7MB"});
+    auto b = group.standby("b", *a);
+    REQUIRE(b->observe().core.state == server_state::standby);
+    const fs::path file = b->data() / "postgresql.conf";
+    std::ostringstream before;
+    before << std::ifstream(file).rdbuf();
+    std::string text = before.str();
+    std::ofstream(file) << text.replace(text.rfind("work_mem = 7MB"), 4, "wrok");
+    const pid_t session = std::stoi(b->sql(
+        "SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend' "
+        "AND application_name LIKE 'repld%'"));
+    b->on_note = [session](const std::string& note) {
+        if (note.starts_with("commenting out")) ::kill(session, SIGHUP);
+    };
+
+    must(group.loop().run(b->server().freeze(10s)));
+    REQUIRE(b->notes.find("wrok_mem") != std::string::npos);
+    REQUIRE(b->wait_for("SHOW primary_conninfo", ""));
+    CHECK(b->wait_for("SHOW work_mem", "7MB"));
 }

@@ -122,7 +122,10 @@ void test_server::forget() {
     settings.bin_directory = bin_directory();
     settings.membership = [this] { return mark; };
     settings.service = service;
-    settings.note = [this](postgres::note_level, const std::string& text) { notes += text + '\n'; };
+    settings.note = [this](postgres::note_level, const std::string& text) {
+        notes += text + '\n';
+        if (on_note) on_note(text);
+    };
     server_ = std::make_unique<postgres::local_server>(loop_.executor(), std::move(settings));
 }
 

@@ -74,6 +74,7 @@ public:
     postgres::mark_wish mark{};
     postgres::server_settings::service_commands service{};  // from the next forget() on
     std::string notes{};                                    // its messages, line by line
+    std::function<void(const std::string&)> on_note{};
     // Empties the object's knowledge, as a restart of the daemon does.
     void forget();
 
