@@ -23,6 +23,10 @@ echo
 status=0
 # Two for each core: most tests wait for servers (tests/integration/CMakeLists.txt).
 ctest --test-dir build/release --output-on-failure -j $((2 * $(nproc))) "$@" || status=$?
+if [ $status != 0 ]; then
+    echo "The failed assertions:"
+    grep -aE -B2 -A1 '^E   [^ ]|: FAILED:$' build/release/Testing/Temporary/LastTest.log | cut -c 1-300 | head -n 60 || true
+fi
 if [ $everything = ON ]; then
     export REPLD_BUILD=$PWD/build/release
     /usr/bin/python3 -B tests/faults/run.py --report build/faults || status=$?
