@@ -259,8 +259,6 @@ result<response> ask_local(const host_settings& host, const request& question, c
     }
     while (answer && is_starting(*answer) && std::chrono::steady_clock::now() - begun < most) {
         rest_for(std::chrono::milliseconds(100));
-        // Between the socket of its start and that of its work a daemon has none.
-        net::await_control(host.control_socket, socket_patience);
         answer = call_daemon(host, body, wait, on_progress);
     }
     if (!answer) return explained(answer.error(), question, wait);

@@ -89,10 +89,17 @@ struct foundations {
     durable_state durable;
 };
 
+// replctl asks again after this answer, and a second repld learns that the first one lives.
+task<json> answer_starting(json, net::request_origin, net::progress_sink) {
+    const error why{errc::unreachable, net::starting_message,
+                    "It is waiting for the guard or for PostgreSQL."};
+    co_return api::encode_failure(why);
+}
+
 // Attaches to the guard, if one is configured. That ends a hanging daemon that holds the state
 // directory. `guard` stays null where none is configured.
 result<void> take_guard_over(asio::io_context& loop, const config::host_config& c, foundations& own,
-                             std::unique_ptr<guard_host>& guard, logging::logger& log) {
+                             std::unique_ptr<guard_host>& guard, net::control_server& startup, logging::logger& log) {
     const bool hangs = !own.state;
     if (!c.postgres || !c.guard.enabled) {
         if (hangs) return holder_is_silent(c, "No guard is configured that could terminate it.");
@@ -112,20 +119,12 @@ result<void> take_guard_over(asio::io_context& loop, const config::host_config& 
             "another repld uses the state directory and is not responding; asking the guard to "
             "terminate it");
     }
-    // A second repld learns from this answer that the first one lives.
-    const net::request_handler starting = [](json, net::request_origin,
-                                             net::progress_sink) -> task<json> {
-        error why{errc::unreachable, net::starting_message, "It is waiting for the guard."};
-        co_return api::encode_failure(why);
-    };
-    net::control_server control(loop.get_executor(), starting, {});
     if (!hangs)
-        if (auto r = control.listen((c.paths.run / "repld.sock").string()); !r && !is_member(c))
+        if (auto r = startup.listen((c.paths.run / "repld.sock").string()); !r && !is_member(c))
             return r;
     guard = std::make_unique<guard_host>(loop.get_executor(), guard_settings_of(c), log);
     const bool attached =
         run_first(loop, guard->attach(grace, hangs ? take_over_limit : attach_limit));
-    control.stop();
     if (!hangs) return {};
     if (!attached) return holder_is_silent(c, "The guard could not terminate it.");
     auto locked = lock_state_of_the_dead(c);
@@ -138,8 +137,8 @@ result<void> take_guard_over(asio::io_context& loop, const config::host_config& 
 }
 
 task<void> live(asio::io_context& loop, node_daemon& d, std::filesystem::path file,
-                logging::logger& log, result<void>& started) {
-    started = co_await d.start();
+                net::control_server& startup, logging::logger& log, result<void>& started) {
+    started = co_await d.start(&startup);
     if (!started) {
         d.stop();
         co_return;
@@ -196,7 +195,8 @@ result<void> run(const std::filesystem::path& file) {
 
     daemon_loop loop;
     std::unique_ptr<guard_host> guard;
-    if (auto taken = take_guard_over(loop, *config, own, guard, log); !taken) return taken.error();
+    net::control_server startup(loop.get_executor(), answer_starting, {});
+    if (auto taken = take_guard_over(loop, *config, own, guard, startup, log); !taken) return taken.error();
     auto writer = storage::async_store::start(std::move(*own.state), loop.get_executor());
     if (!writer) return writer.error();
     storage::async_store& saves = **writer;
@@ -211,7 +211,7 @@ result<void> run(const std::filesystem::path& file) {
         loop.end_coroutines();
     });
     result<void> started;
-    async::spawn(loop.get_executor(), live(loop, d, file, log, started));
+    async::spawn(loop.get_executor(), live(loop, d, file, startup, log, started));
     loop.run();
     if (!started) return started.error();
     log.info("repld is shut down");

@@ -28,9 +28,10 @@ node_hooks node_daemon::hooks() {
     return h;
 }
 
-task<result<void>> node_daemon::start() {
+task<result<void>> node_daemon::start(net::control_server* startup) {
     // R31: before this daemon may claim the lease again.
     if (node_.server) co_await node_.server->end_earlier_sessions();
+    if (startup != nullptr) node_.listening.take_over(*startup);
     const result<void> addresses = node_.listening.take();
     // Beside other nodes it waits for its address, since a start anew would be theirs too.
     const bool patient = node_.core.core().durable().in_cluster() || node_.shared != nullptr;

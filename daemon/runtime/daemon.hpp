@@ -16,8 +16,9 @@ public:
     node_daemon(asio::io_context& loop, daemon_start start, logging::logger& log);
 
     // Ends the sessions that an earlier daemon left in PostgreSQL, then begins. Errors:
-    // configuration, io, refused (an address or the socket cannot be taken).
-    task<result<void>> start();
+    // configuration, io, refused (an address or the socket cannot be taken). `startup` has
+    // answered on the control socket so far.
+    task<result<void>> start(net::control_server* startup = nullptr);
     // ending.cpp: leaves the lease, if any, to the guard, or gives it up. PostgreSQL goes on
     // running.
     task<void> leave(std::string why);

@@ -36,6 +36,11 @@ void listener::stop() {
     control_.stop();
 }
 
+void listener::take_over(net::control_server& earlier) {
+    takes_requests_ = earlier.is_found();
+    if (takes_requests_) control_.take_over(earlier);
+}
+
 // Port and socket are tried independently: replctl reaches a daemon whose port is taken.
 result<void> listener::take() {
     result<void> peers;

@@ -14,6 +14,8 @@ class local_node;
 class listener {
 public:
     listener(local_node& here, net::request_handler answer);
+    // Before take(). Continues on the socket of `earlier`, if it has one.
+    void take_over(net::control_server& earlier);
     // Before run(). errc::configuration, io or refused when one of them cannot be taken.
     result<void> take();
     void note(const result<void>& taken);

@@ -84,6 +84,10 @@ public:
     result<void> listen(const std::string& path);
     result<void> listen_again();
     [[nodiscard]] bool is_found() const;
+    void swap_handlers(control_core& other) noexcept {
+        std::swap(requests_, other.requests_);
+        std::swap(log_, other.log_);
+    }
     void stop();
 
 private:
@@ -250,6 +254,11 @@ control_server::~control_server() {
 
 result<void> control_server::listen(const std::string& path) {
     return core_->listen(path);
+}
+
+void control_server::take_over(control_server& earlier) {
+    core_->swap_handlers(*earlier.core_);
+    std::swap(core_, earlier.core_);
 }
 
 result<void> control_server::listen_again() {

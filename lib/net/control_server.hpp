@@ -30,6 +30,9 @@ public:
     // errc::configuration: the path is too long. errc::refused: another daemon answers there, or
     // another kind of file is in the way. errc::io otherwise. At most once.
     result<void> listen(const std::string& path);
+    // In place of listen(): continues on the socket of `earlier`, so that no client is turned away.
+    // That server's handler still answers the connections that are open.
+    void take_over(control_server& earlier);
 
     // Whether clients find this server at its path. Somebody may have removed the folder and
     // created it again; then listen_again() takes the same path once more. Errors as those of

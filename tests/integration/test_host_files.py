@@ -2,7 +2,11 @@
 tests. Its hosts have a second network for clients. Before the join, n2 had a configured server and n3 an untouched initdb."""
 import glob
 import os
+import pathlib
+import select
 import shutil
+import signal
+import socket
 import subprocess
 
 import pytest
@@ -195,11 +199,29 @@ def test_a_rewind_that_cannot_be_finished_ends_in_a_clone(trio):
     assert read(standby, "postgresql.conf") == before
 
 
+def test_a_connection_made_during_the_start_of_the_daemon_stays_open(trio):
+    standby = others(trio, trio.primary())[0]
+    standby.stop_daemon()
+    guard = standby.guard_pid()
+    os.kill(guard, signal.SIGSTOP)  # the start waits for it
+    with socket.socket(socket.AF_UNIX) as early:
+        try:
+            standby.start_daemon()
+            wait_for(lambda: early.connect_ex(os.path.join(standby.run_dir, "repld.sock")) == 0, 10, "the socket exists")
+        finally:
+            os.kill(guard, signal.SIGCONT)
+        trio.wait_daemon(standby)
+        closed = select.poll()
+        closed.register(early, select.POLLRDHUP)
+        assert not closed.poll(0), "the daemon has closed the connection"
+
+
 def test_clone_of_a_missing_data_directory_right_after_the_daemon_starts(trio):
     standby = others(trio, trio.primary())[0]
     standby.power_off()
     shutil.rmtree(standby.data)
     standby.start_daemon()
+    wait_for(lambda: pathlib.Path(f"/proc/{standby.daemon.pid}/comm").read_text() == "repld\n", 10, "the process exists")
     assert "would clone" in standby.replctl("standby", "clone", "--dry-run").out
     assert not os.path.exists(standby.data)
     standby.replctl("standby", "clone", "--yes", limit=180)
