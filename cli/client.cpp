@@ -14,6 +14,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "api/join.hpp"
 #include "async/spawn.hpp"
 #include "net/call_peer.hpp"
 #include "net/control_client.hpp"
@@ -245,9 +246,10 @@ result<response> ask_local(const host_settings& host, const request& question, c
     json body{{"command", question.command}, {"args", question.args}};
     // Scripts type the next command right after the one that starts the daemon.
     if (question.what == effect::changes)
-        net::await_control(host.control_socket, question.command == "witness join"
-                                                    ? new_witness_patience
-                                                    : socket_patience);
+        net::await_control(host.control_socket,
+                           question.command == api::witness_join_request::command.name
+                               ? new_witness_patience
+                               : socket_patience);
     const auto begun = std::chrono::steady_clock::now();
     const duration most = wait.silence ? start_patience : std::min(start_patience, wait.overall);
     auto answer = call_daemon(host, body, wait, on_progress);

@@ -38,7 +38,7 @@ void show_status(const session& s, const json& status, bool operation_only) {
         rows.add({"Paused", summary.pause ? "by " + summary.pause->by : std::string("no")});
     }
     std::vector<std::string> operations = operation_texts(summary);
-    const bool restart = on_host.kind == "restart";
+    const bool restart = on_host.kind == api::host_operation::rolling_restart;
     if (restart)
         operations.push_back(
             fmt::format("{} by {}: {}", on_host.title, on_host.by, on_host.progress));
@@ -56,7 +56,7 @@ void show_status(const session& s, const json& status, bool operation_only) {
         s.out.remark(on_host.abortable
                          ? "To roll it back, run \"replctl cluster abort\"."
                          : "The operation is past the point of no return and cannot be aborted.");
-    else if (!summary.operation || summary.operation->phase == "planned")
+    else if (!summary.operation || summary.operation->phase == api::switchover_report::planned)
         s.out.remark(
             "The primary's daemon will start it at that time if all checks pass. To cancel it, run "
             "\"replctl cluster abort\".");

@@ -15,7 +15,6 @@ constexpr duration local_limit = std::chrono::seconds(1);
 constexpr duration members_limit = std::chrono::seconds(2);
 
 using api::member_report;
-using api::member_role;
 
 cell status_of(const member_report& node, const std::optional<std::string>& leader) {
     if (!node.reachable || node.state == member_report::unreachable)
@@ -57,7 +56,7 @@ table node_table(const api::cluster_report& report) {
                 "Lag", "Connection string"});
     for (const member_report& node : report.nodes) {
         rows.add({node.id != 0 ? fmt::to_string(node.id) : "", node.name,
-                  node.former_primary ? "former primary" : text_of(api::encode(node.role)),
+                  node.former_primary ? "former primary" : to_string(node.role),
                   status_of(node, report.leader), upstream_of(node), node.location,
                   text_of(api::encode(node.priority)), text_of(api::encode(node.timeline)),
                   lag_of(node), logging::redact(node.conninfo.value_or(""))});

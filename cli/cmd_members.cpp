@@ -19,11 +19,11 @@ struct adopt_options : api::adopt_request {
 };
 
 void add_remove(CLI::App* group, command& chosen, const char* name, const char* meaning,
-                const char* example, const std::string& role) {
+                const char* example, member_role role) {
     auto* app = add_command(group, name, meaning, example);
     auto options = std::make_shared<api::leave_request>();
     options->role = role;
-    if (!role.empty()) {
+    if (role != member_role::unknown) {
         app->add_option("--node,--node-name,--node-id", options->node,
                         "node name or ID (default: this node)")
             ->type_name("NODE");
@@ -61,7 +61,7 @@ exit_code run_adopt(session& s, const adopt_options& options) {
 
 void add_node_members(CLI::App* group, command& chosen) {
     add_remove(group, chosen, "leave", "Remove this node from the cluster.", "replctl node leave",
-               "");
+               member_role::unknown);
 
     auto* voter = add_command(group, "voter",
                               "Set whether a node votes; auto keeps the number of voters odd.",
@@ -81,17 +81,16 @@ void add_node_members(CLI::App* group, command& chosen) {
     on_parsed(adopt, chosen, adopting, run_adopt);
 }
 
-void add_unregister(CLI::App* group, command& chosen, const char* role) {
-    const std::string word = role;
-    if (word == "standby")
+void add_unregister(CLI::App* group, command& chosen, member_role role) {
+    if (role == member_role::standby)
         add_remove(group, chosen, "unregister", "Remove a standby from the cluster.",
-                   "replctl standby unregister --node n3", "standby");
-    else if (word == "witness")
+                   "replctl standby unregister --node n3", role);
+    else if (role == member_role::witness)
         add_remove(group, chosen, "unregister", "Remove a witness from the cluster.",
-                   "replctl witness unregister --node w", "witness");
+                   "replctl witness unregister --node w", role);
     else
         add_remove(group, chosen, "unregister", "Remove a former primary from the cluster.",
-                   "replctl primary unregister --node n1", "primary");
+                   "replctl primary unregister --node n1", role);
 }
 
 }  // namespace repld::cli

@@ -151,7 +151,7 @@ void add_witness_commands(CLI::App& root, command& chosen) {
         add_group(root, "witness", "Manage witnesses: members that vote but run no PostgreSQL.");
     add_join(group, chosen, member_kind::witness, "Join a cluster as a witness.",
              "replctl witness join 10.0.0.11:7432 --token T");
-    add_unregister(group, chosen, "witness");
+    add_unregister(group, chosen, member_role::witness);
 }
 
 }  // namespace repld::cli

@@ -111,8 +111,8 @@ void add_standby_rejoin(CLI::App* group, command& chosen) {
     on_parsed(clone, chosen, cloning, run_clone);
 }
 
-void add_register(CLI::App* group, command& chosen, const char* role) {
-    const bool primary = role == std::string_view("primary");
+void add_register(CLI::App* group, command& chosen, member_role role) {
+    const bool primary = role == member_role::primary;
     auto* app = add_command(group, "register",
                             "Show whether this node is registered, or how to register it.",
                             primary ? "replctl primary register" : "replctl standby register");

@@ -142,11 +142,11 @@ void add_standby_commands(CLI::App& root, command& chosen) {
     add_promote(group, chosen);
     add_standby_rejoin(group, chosen);
     add_standby_replay(group, chosen);
-    add_register(group, chosen, "standby");
-    add_unregister(group, chosen, "standby");
+    add_register(group, chosen, member_role::standby);
+    add_unregister(group, chosen, member_role::standby);
     auto* primary = add_group(root, "primary", "Manage the primary and former primaries.");
-    add_unregister(primary, chosen, "primary");
-    add_register(primary, chosen, "primary");
+    add_unregister(primary, chosen, member_role::primary);
+    add_register(primary, chosen, member_role::primary);
 }
 
 }  // namespace repld::cli

@@ -7,6 +7,7 @@
 
 #include <CLI/CLI.hpp>
 
+#include "core/member_role.hpp"
 #include "session.hpp"
 
 namespace repld::cli {
@@ -25,14 +26,14 @@ void add_node_check(CLI::App* group, command& chosen);
 void add_node_members(CLI::App* group, command& chosen);
 void add_node_attributes(CLI::App* group, command& chosen);
 // `unregister` of the group "standby", "witness" or "primary".
-void add_unregister(CLI::App* group, command& chosen, const char* role);
+void add_unregister(CLI::App* group, command& chosen, member_role role);
 void add_node_service(CLI::App* group, command& chosen);
 void add_node_rejoin(CLI::App* group, command& chosen);
 // `follow` and `clone` of the group "standby".
 void add_standby_rejoin(CLI::App* group, command& chosen);
 void add_standby_replay(CLI::App* group, command& chosen);
 // `register` of the group "standby" or "primary".
-void add_register(CLI::App* group, command& chosen, const char* role);
+void add_register(CLI::App* group, command& chosen, member_role role);
 void add_cluster_event(CLI::App* group, command& chosen);
 void add_node_prepare_stop(CLI::App* group, command& chosen);
 void add_node_start_check(CLI::App* group, command& chosen);

@@ -99,7 +99,8 @@ task<json> answer_starting(json, net::request_origin, net::progress_sink) {
 // Attaches to the guard, if one is configured. That ends a hanging daemon that holds the state
 // directory. `guard` stays null where none is configured.
 result<void> take_guard_over(asio::io_context& loop, const config::host_config& c, foundations& own,
-                             std::unique_ptr<guard_host>& guard, net::control_server& startup, logging::logger& log) {
+                             std::unique_ptr<guard_host>& guard, net::control_server& startup,
+                             logging::logger& log) {
     const bool hangs = !own.state;
     if (!c.postgres || !c.guard.enabled) {
         if (hangs) return holder_is_silent(c, "No guard is configured that could terminate it.");
@@ -196,7 +197,8 @@ result<void> run(const std::filesystem::path& file) {
     daemon_loop loop;
     std::unique_ptr<guard_host> guard;
     net::control_server startup(loop.get_executor(), answer_starting, {});
-    if (auto taken = take_guard_over(loop, *config, own, guard, startup, log); !taken) return taken.error();
+    if (auto taken = take_guard_over(loop, *config, own, guard, startup, log); !taken)
+        return taken.error();
     auto writer = storage::async_store::start(std::move(*own.state), loop.get_executor());
     if (!writer) return writer.error();
     storage::async_store& saves = **writer;

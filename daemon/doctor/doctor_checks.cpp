@@ -142,7 +142,7 @@ void check_connections(const examined_node& n, finding_sink& out) {
 }
 
 void check_guard(const examined_node& n, finding_sink& out) {
-    if (n.report.guard == "off")
+    if (n.report.guard == node_status::guard_off)
         out.warning("guard", "the guard is disabled, so nothing fences PostgreSQL if repld hangs",
                     "Set guard.enabled to on in repld.yaml and restart repld.");
     else if (!n.report.guard.empty())

@@ -20,8 +20,8 @@ bool majority_is_active(const std::vector<schema::node_row>& nodes) {
 }
 
 note reachability_event(const schema::node_row& n, bool rebooting) {
-    const std::string subject =
-        fmt::format("{} \"{}\" (ID {})", n.role == "witness" ? "witness" : "node", n.name, n.id);
+    const std::string subject = fmt::format(
+        "{} \"{}\" (ID {})", n.role == member_role::witness ? "witness" : "node", n.name, n.id);
     const decltype(note::evidence) evidence{{"member_id", fmt::to_string(n.id)},
                                             {"member", n.name}};
     if (n.active)

@@ -143,7 +143,7 @@ task<void> planned_stop::outlast_primary() {
     const auto has_stopped = [&] {
         const node_status* primary = node_.peers.status(node_.cluster.leader());
         return node_.cluster.leads() || !primary_stops() ||
-               (node_.cluster.state()->paused && primary->state == "stopped");
+               (node_.cluster.state()->paused && primary->state == node_status::stopped);
     };
     co_await node_.cluster.changes.until(has_stopped,
                                          platform::boot_now() + successor_return_limit);

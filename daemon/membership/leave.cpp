@@ -107,7 +107,7 @@ task<leave_reply> remove_other_member(const leave_context& ctx, member target,
     const node_status* status = ctx.peers.status(target.id);
     const bool streams = status != nullptr && status->streaming;
     // repmgr's `primary unregister` is for a primary that has failed.
-    if (request.role == "primary" && streams && !request.force)
+    if (request.role == member_role::primary && streams && !request.force)
         co_return cannot_remove(target, "It is a streaming standby, not a former primary.",
                                 "Use \"replctl standby unregister\" or \"replctl node leave\".");
     leave_reply reply = api::leave_response{
@@ -277,14 +277,14 @@ task<leave_reply> run_leave(const leave_context& ctx, api::leave_request request
                                     fmt::format("there is no member \"{}\"", request.node));
     if (target == nullptr) co_return no_such_member(state, request.node);
     const bool witness = target->role == node_role::witness;
-    if (witness && !request.role.empty() && request.role != "witness")
+    if (witness && request.role != member_role::unknown && request.role != member_role::witness)
         co_return cannot_remove(*target, "It is a witness.", "Use \"replctl witness unregister\".");
-    if (!witness && request.role == "witness")
+    if (!witness && request.role == member_role::witness)
         co_return cannot_remove(*target, "It is a data node.",
                                 "Use \"replctl standby unregister\".");
     if (target->id != ctx.cluster.id())
         co_return co_await remove_other_member(ctx, *target, request, call.by);
-    if (state.members.size() > 1 || !request.role.empty())
+    if (state.members.size() > 1 || request.role != member_role::unknown)
         co_return cannot_remove_primary(state, *target);
     co_return co_await end_cluster(ctx, call.by, request.dry_run);
 }

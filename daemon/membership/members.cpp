@@ -54,7 +54,7 @@ task<api::reply<api::voter_response>> set_voter(cluster_service& cluster, const 
 task<result<api::adopt_response>> adopt(cluster_service& cluster, const host_service& host,
                                         const api::adopt_request& request) {
     const std::string& name = host.config.node.name;
-    api::adopt_response response{name, request.dry_run, cluster.view().role == "idle"};
+    api::adopt_response response{name, request.dry_run, cluster.view().role == election_role::idle};
     response.consequences = {
         fmt::format("This machine becomes node \"{}\". The machine that its state directory was "
                     "copied from must never run as that node again.",
@@ -88,8 +88,8 @@ api::reply<api::register_response> show_registration(const node_services& ctx, r
                          ? "Run \"replctl cluster create\" on the primary's host."
                          : "Run \"replctl cluster token\" on a member, then \"replctl node join "
                            "HOST:7432 --token T\" here. Existing data is reused."};
-    const std::string role = ctx.peers.own_status().role;
-    const bool is_primary = role == "primary";
+    const member_role role = ctx.peers.own_status().role;
+    const bool is_primary = role == member_role::primary;
     api::reply<api::register_response> reply = api::register_response{
         own->name, own->id, role,
         fmt::format("node \"{}\" (id {}) is already registered in cluster \"{}\" as {}", own->name,

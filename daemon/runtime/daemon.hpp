@@ -37,7 +37,7 @@ private:
     void on_peer_message(node_id from, const json& body);
 
     struct visible_state {
-        std::string role{};
+        election_role role = election_role::idle;
         node_id leader = 0;
         bool writable = false;
         std::tuple<server_state, bool, node_id, timeline_id> server{};  // also: streaming, upstream

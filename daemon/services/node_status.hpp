@@ -8,6 +8,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "core/member_role.hpp"
 #include "core/readiness.hpp"
 #include "core/result.hpp"
 #include "core/types.hpp"
@@ -46,7 +47,7 @@ struct waiting_switchover {
 
 struct node_status {
     node_id id = 0;
-    std::string role;   // primary, standby, witness
+    member_role role = member_role::unknown;
     std::string state;  // running, stopped, starting, rewinding, fenced, ...
     std::string reason;
     node_id upstream = 0;
@@ -87,11 +88,13 @@ struct node_status {
 
     // The values of `state`, `guard` and `poolers` that other nodes act on.
     static constexpr const char* running = "running";
+    static constexpr const char* starting = "starting";
+    static constexpr const char* stopped = "stopped";
     static constexpr const char* fenced = "fenced";
     static constexpr const char* guard_off = "off";
     static constexpr const char* poolers_abort = "abort";
     [[nodiscard]] bool is_running() const { return state == running; }
-    [[nodiscard]] bool is_witness() const { return role == "witness"; }
+    [[nodiscard]] bool is_witness() const { return role == member_role::witness; }
     [[nodiscard]] bool guard_disabled() const { return guard == guard_off; }
     [[nodiscard]] bool guard_failed() const { return !guard.empty() && !guard_disabled(); }
 

@@ -6,6 +6,7 @@
 #include "core/server.hpp"
 #include "core/time.hpp"
 #include "net/rpc.hpp"
+#include "services/node_status.hpp"
 
 namespace repld {
 
@@ -22,11 +23,11 @@ namespace repld {
     switch (state) {
         case server_state::none:
         case server_state::standby:
-        case server_state::primary: return "running";
+        case server_state::primary: return node_status::running;
         case server_state::unknown: return "unknown";
-        case server_state::stopped: return "stopped";
+        case server_state::stopped: return node_status::stopped;
         case server_state::orphaned: return "failed";
-        case server_state::starting: return "starting";
+        case server_state::starting: return node_status::starting;
     }
     return "unknown";
 }

@@ -54,14 +54,14 @@ bool was_lost_as_primary(const cluster_picture& c, node_id id) {
 }
 
 // A lost primary keeps its role until it has a successor.
-api::member_role role_of(const cluster_picture& c, const member& m) {
-    if (m.role == node_role::witness) return api::member_role::witness;
+member_role role_of(const cluster_picture& c, const member& m) {
+    if (m.role == node_role::witness) return member_role::witness;
     const bool has_successor = c.view.leader != 0 || m.id != c.state.leader ||
                                c.find_reachable([](const node_status& s) { return s.leads; }) != 0;
     const bool primary = m.id == c.view.leader ||
                          (c.reaches(m.id) && c.board.last(m.id).writable) ||
                          (was_lost_as_primary(c, m.id) && !has_successor);
-    return primary ? api::member_role::primary : api::member_role::standby;
+    return primary ? member_role::primary : member_role::standby;
 }
 
 api::member_report describe_member(const cluster_picture& c, const member& m) {
@@ -70,7 +70,7 @@ api::member_report describe_member(const cluster_picture& c, const member& m) {
     const duration age = c.board.silence(m.id, c.now);
     api::member_report line{m.id, m.name, role_of(c, m)};
     line.reachable = c.reaches(m.id);
-    line.former_primary = line.role == api::member_role::standby && was_lost_as_primary(c, m.id);
+    line.former_primary = line.role == member_role::standby && was_lost_as_primary(c, m.id);
     line.state = line.reachable ? s.state : api::member_report::unreachable;
     line.reason = line.reachable ? s.reason
                   : known        ? fmt::format("last seen {} s ago", age / std::chrono::seconds(1))
@@ -131,7 +131,7 @@ api::cluster_warning warn_unreachable(const cluster_picture& c, const member& m,
         w.hint = "Run \"replctl cluster crosscheck\" to find the broken connections.";
         return w;
     }
-    const std::string role = line.former_primary ? "former primary" : api::name_of(line.role);
+    const std::string role = line.former_primary ? "former primary" : to_string(line.role);
     w.text = fmt::format("{} \"{}\" is not reachable", role, m.name);
     if (c.board.last(m.id).shutting_down) w.detail = "Its host announced a planned shutdown.";
     if (line.former_primary && c.view.leader != 0)
@@ -146,7 +146,7 @@ api::cluster_warning warn_unreachable(const cluster_picture& c, const member& m,
         witness ? "repld-witness" : "repld", witness ? "witness" : "standby", m.name);
     if (line.former_primary && c.view.leader != 0)
         w.hint += " \"replctl cluster explain\" describes the failover.";
-    if (line.role == api::member_role::primary)
+    if (line.role == member_role::primary)
         w.hint =
             "Check the host and its network, then run \"systemctl status repld\" there. "
             "\"replctl cluster explain\" shows whether a failover will follow.";
@@ -259,8 +259,7 @@ void warn_of_primary(const cluster_picture& c, api::cluster_report& report) {
                            explain_hint};
     std::vector<std::string> states{fmt::format("{}: {}.", c.name(c.self), c.view.state)};
     for (const api::member_report& node : report.nodes) {
-        if (!node.reachable || node.role == api::member_role::witness || node.reason.empty())
-            continue;
+        if (!node.reachable || node.role == member_role::witness || node.reason.empty()) continue;
         (node.id == c.self ? states.front() : states.emplace_back()) =
             fmt::format("\"{}\": {}.", node.name, node.reason);
     }
@@ -277,7 +276,7 @@ void warn_of_redundancy(const cluster_picture& c, api::cluster_report& report) {
         .hint = "Add a standby with \"replctl cluster token\" and \"replctl node join\".",
         .advisory = true};  // a standby that is down has a warning of its own
     for (const api::member_report& node : report.nodes) {
-        if (node.role != api::member_role::standby) continue;
+        if (node.role != member_role::standby) continue;
         if (node.streaming == true && !node.drained) return;
         w.peer = node.name;
     }

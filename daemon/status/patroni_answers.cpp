@@ -134,7 +134,7 @@ json history_document(const cluster_state& state, const timeline_times& begun) {
 json cluster_document(const api::cluster_report& report, const cluster_state& state) {
     json members = json::array();
     for (const api::member_report& node : report.nodes) {
-        if (node.role == api::member_role::witness) continue;
+        if (node.role == member_role::witness) continue;
         const bool leads = node.name == report.leader;
         json one = {{"name", node.name},
                     {"role", leads ? "leader" : role_word(sync_part_of(state, node.id))},

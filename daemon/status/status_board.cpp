@@ -119,9 +119,9 @@ schema::snapshot status_board::snapshot(const cluster_state& state, node_id lead
             s.few_rounds ? few_rounds_interval(state.settings) - state.settings.heartbeat_interval
                          : duration::zero();
         const bool reachable = silence(m.id, now) <= silence_limit(state) + left_out;
-        const std::string role = m.role == node_role::witness ? "witness"
-                                 : m.id == leader             ? "primary"
-                                                              : "standby";
+        const member_role role = m.role == node_role::witness ? member_role::witness
+                                 : m.id == leader             ? member_role::primary
+                                                              : member_role::standby;
         schema::node_row n;
         n.id = m.id;
         n.name = m.name;
@@ -130,7 +130,7 @@ schema::snapshot status_board::snapshot(const cluster_state& state, node_id lead
         n.voter = state.is_voter(m.id);
         n.location = m.location;
         n.priority = m.priority;
-        if (role == "standby" && s.upstream != 0 && state.find(s.upstream) != nullptr)
+        if (role == member_role::standby && s.upstream != 0 && state.find(s.upstream) != nullptr)
             n.upstream = s.upstream;
         n.address = m.address;
         n.conninfo = m.conninfo;

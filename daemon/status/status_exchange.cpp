@@ -94,7 +94,7 @@ node_status status_exchange::own() const {
     if (server_) {
         add_server_status(v, s);
     } else {
-        s.role = "witness";
+        s.role = member_role::witness;
         s.state = node_status::running;
         if (v.leader == 0) s.reason = v.state;
     }
@@ -103,7 +103,7 @@ node_status status_exchange::own() const {
 
 void status_exchange::add_server_status(const node_view& v, node_status& s) const {
     const postgres::observation& o = server_->last();
-    s.role = s.leads ? "primary" : "standby";
+    s.role = s.leads ? member_role::primary : member_role::standby;
     s.state = sources_.joining.under_way() ? sources_.joining.step()
               : server_->busy()            ? server_->doing()
                                            : server_word(o.core.state);

@@ -113,7 +113,8 @@ api::daemon_report status_reporter::daemon() const {
     report.pid = getpid();
     report.version = host_.process.program_version;
     report.uptime_seconds = seconds(now - host_.process.started);
-    report.state = joining_.under_way() ? fmt::format("joining: {}", joining_.step()) : v.role;
+    report.state =
+        joining_.under_way() ? fmt::format("joining: {}", joining_.step()) : to_string(v.role);
     report.reason = v.state;
     report.promised = to_string(cluster_.durable().promise.to);
     report.lease = {report.leader, v.lease_left / std::chrono::milliseconds(1)};

@@ -13,10 +13,10 @@ namespace {
 constexpr std::size_t status_line_problems_max = 3;
 
 std::string role_summary(const node_status& own, const cluster_state& cluster) {
-    std::string text = fmt::format("{} of cluster \"{}\"", own.role, cluster.cluster);
+    std::string text = fmt::format("{} of cluster \"{}\"", to_string(own.role), cluster.cluster);
     if (const member* upstream = cluster.find(own.upstream); upstream != nullptr && own.streaming)
         text += fmt::format(", streaming from {}", upstream->name);
-    else if (own.state != "running")
+    else if (!own.is_running())
         text += fmt::format(", {}", own.state);
     if (cluster.paused) text += ", paused";
     return text;

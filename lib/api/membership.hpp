@@ -4,6 +4,7 @@
 #include <map>
 
 #include "api/command.hpp"
+#include "core/member_role.hpp"
 #include "core/types.hpp"
 
 namespace repld::api {
@@ -66,8 +67,8 @@ struct leave_request {
         .name = "node leave", .callers = caller::cluster, .needs = condition::led};
     using response = leave_response;
 
-    std::string node{};  // empty: the node where it was typed
-    std::string role{};  // "standby", "witness" or "primary", which the node must be; or empty
+    std::string node{};                       // empty: the node where it was typed
+    member_role role = member_role::unknown;  // which the node must have; unknown: any
     bool force = false;
     bool if_needed = false;
     bool dry_run = false;
@@ -124,7 +125,7 @@ struct adopt_request {
 struct register_response {
     std::string node;
     node_id id = 0;
-    std::string role{};
+    member_role role = member_role::unknown;
     std::string text{};
     bool registered = true;
 

@@ -87,6 +87,8 @@ struct acknowledge_request : no_fields {
 
 // A restore, upgrade or clone, as the value of "operation" in `cluster status`.
 struct host_operation {
+    static constexpr const char* rolling_restart = "restart";  // a value of `kind`
+
     std::string id;
     std::string kind;
     std::string title;

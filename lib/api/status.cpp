@@ -54,7 +54,7 @@ std::optional<switchover_report> describe_switchover(const cluster_state& state)
                                                                    : "handing over");
     }
     if (!state.planned) return std::nullopt;
-    switchover_report report = describe(*state.planned, "planned");
+    switchover_report report = describe(*state.planned, switchover_report::planned);
     report.by = state.planned->by;
     report.at_seconds = state.planned->at / std::chrono::seconds(1);
     return report;

@@ -4,6 +4,7 @@
 
 #include "api/codec.hpp"
 #include "api/command.hpp"
+#include "core/member_role.hpp"
 
 namespace repld {
 struct cluster_state;
@@ -34,6 +35,7 @@ struct switchover_report {
     std::string from{};
     std::string to{};
     std::string phase{};
+    static constexpr const char* planned = "planned";  // the phase before its time has come
     // Only for a planned one.
     std::optional<std::string> by{};
     std::optional<std::int64_t> at_seconds{};
@@ -73,11 +75,6 @@ struct cluster_summary {
         API_FIELDS_IF_SET(pause);
     }
 };
-
-enum class member_role { unknown, primary, standby, witness };
-constexpr auto wire_names(member_role) {
-    return std::array{"", "primary", "standby", "witness"};
-}
 
 struct member_report {
     // Values of `state`. Others say what repld is doing to the server.

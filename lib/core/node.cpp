@@ -293,7 +293,7 @@ node_view node::view() const {
     const std::string& told = postgres_.explanation();
     const std::string note = told.empty() ? std::string() : "; " + told;
     if (!durable().in_cluster() || durable().has_left() || identity_.is_copy()) {
-        v.role = "idle";
+        v.role = election_role::idle;
         if (!durable().in_cluster())
             v.state = "not in a cluster yet" + note;
         else if (durable().has_left())
@@ -306,7 +306,7 @@ node_view node::view() const {
         leader_.show(v);
         return v;
     }
-    v.role = standing_.stands() ? "candidate" : "follower";
+    v.role = standing_.stands() ? election_role::candidate : election_role::follower;
     if (voter_.lease_granted()) {
         v.leader = voter_.lease()->to.node;
         v.lease_left = voter_.lease()->until - out_.now();

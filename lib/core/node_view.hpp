@@ -2,6 +2,7 @@
 // it.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <string>
 
@@ -10,8 +11,16 @@
 
 namespace repld {
 
+// idle: not in a cluster, or running on a copy of another machine's state.
+enum class election_role { idle, follower, candidate, leader };
+
+[[nodiscard]] inline std::string to_string(election_role role) {
+    constexpr std::array names{"idle", "follower", "candidate", "leader"};
+    return names.at(static_cast<std::size_t>(role));
+}
+
 struct node_view {
-    std::string role;      // "leader", "candidate", "follower", "idle"
+    election_role role = election_role::idle;
     std::string state;     // one sentence: its present work and the reason
     bool follows = false;  // `state` says only that it follows its leader
     ballot promised{};

@@ -135,7 +135,7 @@ std::string nodes_json(const std::vector<node_row>& rows) {
         const std::string slot = fit_text(row.slot_name);
         list.push_back(json{{"node_id", row.id},
                             {"node_name", fit_text(row.name)},
-                            {"role", fit_text(row.role)},
+                            {"role", to_string(row.role)},
                             {"active", row.active},
                             {"voter", row.voter},
                             {"location", fit_text(row.location)},
@@ -152,7 +152,7 @@ std::string status_json(const std::vector<status_row>& rows) {
     json list = json::array();
     for (const auto& row : rows) {
         json one{{"node_id", row.id},
-                 {"role", fit_text(row.role)},
+                 {"role", to_string(row.role)},
                  {"state", fit_text(row.state)},
                  {"upstream_node_id", or_null(row.upstream)},
                  {"timeline", row.timeline == 0 ? json() : json(row.timeline)},

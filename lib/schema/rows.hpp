@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/member_role.hpp"
 #include "core/time.hpp"
 #include "core/types.hpp"
 
@@ -18,7 +19,7 @@ namespace repld::schema {
 struct node_row {
     node_id id = 0;
     std::string name{};
-    std::string role{};  // "primary", "standby" or "witness": repmgr's column "type"
+    member_role role = member_role::unknown;  // repmgr's column "type"
     bool active = true;
     bool voter = false;
     std::string location = "default";
@@ -32,7 +33,7 @@ struct node_row {
 
 struct status_row {
     node_id id = 0;
-    std::string role{};
+    member_role role = member_role::unknown;
     std::string state{};
     std::optional<node_id> upstream{};
     timeline_id timeline = 0;  // 0: not known

@@ -209,7 +209,7 @@ node_id script::leader() const {
         if (!h.daemon.core || !h.daemon.core->is_leader() || h.pg.is != condition::primary)
             continue;
         const node_view seen = h.daemon.core->view();
-        if (seen.role == "leader" && seen.writable) return h.id;
+        if (seen.role == election_role::leader && seen.writable) return h.id;
     }
     return 0;
 }
@@ -245,7 +245,7 @@ std::string script::tell() const {
     for (const std::string& v : violations) text << "VIOLATION " << v << "\n";
     for (const host& h : world_->hosts_)
         if (h.daemon.core)
-            text << h.name << ": " << h.daemon.core->view().role << ", "
+            text << h.name << ": " << to_string(h.daemon.core->view().role) << ", "
                  << h.daemon.core->view().state << "\n";
     return text.str();
 }

@@ -106,7 +106,7 @@ task<void> wait_for_target(const node_services& ctx, asked_switchover& asked, bo
         switchover_view view = switchover_view_of(ctx, to);
         const node_status* target = ctx.peers.status(to);
         const bool linked = ctx.peers.is_linked(to);
-        if (linked && target != nullptr && target->state == "starting") started_at = now;
+        if (linked && target != nullptr && target->state == node_status::starting) started_at = now;
         if (!linked) {
             // Its daemon is being restarted, or its host is gone.
             started_at = std::max(started_at, ctx.peers.heard_at(to));

@@ -287,7 +287,7 @@ void leader::wake(alarm& next) const {
 
 void leader::show(node_view& v) const {
     const auto end = rounds_.lease_end();
-    v.role = "leader";
+    v.role = election_role::leader;
     v.leader = config_.id;
     v.lease_left = end && *end > now_ ? *end - now_ : duration::zero();
     v.writable = reign_.is(reign::phase::leading) && rounds_.is_writable();

@@ -216,7 +216,7 @@ void register_node::tell_status() {
     node_status s;
     s.id = id_;
     s.leads = core_.is_leader();
-    s.role = s.leads ? "primary" : "standby";
+    s.role = s.leads ? member_role::primary : member_role::standby;
     s.state = "running";
     s.upstream = server_.upstream;
     s.streaming = streams();

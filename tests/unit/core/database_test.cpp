@@ -83,7 +83,7 @@ TEST_CASE("fault D4: a delayed standby does not stand by itself") {
     n.see(seen);
     for (int i = 0; i < 1000 && n.last<prevote_request>(3) == nullptr; ++i) {
         n.pass(10ms);
-        if (n.daemon.view().role == "candidate") n.see_standby(5000, 1);
+        if (n.daemon.view().role == election_role::candidate) n.see_standby(5000, 1);
     }
     CHECK(n.last<prevote_request>(3) != nullptr);
 }

@@ -30,7 +30,8 @@ void tell_opinion(lone_node& n, const accepted_value& newer) {
     n.forget();
     for (int i = 0; i < 2000 && n.last<prevote_request>(3) == nullptr; ++i) {
         n.pass(10ms);
-        if (n.daemon.view().role == "candidate") n.see_standby(5000, n.daemon.server().upstream);
+        if (n.daemon.view().role == election_role::candidate)
+            n.see_standby(5000, n.daemon.server().upstream);
     }
     REQUIRE(n.last<prevote_request>(3) != nullptr);
     prevote_answer answer;

@@ -143,7 +143,8 @@ void lone_node::campaign(const voter_set& voters, std::optional<accepted_value> 
     forget();
     for (int i = 0; i < 1000 && asked(prevote_request{}) == nullptr; ++i) {
         pass(10ms);
-        if (daemon.view().role == "candidate") see_standby(5000, daemon.server().upstream);
+        if (daemon.view().role == election_role::candidate)
+            see_standby(5000, daemon.server().upstream);
     }
     const nonce question = asked(prevote_request{})->attempt;
     for (const node_id voter : voters)

@@ -104,7 +104,7 @@ TEST_CASE("R34 a person who is told of the pause may stop the server the moment 
     w.crash_postmaster(1);
     w.run_for(10s);
     INFO(w.tell());
-    CHECK(w.core(1).view().role == "leader");
+    CHECK(w.core(1).view().role == election_role::leader);
     CHECK(w.count_said("released") == 0);
     CHECK(w.at(1).pg.is == condition::stopped);
     CHECK_SAFE(w);
@@ -241,7 +241,7 @@ TEST_CASE("the last member ends its cluster in a pause, and its server goes on")
         CHECK(w.at(1).pg.is == condition::primary);
         CHECK(w.at(1).guard.fired == 0);
         CHECK_FALSE(w.at(1).guard.armed);
-        CHECK(w.core(1).view().role == "idle");
+        CHECK(w.core(1).view().role == election_role::idle);
         w.restart_daemon(1);
     }
     CHECK_SAFE(w);
@@ -317,7 +317,7 @@ TEST_CASE("R24 node adopt: this machine is the node from now on, after it was ad
     w.run_for(3s);
     w.run_server(3, condition::stopped);  // the machine may have started it
     w.run_for(10s);
-    CHECK(w.core(3).view().role == "idle");
+    CHECK(w.core(3).view().role == election_role::idle);
     CHECK(w.at(3).pg.is == condition::stopped);
     CHECK(wait_for(w, w.ask(3, adopt_node{})).has_value());
     INFO(w.tell());

@@ -84,7 +84,7 @@ TEST_CASE("R19 a candidate looks at its server first, unless it has just seen it
 TEST_CASE("R19 a candidate that still freezes early gives way to a prepare") {
     lone_node n = wanted_while_freezing();
     n.receive(4, prepare{{5, 4}, 77, at_lsn(5000), 0});
-    CHECK(n.daemon.view().role != "candidate");
+    CHECK(n.daemon.view().role != election_role::candidate);
     n.task_done(true, at_lsn(5000));
     n.pass(100ms);
     REQUIRE(n.last<promise_answer>(4) != nullptr);
@@ -115,9 +115,9 @@ TEST_CASE("R1 a candidate that cannot write its promise gives up") {
     lone_node n = wanted_while_freezing();
     n.hold_disk();
     n.task_done(true, at_lsn(5000));
-    REQUIRE(n.daemon.view().role == "candidate");
+    REQUIRE(n.daemon.view().role == election_role::candidate);
     n.release_disk(false);
-    CHECK(n.daemon.view().role != "candidate");
+    CHECK(n.daemon.view().role != election_role::candidate);
     CHECK(n.last<prepare>(3) == nullptr);
 }
 
@@ -156,7 +156,7 @@ TEST_CASE("R16 a candidate that was refused before the end of its early freeze a
     for (const node_id voter : {1U, 3U})
         n.receive(voter, prevote_answer{first, false, "it is behind", {1, 1}, {}, {}, {}, false});
     n.task_done(true, at_lsn(5100));
-    CHECK(n.daemon.view().role == "candidate");
+    CHECK(n.daemon.view().role == election_role::candidate);
     CHECK(n.last<prevote_request>(3)->attempt != first);
     CHECK(n.last<prevote_request>(3)->position == at_lsn(5100));
 }
@@ -171,13 +171,14 @@ TEST_CASE("a candidate whose disk hangs gives up, and nobody waits for it any mo
         return n.last<prevote_answer>(4)->could_lead;
     };
     n.pass(2s);
-    CHECK(n.daemon.view().role == "candidate");
+    CHECK(n.daemon.view().role == election_role::candidate);
     CHECK(could_lead());
     n.pass(2s);
     CHECK_FALSE(could_lead());
-    CHECK(n.daemon.view().role == "candidate");  // a sole voter with a slow disk would win yet
+    CHECK(n.daemon.view().role ==
+          election_role::candidate);  // a sole voter with a slow disk would win yet
     n.pass(4s);
-    CHECK(n.daemon.view().role != "candidate");
+    CHECK(n.daemon.view().role != election_role::candidate);
     n.release_disk(true);
     CHECK(could_lead());
 }

@@ -121,19 +121,19 @@ TEST_CASE("R14 a candidate that is asked to grant gives up, and its freeze is no
     lone_node n(stored(2));
     for (int i = 0; i < 1000 && n.last<prevote_request>(3) == nullptr; ++i) {
         n.pass(10ms);
-        if (n.daemon.view().role == "candidate") n.see_standby(5000, 1);
+        if (n.daemon.view().role == election_role::candidate) n.see_standby(5000, 1);
     }
     REQUIRE(n.last<prevote_request>(3) != nullptr);
     const nonce question = n.last<prevote_request>(3)->attempt;
     n.receive(4, prevote_request{1, at_lsn(5000)});  // 4 lives and has not said its opinion yet
     n.receive(3, prevote_answer{question, true, "", {1, 1}, {}, {}, {}, false});
-    REQUIRE(n.daemon.view().role == "candidate");
+    REQUIRE(n.daemon.view().role == election_role::candidate);
     n.receive(4, lone_node::accept_of(4, 5, 1, agreed(6, 4)));
     REQUIRE(carries_out<freeze_server>(n));
     const std::uint64_t freeze = n.tasks.back().task;
     n.pass(200ms);
     CHECK(n.tasks.back().task == freeze);
-    CHECK(n.daemon.view().role == "follower");
+    CHECK(n.daemon.view().role == election_role::follower);
     n.task_done(true, at_lsn(5000));
     CHECK(granted(n, 4));
 }

@@ -300,7 +300,7 @@ TEST_CASE("R19 pre-vote: who knows of a better position waits") {
     lone_node n(stored(2));
     for (int i = 0; i < 100; ++i) {
         n.pass(10ms);
-        if (n.daemon.view().role == "candidate") n.see_standby(5000, 1);
+        if (n.daemon.view().role == election_role::candidate) n.see_standby(5000, 1);
         if (const auto* question = n.last<prevote_request>(4)) {
             prevote_answer answer{question->attempt, true, "", {1, 1}, at_lsn(5001), {}, {}, true};
             n.receive(4, answer);

@@ -14,7 +14,7 @@ lone_node looking() {
     n.see_standby(5000, 1);
     n.forget();
     n.receive(1, release{{1, 1}, 0, {}});
-    while (n.daemon.view().role != "candidate") n.pass(10ms);
+    while (n.daemon.view().role != election_role::candidate) n.pass(10ms);
     return n;
 }
 
@@ -56,7 +56,7 @@ TEST_CASE("R19 a voter that has not heard of the release yet is asked again at o
     early.lease_of = {1, 1};
     n.receive(3, early);
     n.receive(1, prevote_answer{early.attempt, false, "its own WAL position is not known"});
-    CHECK(n.daemon.view().role == "candidate");
+    CHECK(n.daemon.view().role == election_role::candidate);
     n.forget();
     n.pass(10ms);
     REQUIRE(n.last<prevote_request>(3) != nullptr);
@@ -72,7 +72,7 @@ TEST_CASE("R19 a voter that has not heard of the release yet is asked again at o
     early.lease_of = {2, 4};
     other.receive(3, early);
     other.receive(1, prevote_answer{early.attempt, false, "its own WAL position is not known"});
-    CHECK(other.daemon.view().role != "candidate");
+    CHECK(other.daemon.view().role != election_role::candidate);
 }
 
 TEST_CASE("R19 the higher ballot goes first, also when it comes during the own freeze") {
@@ -94,7 +94,7 @@ TEST_CASE("R16 a candidate does not give way to one with less WAL") {
     REQUIRE(n.last<promise_answer>(4) != nullptr);
     CHECK_FALSE(n.last<promise_answer>(4)->promised);
     REQUIRE(n.last<prepare>(3) != nullptr);
-    CHECK(n.daemon.view().role == "candidate");
+    CHECK(n.daemon.view().role == election_role::candidate);
     // A voter that has promised the other one lets this one through.
     if (during_freeze) CHECK(n.last<prepare>(3)->under.term > 9);
 }

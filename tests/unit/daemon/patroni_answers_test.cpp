@@ -169,7 +169,7 @@ TEST_CASE("patroni: commits wait for each standby, or for some of them") {
 
 TEST_CASE("patroni: what Patroni's users look for is beside what cluster show prints") {
     api::cluster_report shown{{"main", "n1"}};
-    using enum api::member_role;
+    using enum member_role;
     shown.nodes = {{.id = 1,
                     .name = "n1",
                     .role = primary,

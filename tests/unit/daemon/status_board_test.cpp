@@ -26,7 +26,7 @@ cluster_state three() {
     return s;
 }
 
-node_status node_of(node_id id, const char* role) {
+node_status node_of(node_id id, member_role role) {
     node_status s;
     s.id = id;
     s.role = role;
@@ -48,11 +48,11 @@ node_view leading() {
 
 status_board healthy(boot_time at) {
     status_board board;
-    node_status n1 = node_of(1, "primary");
+    node_status n1 = node_of(1, member_role::primary);
     n1.leads = n1.writable = n1.has_quorum = true;
     n1.timeline = 2;
     n1.receive = n1.replay = lsn{0x3000148};
-    node_status n2 = node_of(2, "standby");
+    node_status n2 = node_of(2, member_role::standby);
     n2.upstream = 1;
     n2.streaming = true;
     n2.timeline = 2;
@@ -60,7 +60,7 @@ status_board healthy(boot_time at) {
     n2.replay = lsn{0x3000048};
     board.put(n1, at);
     board.put(n2, at);
-    board.put(node_of(9, "witness"), at);
+    board.put(node_of(9, member_role::witness), at);
     return board;
 }
 
@@ -186,7 +186,7 @@ TEST_CASE("Patroni's page waits for others only if no majority was heard of late
 }
 
 TEST_CASE("the time of a pause goes on between two reports of the leader") {
-    node_status leader = node_of(1, "primary");
+    node_status leader = node_of(1, member_role::primary);
     CHECK(paused_since({}, false, &leader, 5s) == 0s);
     leader.leads = true;
     CHECK(paused_since({}, false, &leader, 5s) == 0s);
@@ -314,7 +314,7 @@ TEST_CASE("a member's loss and return are reported once, and short or planned ab
 }
 
 TEST_CASE("a status travels whole, and a broken one is refused") {
-    node_status s = node_of(2, "standby");
+    node_status s = node_of(2, member_role::standby);
     s.replay = lsn{77};
     s.lag_seconds = 1.5;
     s.replay_age_seconds = 2.5;
@@ -338,7 +338,7 @@ TEST_CASE("a status travels whole, and a broken one is refused") {
 
 TEST_CASE("a voter that is shown as not reachable is not counted as reached") {
     status_board board = healthy(boot_time{10s});
-    board.put(node_of(9, "witness"), boot_time{5s});
+    board.put(node_of(9, member_role::witness), boot_time{5s});
     const auto shown = show(board, three(), leading(), 1, boot_time{10s});
     CHECK(shown.body["nodes"][2]["reachable"] == false);
     CHECK(shown.body["quorum"]["reached"] == 2);
@@ -347,7 +347,7 @@ TEST_CASE("a voter that is shown as not reachable is not counted as reached") {
 TEST_CASE("the schema shows a witness of many clusters as active between its heartbeats") {
     const auto active = [](bool few_rounds, duration silence) {
         status_board board = healthy(boot_time{10s});
-        node_status witness = node_of(9, "witness");
+        node_status witness = node_of(9, member_role::witness);
         witness.few_rounds = few_rounds;
         board.put(*decode_status(encode(witness)), boot_time{10s});
         return board.snapshot(three(), 1, boot_time{10s} + silence).nodes.at(2).active;
@@ -360,12 +360,12 @@ TEST_CASE("the schema shows a witness of many clusters as active between its hea
 TEST_CASE("the rows of the schema say the same") {
     const auto all = healthy(boot_time{10s}).snapshot(three(), 1, boot_time{11s});
     REQUIRE(all.nodes.size() == 3);
-    CHECK(all.nodes[0].role == "primary");
+    CHECK(all.nodes[0].role == member_role::primary);
     CHECK(all.nodes[1].slot_name == "repld_2");
     CHECK(all.nodes[1].upstream == node_id{1});
     CHECK(all.status[1].lag_bytes == 256U);
     CHECK(all.status[1].last_seen_age == duration(1s));
-    CHECK(all.nodes[2].role == "witness");
+    CHECK(all.nodes[2].role == member_role::witness);
 }
 
 TEST_CASE("a row of the history is a standby that was heard of, measured against the primary") {
@@ -406,14 +406,14 @@ TEST_CASE("how far the primary is: by the last word of one, for a while") {
 TEST_CASE("a guard that is switched off or lost is told of, the latter as a problem") {
     const auto shown = [](const std::string& guard) {
         status_board board;
-        node_status first = node_of(1, "primary");
+        node_status first = node_of(1, member_role::primary);
         first.writable = true;
         board.put(first, boot_time(10s));
-        node_status second = node_of(2, "standby");
+        node_status second = node_of(2, member_role::standby);
         second.streaming = true;
         second.guard = guard;
         board.put(*decode_status(encode(second)), boot_time(10s));
-        board.put(node_of(9, "witness"), boot_time(10s));
+        board.put(node_of(9, member_role::witness), boot_time(10s));
         return show(board, three(), leading(), 1, boot_time(10s));
     };
     CHECK(shown("").body["warnings"].empty());
@@ -428,7 +428,7 @@ TEST_CASE("a guard that is switched off or lost is told of, the latter as a prob
 }
 
 TEST_CASE("the status of a daemon that knows nothing of guards is understood") {
-    auto old = encode(node_of(2, "standby"));
+    auto old = encode(node_of(2, member_role::standby));
     old.erase("guard");
     REQUIRE(decode_status(old));
     CHECK(decode_status(old)->guard.empty());

@@ -25,7 +25,7 @@ cluster_state three_and_witness() {
 node_status word_of(node_id id) {
     node_status s;
     s.id = id;
-    s.role = id == 9 ? "witness" : id == 1 ? "primary" : "standby";
+    s.role = id == 9 ? member_role::witness : id == 1 ? member_role::primary : member_role::standby;
     s.state = "running";
     s.leader = 1;
     s.leads = id == 1;

@@ -51,9 +51,9 @@ TEST_CASE("a mistyped parameter keeps its value although the blocked reload arri
     before << std::ifstream(file).rdbuf();
     std::string text = before.str();
     std::ofstream(file) << text.replace(text.rfind("work_mem = 7MB"), 4, "wrok");
-    const pid_t session = std::stoi(b->sql(
-        "SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend' "
-        "AND application_name LIKE 'repld%'"));
+    const pid_t session =
+        std::stoi(b->sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend' "
+                         "AND application_name LIKE 'repld%'"));
     b->on_note = [session](const std::string& note) {
         if (note.starts_with("commenting out")) ::kill(session, SIGHUP);
     };

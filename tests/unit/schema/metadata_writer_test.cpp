@@ -20,7 +20,9 @@ snapshot three_nodes() {
         node_row n;
         n.id = id;
         n.name = "n" + std::to_string(id);
-        n.role = id == 1 ? "primary" : id == 2 ? "standby" : "witness";
+        n.role = id == 1   ? member_role::primary
+                 : id == 2 ? member_role::standby
+                           : member_role::witness;
         n.voter = true;
         n.address = "10.0.0.1" + std::to_string(id) + ":7432";
         n.conninfo = id == 3 ? "" : "host=10.0.0.11 user=repld password=geheim dbname=repld";
