@@ -1,20 +1,13 @@
-// The script of `cluster lost --sql`: which rows conflict with the present data, the order of the
-// others, and the SQL. Pure: a function supplies the present data.
+// The SQL of `cluster lost --sql`, and the description of an incident. Pure.
 #pragma once
 
 #include <functional>
-#include <optional>
 #include <string>
 #include <vector>
 
-#include "api/lost.hpp"
+#include "lost_plan.hpp"
 
 namespace repld::cli {
-
-using row_values = std::vector<std::optional<api::db_text>>;
-
-// Splits a record literal such as (1,"a b",) into `count` values.
-[[nodiscard]] row_values parse_record(const api::db_text& literal, std::size_t count);
 
 // database.schema.table, as far as it is known, for a terminal.
 [[nodiscard]] std::string display_name(const api::table_name& name);
@@ -22,9 +15,6 @@ using row_values = std::vector<std::optional<api::db_text>>;
 [[nodiscard]] std::string omission_text(const api::lost_omission& omission);
 // The lines that introduce an incident, for a terminal.
 [[nodiscard]] std::vector<std::string> incident_lines(const api::lost_report& report);
-
-using present_data =
-    std::function<result<api::present_rows_response>(const api::present_rows_request&)>;
 
 [[nodiscard]] std::string script_header();
 // Passes the script of one incident to `print`, piece by piece. Returns the number of conflicts.

@@ -1,0 +1,271 @@
+#include "lost_plan.hpp"
+
+#include <openssl/sha.h>
+
+#include <algorithm>
+#include <array>
+#include <set>
+
+#include "text.hpp"
+
+namespace repld::cli {
+namespace {
+
+using api::row_operation;
+
+// Of one request for present rows. The control socket limits both.
+constexpr std::size_t request_values_max = 1500;
+constexpr std::size_t request_bytes_max = std::size_t{128} << 10U;
+
+std::string digest_of(const std::optional<api::db_text>& literal) {
+    if (!literal) return {};
+    std::array<std::uint8_t, SHA256_DIGEST_LENGTH> digest{};
+    SHA256(reinterpret_cast<const unsigned char*>(literal->bytes.data()), literal->bytes.size(),
+           digest.data());
+    return to_hex(digest);
+}
+
+// Nothing if there is no such version or a column is NULL: no constraint applies then.
+std::optional<key_values> key_of(const row_values& row, const std::vector<std::size_t>& columns) {
+    key_values key;
+    for (const std::size_t column : columns) {
+        const std::optional<api::db_text> value = column < row.size() ? row[column] : std::nullopt;
+        if (!value) return std::nullopt;
+        key.push_back(*value);
+    }
+    return key;
+}
+
+class restore_planner {
+public:
+    restore_planner(const api::lost_report& report, const std::vector<api::lost_row>& all,
+                    const api::db_text& database)
+        : tables_(report.tables) {
+        for (const api::lost_row& row : all) {
+            const api::lost_table& table = tables_.at(row.table);
+            if (table.name.database != database) continue;
+            planned_row& planned = rows_.emplace_back(planned_row{&row});
+            if (row.before) planned.before = parse_record(*row.before, table.columns.size());
+            if (row.after) planned.after = parse_record(*row.after, table.columns.size());
+        }
+        std::stable_sort(rows_.begin(), rows_.end(), [](const auto& a, const auto& b) {
+            return std::tie(a.row->operation, a.row->committed_at) <
+                   std::tie(b.row->operation, b.row->committed_at);
+        });
+        for (std::size_t i = 0; i < rows_.size(); ++i) by_table_[rows_[i].row->table].push_back(i);
+    }
+
+    restore_plan plan(const present_data& present) && {
+        std::map<std::size_t, error> unchecked;
+        for (const auto& [table, members] : by_table_) {
+            for (const std::size_t i : members)
+                if (rows_[i].row->operation == row_operation::update && !rows_[i].row->before)
+                    rows_[i].conflict = "the row has changed again, or its old version is unknown";
+            const auto checked = check_table(tables_[table], members, present);
+            if (!checked) unchecked.emplace(table, checked.error());
+        }
+        link_references();
+        sort_by_keys();
+        spread_conflicts();
+        return {std::move(rows_), std::move(order_), std::move(unchecked)};
+    }
+
+private:
+    using holders = std::map<key_values, std::string>;  // digests; empty: no row has the key
+
+    // False: the table is missing.
+    static result<bool> fetch(const api::lost_table& table, const api::lost_key& key,
+                              holders& found, const present_data& present) {
+        api::present_rows_request wanted{table.name, {}, key.columns};
+        for (const api::lost_column& column : table.columns) wanted.columns.push_back(column.name);
+        auto next = found.begin();
+        do {
+            auto first = next;
+            wanted.values.clear();
+            for (std::size_t bytes = 0;
+                 next != found.end() && bytes < request_bytes_max &&
+                 wanted.values.size() * (key.columns.size() + 1) < request_values_max;
+                 ++next) {
+                wanted.values.push_back(next->first);
+                for (const api::db_text& value : next->first) bytes += value.bytes.size();
+            }
+            const auto answer = present(wanted);
+            if (!answer) return answer.error();
+            if (!answer->table_exists) return false;
+            if (answer->digests.size() != wanted.values.size())
+                return error{errc::protocol, "the primary sent an invalid number of rows"};
+            for (const std::string& digest : answer->digests) (first++)->second = digest;
+        } while (next != found.end());
+        return true;
+    }
+
+    result<void> check_table(const api::lost_table& table, const std::vector<std::size_t>& members,
+                             const present_data& present) {
+        // An empty key only checks that the table exists.
+        const auto keys = table.keys.empty() ? std::vector<api::lost_key>(1) : table.keys;
+        for (const api::lost_key& key : keys) {
+            const bool identifies = table.has_key && &key == &keys.front();
+            holders found;
+            std::map<std::string, std::size_t> vacating;  // by the digest of the old version
+            for (const std::size_t i : members) {
+                const auto old_key = key_of(rows_[i].before, key.columns);
+                const auto new_key = key_of(rows_[i].after, key.columns);
+                if (old_key && old_key != new_key) vacating[digest_of(rows_[i].row->before)] = i;
+                if (old_key && identifies) found[*old_key];
+                if (new_key && new_key != old_key) found[*new_key];
+            }
+            const auto exists = fetch(table, key, found, present);
+            if (!exists) return exists.error();
+            for (const std::size_t i : members) {
+                if (!*exists) rows_[i].conflict = "the table or one of its columns does not exist";
+                if (*exists && identifies) check_old_version(rows_[i], key, found);
+                if (*exists) check_new_key(i, key, found, vacating);
+            }
+        }
+        return {};
+    }
+
+    static void check_old_version(planned_row& planned, const api::lost_key& key, holders& found) {
+        const auto old_key = key_of(planned.before, key.columns);
+        if (!old_key || found[*old_key] == digest_of(planned.row->before)) return;
+        const std::string& holder = found[*old_key];
+        planned.in_effect = holder == digest_of(planned.row->after);
+        planned.conflict =
+            holder.empty() ? "the row has been deleted" : "the row has changed again";
+    }
+
+    void check_new_key(std::size_t i, const api::lost_key& key, holders& found,
+                       const std::map<std::string, std::size_t>& vacating) {
+        planned_row& planned = rows_[i];
+        const auto new_key = planned.acquired(key.columns);
+        if (!new_key || found[*new_key].empty()) return;
+        const std::string& holder = found[*new_key];
+        if (const auto other = vacating.find(holder); other != vacating.end()) {
+            if (other->second == i) return;  // another spelling of an equal key, such as 1.0
+            rows_[other->second].successors.push_back(i);
+            ++planned.waits_for;
+        } else if (holder == digest_of(planned.row->after)) {
+            planned.in_effect = true;
+        } else if (planned.conflict.empty()) {
+            planned.conflict = "another row has its key now";
+        }
+    }
+
+    // The children of a row whose key was reused must not be attached to the other row.
+    void link_references() {
+        using target = std::pair<std::uint32_t, std::vector<api::db_text>>;
+        std::map<target, std::map<key_values, std::size_t>> parents;
+        for (const auto& [table, members] : by_table_) {
+            for (const api::lost_reference& reference : tables_[table].references) {
+                const auto [entry, is_new] =
+                    parents.try_emplace({reference.parent, reference.parent_columns});
+                if (is_new) entry->second = parent_rows(reference);
+                for (const std::size_t i : members) {
+                    const auto key = rows_[i].acquired(reference.columns);
+                    const auto parent = key ? entry->second.find(*key) : entry->second.end();
+                    if (parent != entry->second.end()) rows_[parent->second].children.push_back(i);
+                }
+            }
+        }
+    }
+
+    [[nodiscard]] std::map<key_values, std::size_t> parent_rows(
+        const api::lost_reference& reference) const {
+        std::map<key_values, std::size_t> found;
+        for (const auto& [position, members] : by_table_) {
+            const api::lost_table& table = tables_[position];
+            if (table.root != reference.parent) continue;
+            std::vector<std::size_t> columns;
+            for (const api::db_text& name : reference.parent_columns)
+                columns.push_back(static_cast<std::size_t>(
+                    std::ranges::find(table.columns, name, &api::lost_column::name) -
+                    table.columns.begin()));
+            for (const std::size_t i : members) {
+                // An update whose old version is unknown has most likely kept its key.
+                if (rows_[i].row->operation == row_operation::update && rows_[i].before.empty())
+                    continue;
+                if (const auto key = rows_[i].acquired(columns)) found[*key] = i;
+            }
+        }
+        return found;
+    }
+
+    void sort_by_keys() {
+        std::set<std::size_t> ready;
+        for (std::size_t i = 0; i < rows_.size(); ++i)
+            if (rows_[i].waits_for == 0) ready.insert(i);
+        while (!ready.empty()) {
+            order_.push_back(ready.extract(ready.begin()).value());
+            for (const std::size_t next : rows_[order_.back()].successors)
+                if (--rows_[next].waits_for == 0) ready.insert(next);
+        }
+        for (std::size_t i = 0; i < rows_.size(); ++i) {
+            if (rows_[i].waits_for == 0) continue;
+            rows_[i].conflict = "rows exchange unique keys, which takes a temporary value";
+            order_.push_back(i);
+        }
+    }
+
+    void spread_conflicts() {
+        std::vector<std::size_t> pending;
+        for (std::size_t i = 0; i < rows_.size(); ++i) {
+            // Both sides have changed it. An equal result may be that of two increments.
+            if (rows_[i].row->operation == row_operation::update && !rows_[i].row->before)
+                rows_[i].in_effect = false;
+            if (rows_[i].in_effect) rows_[i].conflict.clear();
+            if (!rows_[i].conflict.empty()) pending.push_back(i);
+        }
+        const auto mark = [&](std::size_t i, const char* reason) {
+            if (rows_[i].in_effect || !rows_[i].conflict.empty()) return;
+            rows_[i].conflict = reason;
+            pending.push_back(i);
+        };
+        while (!pending.empty()) {
+            const planned_row& blocked = rows_[pending.back()];
+            pending.pop_back();
+            for (const std::size_t i : blocked.successors) mark(i, "another row keeps its key");
+            for (const std::size_t i : blocked.children)
+                mark(i, "it references a row that is in conflict");
+        }
+    }
+
+    const std::vector<api::lost_table>& tables_;
+    std::map<std::size_t, std::vector<std::size_t>> by_table_;
+    std::vector<planned_row> rows_;
+    std::vector<std::size_t> order_;
+};
+
+}  // namespace
+
+row_values parse_record(const api::db_text& literal, std::size_t count) {
+    row_values values(1);
+    const std::string& text = literal.bytes;
+    bool quoted = false;
+    for (std::size_t i = 1; i + 1 < text.size(); ++i) {
+        if (text[i] == ',' && !quoted) {
+            values.emplace_back();
+            continue;
+        }
+        std::optional<api::db_text>& value = values.back();
+        if (!value) value.emplace();
+        const bool escape = text[i] == '\\' || (quoted && text[i] == '"' && text[i + 1] == '"');
+        if (escape || text[i] != '"')
+            value->bytes += text[escape ? ++i : i];
+        else
+            quoted = !quoted;
+    }
+    values.resize(count);
+    return values;
+}
+
+std::optional<key_values> planned_row::acquired(const std::vector<std::size_t>& columns) const {
+    auto key = key_of(after, columns);
+    return key == key_of(before, columns) ? std::nullopt : key;
+}
+
+restore_plan plan_restore(const api::lost_report& report, const std::vector<api::lost_row>& rows,
+                          const api::db_text& database, const present_data& present) {
+    return restore_planner(report, rows, database).plan(present);
+}
+
+}  // namespace repld::cli
