@@ -1,27 +1,15 @@
 // `replctl cluster restart`: a rolling restart.
-#include <unistd.h>
-
 #include <memory>
 
 #include "api/restart.hpp"
 #include "commands.hpp"
 #include "outcome_view.hpp"
-#include "text.hpp"
 
 namespace repld::cli {
 namespace {
 
 exit_code run_restart(session& s, const api::restart_request& request) {
-    progress_display display(isatty(STDERR_FILENO) == 1);
-    auto [code, answer, result] =
-        ask(s, request, effect::changes, {changing_limit, silence_limit}, &display);
-    if (!answer) return code;
-    if (s.out.format == output_format::as_json)
-        s.out.print(pretty(result));
-    else if (!show_checks(s, result, request.dry_run) &&
-             (s.out.format == output_format::as_table || !request.dry_run))
-        show_outcome(s, result);
-    return code;
+    return run_checked_operation(s, to_request(request, effect::changes), request.dry_run);
 }
 
 }  // namespace

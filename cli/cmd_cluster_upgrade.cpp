@@ -39,16 +39,7 @@ exit_code run_drop_old(session& s, const upgrade_options& options) {
 }
 
 exit_code run_upgrade(session& s, const api::upgrade_request& request) {
-    progress_display display(isatty(STDERR_FILENO) == 1);
-    auto [code, answer, result] =
-        ask(s, request, effect::changes, {changing_limit, silence_limit}, &display);
-    if (!answer) return code;
-    if (s.out.format == output_format::as_json)
-        s.out.print(pretty(result));
-    else if (!show_checks(s, result, request.dry_run) &&
-             (s.out.format == output_format::as_table || !request.dry_run))
-        show_outcome(s, result);
-    return code;
+    return run_checked_operation(s, to_request(request, effect::changes), request.dry_run);
 }
 
 }  // namespace

@@ -1,5 +1,7 @@
 #include "outcome_view.hpp"
 
+#include <unistd.h>
+
 #include "text.hpp"
 
 namespace repld::cli {
@@ -71,6 +73,18 @@ exit_code ask_and_show(session& s, const request& question, const patience& wait
                        progress_display* display) {
     const auto [code, answer] = ask(s, question, wait, display);
     if (answer) show_outcome(s, answer->result);
+    return code;
+}
+
+exit_code run_checked_operation(session& s, const request& question, bool dry_run) {
+    progress_display display(isatty(STDERR_FILENO) == 1);
+    const auto [code, answer] = ask(s, question, {changing_limit, silence_limit}, &display);
+    if (!answer) return code;
+    if (s.out.format == output_format::as_json)
+        s.out.print(pretty(answer->result));
+    else if (!show_checks(s, answer->result, dry_run) &&
+             (s.out.format == output_format::as_table || !dry_run))
+        show_outcome(s, answer->result);
     return code;
 }
 

@@ -18,5 +18,7 @@ void show_consequences(const session& s, const json& result);
 // Shows the checks before an operation. A dry run or a refusal shows all of them, otherwise only
 // warnings are shown. True: it was refused. Not for JSON.
 bool show_checks(const session& s, const json& result, bool dry_run);
+// Asks the daemon for an operation with checks, and shows its progress, checks and outcome.
+[[nodiscard]] exit_code run_checked_operation(session& s, const request& question, bool dry_run);
 
 }  // namespace repld::cli
