@@ -201,8 +201,10 @@ def test_a_rewind_that_cannot_be_finished_ends_in_a_clone(trio):
 
 def test_a_connection_made_during_the_start_of_the_daemon_stays_open(trio):
     standby = others(trio, trio.primary())[0]
-    standby.stop_daemon()
     guard = standby.guard_pid()
+    if guard is None:
+        raise Skipped("needs a guard")
+    standby.stop_daemon()
     os.kill(guard, signal.SIGSTOP)  # the start waits for it
     with socket.socket(socket.AF_UNIX) as early:
         try:

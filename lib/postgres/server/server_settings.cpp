@@ -196,14 +196,10 @@ task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) 
                 return disable_line(std::move(text), wrong);
             });
         };
+        // Before the edit: the signal of the blocked reload may reach this session after it.
+        if (const auto read = co_await read_running_values(deadline); !read) co_return read.error();
         const bool first = edited_file_.empty();
-        if (first) {
-            // Before the edit: the signal of the blocked reload may reach this session after it.
-            auto running = co_await link_.statement_until(running_values_query, deadline);
-            if (!running) co_return running.error();
-            running_values_ = std::move(*running);
-            edited_file_ = wrong.file;
-        }
+        if (first) edited_file_ = wrong.file;
         const auto done = co_await server_.disk.run(std::move(edit), until(deadline));
         if (!done && first && done.error().code != errc::timed_out) edited_file_.clear();
         if (!done)
@@ -220,11 +216,24 @@ task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) 
     co_return edited;
 }
 
+// Once per repair. After its deadline an operator may have reloaded other values.
+task<result<void>> running_settings::read_running_values(boot_time deadline) {
+    const auto is_current = [this] { return !edited_file_.empty() && !passed(values_expire_); };
+    if (is_current()) co_return result<void>{};
+    auto rows = co_await link_.statement_until(running_values_query, deadline);
+    if (!rows) co_return rows.error();
+    if (is_current()) co_return result<void>{};  // a concurrent repair has begun to edit
+    running_values_ = std::move(*rows);
+    values_expire_ = deadline;
+    co_return result<void>{};
+}
+
 // The faulty line may have replaced a good one, as "sssl = on" or an archive_command without its
 // quotes would. The reload must not reset that parameter to its default.
 task<result<void>> running_settings::keep_running_values(boot_time deadline) {
     if (edited_file_.empty()) co_return result<void>{};
     const std::string file = edited_file_;
+    if (const auto read = co_await read_running_values(deadline); !read) co_return read;
     const auto rows = co_await link_.statement_until(configured_names_query, deadline);
     if (!rows) co_return rows.error();
     std::set<std::string> configured;

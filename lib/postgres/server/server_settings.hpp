@@ -24,6 +24,7 @@ private:
     task<result<void>> alter_system(setting_changes changes, boot_time deadline);
     task<result<void>> force_reload(boot_time deadline);
     task<result<bool>> disable_blocking_lines(boot_time deadline);
+    task<result<void>> read_running_values(boot_time deadline);
     task<result<void>> keep_running_values(boot_time deadline);
     task<result<bool>> alter_system_works(boot_time deadline);
 
@@ -31,6 +32,7 @@ private:
     kept_link& link_;
     std::string edited_file_;  // a line was disabled there, and its running value is yet to be kept
     row_set running_values_;   // from before that edit
+    boot_time values_expire_{};
 };
 
 }  // namespace repld::postgres
