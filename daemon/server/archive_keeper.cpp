@@ -13,6 +13,7 @@
 #include "platform/boottime.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/format/wal_file.hpp"
+#include "postgres/server/server_archive.hpp"
 #include "postgres/server/server_files.hpp"
 #include "process/runner.hpp"
 
@@ -215,7 +216,12 @@ task<duration> archive_keeper::serve_primary() {
         seen.counted_since = facts.counted_since;
         return result<postgres::archiver_view>(std::move(seen));
     };
-    const auto seen = co_await server_.read_disk(std::move(read), look_limit);
+    auto seen = co_await server_.read_disk(std::move(read), look_limit);
+    // The archiver's first success may lie between the two readings.
+    if (seen && !seen->works && seen->failed_on.empty()) {
+        const bool again = co_await ask();
+        seen->works = again && facts_.works;
+    }
     if (!seen || !serves_writes()) co_return soon;
     archive_step step = order_.next(*seen);
     if (step.what == archive_step::act::nothing) {
@@ -311,10 +317,16 @@ task<archived_copy> archive_keeper::compare(std::string name) {
 // Up to version 13 the server keeps the value of its last start. A former primary has none then.
 task<std::string> archive_keeper::restore_command() {
     std::string command = local_.last().restore_command;
-    if (local_.last().server_version >= 140000) co_return command;
-    const auto set = co_await server_.query_value(restore_command_question, shared_link_limit);
-    if (set) command = *set;
-    co_return command;
+    if (local_.last().server_version < 140000) {
+        const auto set = co_await server_.query_value(restore_command_question, shared_link_limit);
+        if (set) command = *set;
+    }
+    if (command != postgres::no_archive) co_return command;
+    // A standby may be promoted before it has its command back.
+    const auto configured = co_await server_.read_disk(
+        async::job(postgres::configured_restore_command, server_.settings().data_directory),
+        look_limit);
+    co_return configured.value_or(command);
 }
 
 // Whether the archive has this very segment of the current timeline; nothing: it is too early to

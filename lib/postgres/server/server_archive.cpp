@@ -26,9 +26,6 @@ using namespace std::chrono_literals;
 constexpr const char* restore_command = "restore_command";
 // The earlier value in postgresql.auto.conf: '=' and the command; empty: it was not set.
 constexpr const char* kept_name = "repld.restore_command";
-// Not "": a standby that lacks WAL and has no restore_command is cloned, and the archive may have
-// that WAL.
-constexpr const char* no_archive = "false";
 constexpr std::size_t kept_bytes_max = 64 * 1024;
 constexpr duration archive_file_limit = 5s;
 constexpr duration rest_time = 1min;
@@ -48,34 +45,26 @@ result<void> take_away(const fs::path& data) {
 // may have been unset.
 using saved_command = std::optional<std::optional<std::string>>;
 
-result<saved_command> read_taken(const fs::path& data) {
+result<saved_command> read_saved(const fs::path& data) {
     std::error_code failed;
     if (!fs::exists(data / kept_name, failed)) return saved_command();
     const auto now = read_auto_setting(data, restore_command);
     if (!now) return now.error();
     // A person has set another value since. That one counts.
-    if (*now != no_archive) {
-        if (auto gone = platform::remove_file_durably(data / kept_name); !gone) return gone.error();
-        return saved_command();
-    }
+    if (*now != no_archive) return saved_command();
     auto text = platform::read_file(data / kept_name, kept_bytes_max);
     if (!text) return std::move(text).error();
     if (text->empty()) return saved_command(std::optional<std::string>());
     return saved_command(text->substr(1));
 }
 
-// postgresql.auto.conf counts after the other files. Empty: there is none.
-result<std::string> archive_command(const fs::path& data) {
-    const auto set = read_auto_setting(data, restore_command);
-    if (!set) return set.error();
-    if (*set) return **set;
-    for (const fs::path& file : conf_candidates(data)) {
-        const auto found = read_conf(file, {restore_command});
-        if (!found) return found.error();
-        if (found->contains(restore_command) && !found->at(restore_command).empty())
-            return found->at(restore_command);
-    }
-    return std::string();
+// The same, and removes a saved value that no longer counts.
+result<saved_command> read_taken(const fs::path& data) {
+    auto saved = read_saved(data);
+    std::error_code failed;
+    if (saved && !*saved && fs::exists(data / kept_name, failed))
+        if (auto gone = platform::remove_file_durably(data / kept_name); !gone) return gone.error();
+    return saved;
 }
 
 bool was_primary(cluster_state_on_disk state) {
@@ -96,8 +85,24 @@ result<bool> is_former_primary(const fs::path& data) {
 
 }  // namespace
 
+result<std::string> configured_restore_command(const fs::path& data) {
+    const auto saved = read_saved(data);
+    if (!saved) return saved.error();
+    // postgresql.auto.conf counts after the other files.
+    const auto set = read_auto_setting(data, restore_command);
+    if (!set) return set.error();
+    if (const auto own = saved->value_or(*set)) return *own;
+    for (const fs::path& file : conf_candidates(data)) {
+        const auto found = read_conf(file, {restore_command});
+        if (!found) return found.error();
+        if (found->contains(restore_command) && !found->at(restore_command).empty())
+            return found->at(restore_command);
+    }
+    return std::string();
+}
+
 result<bool> has_archive(const fs::path& data) {
-    const auto command = archive_command(data);
+    const auto command = configured_restore_command(data);
     if (!command) return command.error();
     return !command->empty();
 }
@@ -120,10 +125,7 @@ result<std::string> restore_command_at_start(const fs::path& data) {
     if (!primary) return primary.error();
     if (*primary) return std::string();
     // An earlier start may have taken it away. This one gives it back.
-    const auto away = read_taken(data);
-    if (!away) return away.error();
-    if (const auto saved = away->value_or(std::nullopt)) return *saved;
-    return archive_command(data);
+    return configured_restore_command(data);
 }
 
 result<void> give_archive_back(const fs::path& data_directory) {

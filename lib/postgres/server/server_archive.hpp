@@ -7,7 +7,13 @@
 
 namespace repld::postgres {
 
-// These three block on the disk. Errors: io, corrupt.
+// The value of restore_command while it is bypassed. Not "": a standby that lacks WAL and has no
+// restore_command is cloned, and the archive may have that WAL.
+inline constexpr const char* no_archive = "false";
+
+// These four block on the disk. Errors: io, corrupt.
+// The operator's value, also while it is bypassed. Empty: there is none.
+[[nodiscard]] result<std::string> configured_restore_command(const std::filesystem::path& data);
 [[nodiscard]] result<bool> has_archive(const std::filesystem::path& data);
 // Disables restore_command, if there is one, until give_archive_back().
 [[nodiscard]] result<void> bypass_archive(const std::filesystem::path& data);
