@@ -27,6 +27,10 @@ bool is_unset(const T& value) {
         return false;
 }
 
+bool is_unset(election_role) {
+    return false;
+}
+
 // Hashes any value by its fields, so that a new one counts without a line here. Unset fields are
 // skipped: a field that is appended to a struct changes only the schedules that set it. Wording is
 // not a decision, so a text counts only as present or absent.
@@ -37,6 +41,7 @@ public:
         mark_ ^= mark_ >> 29U;
     }
     void add(const std::string& text) { add(text.empty() ? 0U : 1U); }
+    void add(election_role role) { add(to_string(role)); }  // a label of the view, like its texts
     void add(const note& what) {
         for (const char c : what.name) add(static_cast<std::uint64_t>(c));
     }
