@@ -91,8 +91,12 @@ TEST_CASE("a standby that does not stream reports the logged error, or the query
     auto a = group.primary("a");
     auto b = group.standby("b", *a);
     const auto reports = [&](const std::string& text) {
+        bool found = false;  // there is no reason to report while a walreceiver is connected
         return group.loop().run_until(
-            [&] { return b->observe().core.reason.find(text) != std::string::npos; }, 60s);
+            [&] {
+                return found = found || b->observe().core.reason.find(text) != std::string::npos;
+            },
+            60s);
     };
     b->sql("ALTER SYSTEM SET max_standby_streaming_delay = -1");
     // Walreceivers come and go so often that some are seen connected.
