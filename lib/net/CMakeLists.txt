@@ -27,3 +27,7 @@ target_link_libraries(repld_net
          Threads::Threads)
 target_precompile_headers(repld_net PRIVATE [["async/asio.hpp"]] <nlohmann/json.hpp>)
 target_link_libraries(repld_net PRIVATE spdlog::spdlog)  # for its fmt
+if(REPLD_SANITIZE)
+  # Unoptimized, a message of 8 MB takes seven seconds.
+  target_compile_options(repld_net PRIVATE -Og)
+endif()
