@@ -27,8 +27,6 @@ add_library(repld_guard_program STATIC
   # Pure text; the library it lives in needs libpq.
   ${PROJECT_SOURCE_DIR}/lib/postgres/server/server_title.cpp
 )
-# An object of its own, so that a test can link clocks that it sets.
-set_source_files_properties(clocks.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_include_directories(repld_guard_program PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_options(repld_guard_program PRIVATE -fno-exceptions -fno-rtti)
 target_link_libraries(repld_guard_program PUBLIC repld_guard_wire repld_options Threads::Threads)

@@ -1,38 +1,33 @@
-// The clocks of daemon/guard/clocks.hpp with a wall clock that is ahead by the milliseconds in a
-// file, whose name is in GUARD_TEST_WALL_AHEAD.
+// clock_gettime with a wall clock that is ahead by the milliseconds in the file that
+// GUARD_TEST_WALL_AHEAD names.
+#include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <ctime>
 
-#include "clocks.hpp"
-
-namespace repld::guard {
 namespace {
 
-duration read(clockid_t clock) noexcept {
-    timespec t{};
-    if (::clock_gettime(clock, &t) != 0) std::abort();
-    return std::chrono::seconds(t.tv_sec) + std::chrono::nanoseconds(t.tv_nsec);
-}
-
-duration ahead() noexcept {
+std::chrono::milliseconds ahead() noexcept {
     const char* const name = std::getenv("GUARD_TEST_WALL_AHEAD");
     std::FILE* const file = name != nullptr ? std::fopen(name, "re") : nullptr;
     if (file == nullptr) return {};
     long ms = 0;
     const int got = std::fscanf(file, "%ld", &ms);
     std::fclose(file);
-    return got == 1 ? std::chrono::milliseconds(ms) : std::chrono::milliseconds(0);
+    return std::chrono::milliseconds(got == 1 ? ms : 0);
 }
 
 }  // namespace
 
-boot_time boot_now() noexcept {
-    return boot_time(read(CLOCK_BOOTTIME));
-}
+// NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming): named by ld --wrap
+extern "C" int __real_clock_gettime(clockid_t clock, timespec* time);
 
-clock_reading read_clocks() noexcept {
-    return {boot_now(), read(CLOCK_REALTIME) + ahead()};
+extern "C" int __wrap_clock_gettime(clockid_t clock, timespec* time) {
+    using namespace std::chrono;
+    const int result = __real_clock_gettime(clock, time);
+    if (result != 0 || clock != CLOCK_REALTIME) return result;
+    const nanoseconds wall = seconds(time->tv_sec) + nanoseconds(time->tv_nsec) + ahead();
+    *time = {duration_cast<seconds>(wall).count(), (wall % seconds(1)).count()};
+    return 0;
 }
-
-}  // namespace repld::guard
+// NOLINTEND(bugprone-reserved-identifier,readability-identifier-naming)

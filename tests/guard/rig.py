@@ -121,6 +121,22 @@ class Rig:
             self.wait_socket()
         return made
 
+    def guard_with_settable_clock(self, monkeypatch):
+        """A guard whose wall clock follows `set_wall_ahead`."""
+        monkeypatch.setenv("GUARD_TEST_WALL_AHEAD", os.path.join(self.dir, "ahead"))
+        self.set_wall_ahead(0)
+        return self.guard(program="repld-guard-jump")
+
+    def set_wall_ahead(self, ms):
+        """Returns a time just before the jump. The file is replaced atomically: the guard reads an empty one as 0."""
+        path = os.path.join(self.dir, "ahead")
+        with open(f"{path}.new", "w", encoding="ascii") as file:
+            file.write(str(ms))
+        os.chmod(file.name, 0o644)
+        before = boot_ns()
+        os.rename(file.name, path)
+        return before
+
     def wait_socket(self, limit=5):
         path = os.path.join(self.run, "guard.sock")
 

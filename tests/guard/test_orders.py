@@ -11,7 +11,7 @@ import pytest
 
 from lab import sandbox
 from lab.lab import wait_for
-from rig import boot_ns, wait_gone
+from rig import wait_gone
 
 TOKEN = 99
 
@@ -226,24 +226,13 @@ def test_a_noted_child_that_stands_elsewhere(rig):
              .read().rsplit(")", 1)[1].split()[0], 5, "it is dead")
 
 
-def test_a_jump_of_the_wall_clock_voids_the_lease(rig):
-    ahead = os.path.join(rig.dir, "ahead")
-    with open(ahead, "w", encoding="ascii") as file:
-        file.write("0")
-    os.chmod(rig.dir, 0o755)
-    os.chmod(ahead, 0o644)
-    os.environ["GUARD_TEST_WALL_AHEAD"] = ahead
-    try:
-        guard = rig.guard(program="repld-guard-jump")
-    finally:
-        del os.environ["GUARD_TEST_WALL_AHEAD"]
+def test_a_jump_of_the_wall_clock_voids_the_lease(rig, monkeypatch):
+    guard = rig.guard_with_settable_clock(monkeypatch)
     daemon, _ = rig.daemon(grace_ms=700)
     for jump, renewed in ((15, True), (400, True), (800, False)):
         daemon.tell(f"arm 60000 {TOKEN}")
         daemon.expect("done")
-        with open(ahead, "w", encoding="ascii") as file:
-            file.write(str(jump))
-        moment = boot_ns()
+        moment = rig.set_wall_ahead(jump)
         time.sleep(0.4)
         if renewed:
             daemon.tell(f"arm 60000 {TOKEN}")

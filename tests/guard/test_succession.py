@@ -140,17 +140,12 @@ def test_the_predecessor_fences_until_its_successor_confirms(rig):
 
 def test_the_cap_after_a_clock_jump_is_handed_over(rig, monkeypatch):
     """The daemon sends its newest order again to the successor, with the time when it was first sent."""
-    ahead = os.path.join(rig.dir, "ahead")
-    monkeypatch.setenv("GUARD_TEST_WALL_AHEAD", ahead)
-    rig.guard(program="repld-guard-jump")
+    rig.guard_with_settable_clock(monkeypatch)
     daemon = Process([find_program("repld-guard-client"), rig.run, rig.data])
     rig.started.append(daemon)
     daemon.tell(f"arm 60000 {TOKEN}")
     daemon.expect("done", number=1)
-    with open(f"{ahead}.new", "w", encoding="ascii") as file:
-        file.write("5000")
-    os.chmod(file.name, 0o644)
-    os.rename(file.name, ahead)
+    rig.set_wall_ahead(5000)
     replace(rig)
     wait_gone(rig.data, 10)
 
