@@ -84,6 +84,8 @@ class Trial:
             host.pg("pg_ctl", "restart", "-D", host.data, "-w", "-s", "-m", "fast", "-l",
                     os.path.join(host.dir, "log", "start.log"))
         self.resume()
+        # A standby that reconnects late has left the synchronous set, and cannot be promoted until it is back.
+        self.whole()
 
     def resume(self):
         """The pause ends as soon as the leader's server is seen to be writable again."""
