@@ -58,8 +58,8 @@ struct server_observation {
     std::optional<wal_position> lacks;
     // In recovery to a point in time (recovery.signal): it ends as a primary, on a new timeline.
     bool restores = false;
-    // Fault D14: a standby that replays no further, and cannot be promoted, until it is started
-    // again with larger settings; why, for people.
+    // Why a standby replays no further, and cannot be promoted, until it is restarted: its limits
+    // are too low (fault D14), or it waits for the rest of a torn record.
     std::string start_again;
     // A standby that stays on its timeline (recovery_target_timeline), under any leader, until it
     // is started again.

@@ -133,3 +133,32 @@ def test_a_node_that_leaves_is_told_of_the_archive(trio):
     assert "give it its own archive" in told.err, told
     told = trio["w"].replctl("node", "leave", "--dry-run")
     assert "archive" not in told.err, told
+
+
+def test_the_primary_fails_in_the_middle_of_a_record(trio, archive):
+    """Every host and the archive have the segment with the first part of the record, and nobody has the rest."""
+    old = trio.primary()
+    standbys = [host for host in trio.data_hosts() if host is not old]
+    old.replctl("cluster", "settings", "max_lag", "1GB")
+    old.replctl("cluster", "settings", "primary_wait", "0s")
+    for host in standbys:
+        host.sql("select pg_wal_replay_pause()")
+    old.sql("select pg_switch_wal()")
+    first = old.value("select pg_walfile_name(pg_current_wal_insert_lsn())")
+    end = old.value("select pg_logical_emit_message(true, 'lab', repeat('x', 16 << 20))", deadline=60)
+    rest = old.value("select pg_walfile_name(%s)", (end,))
+    wait_for(lambda: old.value("select bool_and(flush_lsn >= %s) from pg_stat_replication", (end,)), 30, "the record is sent")
+    wait_for(lambda: os.path.exists(os.path.join(old.data, "pg_wal", "archive_status", f"{first}.done")), 30, "it is archived")
+    for host in [old, *standbys]:
+        host.power_off()
+    for host in [old, *standbys]:
+        os.unlink(os.path.join(host.data, "pg_wal", rest))
+    for host in standbys:
+        trio.start_daemon(host)
+    new, = wait_for(lambda: trio.primaries(standbys), 60, "a new primary")
+    trio.start_daemon(old)
+    new.sql("create table after_the_torn_record ()")
+    for host in trio.data_hosts():
+        wait_for(lambda host=host: host.value("select to_regclass('after_the_torn_record')"), 60, f"{host.name} replays again")
+        assert "PANIC" not in host.server_log_text()
+    assert new.value("select pg_walfile_name(pg_current_wal_lsn())")[8:] == first[8:], "the new primary has not passed the record"

@@ -265,16 +265,20 @@ void keeper::fence_if_writable() {
 // --- under the leader (R18) ---------------------------------------------------------------------
 
 void keeper::follow_leader() {
-    if (others_.leader_to_follow() == 0 || !others_.knows_its_value())
-        return stalled_since_.reset();
-    const cluster_state* s = durable_.state();
-    if (durable_.is_out_of_service()) return follow_while_drained(upstream_.choose());
-    if (!server_.start_again.empty()) {
+    const bool led = others_.leader_to_follow() != 0 && others_.knows_its_value();
+    // Without a leader this node may be the only one that could become the next. But a start clears
+    // the upstream, and a primary without repld may be waiting for this standby (R14).
+    const bool may_restart = led || (!server_.streaming && durable_.accepted &&
+                                     !others_.pause_forbids(*durable_.accepted));
+    if (!server_.start_again.empty() && may_restart && !durable_.is_out_of_service()) {
         out_.say(severity::warning, "server_start",
                  fmt::format("restarting PostgreSQL: {}", server_.start_again));
-        postgres_.run(start_standby{followed_->leader});
+        postgres_.run(start_standby{others_.leader_to_follow()});
         return;
     }
+    if (!led) return stalled_since_.reset();
+    const cluster_state* s = durable_.state();
+    if (durable_.is_out_of_service()) return follow_while_drained(upstream_.choose());
     const upstream_choice chosen = upstream_.choose();
     upstream_.explain(chosen.reason);
     if (chosen.upstream == 0) return;  // looked at again with the next answer

@@ -17,6 +17,7 @@
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_rule.hpp"
+#include "postgres/server/torn_record.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -93,6 +94,9 @@ result<void> put_back(const rewind_plan& p, bool rewound) {
 // Call this if no rewind is required: the rehearsal may have kept WAL.
 result<void> tidy_up(const rewind_plan& p) {
     if (auto put = put_standby_signal(p.data); !put) return put;
+    if (p.fork.timeline != 0)
+        if (auto erased = erase_torn_record(p.data, {p.fork.timeline, p.fork.fork}); !erased)
+            return erased;
     return drop_kept_wal(p.data);
 }
 

@@ -53,12 +53,11 @@ bool is_held_back(std::string_view wait_event) {
            wait_event == "BufferPin" || wait_event == "BufferCleanup";
 }
 
-// Whatever is left then is an incomplete record.
+}  // namespace
+
 bool is_out_of_wal(std::string_view wait_event) {
     return wait_event == "RecoveryWalStream" || wait_event == "RecoveryRetrieveRetryInterval";
 }
-
-}  // namespace
 
 bool has_role(const server_activity& sample, server_role role) {
     return std::any_of(sample.begin(), sample.end(), [&](const auto& p) { return p.role == role; });

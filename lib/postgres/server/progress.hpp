@@ -35,6 +35,8 @@ using server_activity = std::vector<process_activity>;
 void parse_io_counters(std::string_view text, process_activity& into);
 // The name of a WAL segment in a process title; empty: none.
 [[nodiscard]] std::string segment_in_title(std::string_view title);
+// True if the startup process waits for more WAL. Whatever is left then is an incomplete record.
+[[nodiscard]] bool is_out_of_wal(std::string_view wait_event);
 
 enum class server_work {
     promotion,  // the startup process and the WAL summarizer; a restartpoint does not count

@@ -301,7 +301,14 @@ task<result<void>> server_starter::try_standby(std::function<result<void>()> pre
 task<result<void>> server_starter::start_standby(std::function<result<void>()> prepare_files,
                                                  duration limit) {
     co_await drop_limit_overrides(true, limits_limit);
-    const auto bypass = co_await why_without_archive(limits_limit);
+    const auto torn = torn_.take();
+    if (torn)
+        prepare_files = [prepare = std::move(prepare_files), end = *torn,
+                         data = server_.settings.data_directory] {
+            auto erased = erase_torn_record(data, end);
+            return erased ? prepare() : erased;
+        };
+    const auto bypass = co_await why_without_archive(torn.has_value(), limits_limit);
     auto started = co_await try_standby(prepare_files, bypass, limit);
     if (started || started.error().code != errc::io) co_return started;
     const auto raised = co_await raise_limits_after_failure(limits_limit);
@@ -475,7 +482,7 @@ task<result<void>> server_starter::start_without_archive(
 }
 
 task<std::optional<server_starter::bypass_reason>> server_starter::why_without_archive(
-    duration limit) {
+    bool torn, duration limit) {
     const bool ended = std::exchange(promotion_ended_, false);
     auto command = co_await server_.looking.run(
         async::job(restore_command_at_start, server_.settings.data_directory), limit);
@@ -492,6 +499,8 @@ task<std::optional<server_starter::bypass_reason>> server_starter::why_without_a
         found.why =
             "PostgreSQL exited during promotion, possibly because of a truncated WAL file in the "
             "archive";
+    else if (torn)
+        found.why = "the archive may have the incomplete WAL record too";
     else
         co_return std::nullopt;
     co_return found;

@@ -11,14 +11,20 @@
 #include "postgres/server/server_mark.hpp"
 #include "postgres/server/server_shutdown.hpp"
 #include "postgres/server/start_gate.hpp"
+#include "postgres/server/torn_record.hpp"
 
 namespace repld::postgres {
 
 class server_starter {
 public:
     server_starter(server_base& server, kept_link& link, mark_keeper& mark,
-                   const watched_stop& stopping, archive_bypass& archive)
-        : server_(server), link_(link), mark_(mark), stopping_(stopping), archive_(archive) {}
+                   const watched_stop& stopping, archive_bypass& archive, torn_record_watch& torn)
+        : server_(server),
+          link_(link),
+          mark_(mark),
+          stopping_(stopping),
+          archive_(archive),
+          torn_(torn) {}
 
     // `prepare_files` makes the files say which role the server gets. Errors: those of
     // local_server::start_as_standby(); configuration (data of another major version).
@@ -58,7 +64,7 @@ private:
     task<result<void>> start_without_archive(std::function<result<void>()> prepare_files,
                                              duration limit, std::string why);
 
-    task<std::optional<bypass_reason>> why_without_archive(duration limit);
+    task<std::optional<bypass_reason>> why_without_archive(bool torn, duration limit);
     // The archive has led the server to a timeline of another history, which keeps it from
     // starting.
     task<bool> targets_wrong_timeline(control_data control, duration limit);
@@ -68,6 +74,7 @@ private:
     mark_keeper& mark_;
     const watched_stop& stopping_;
     archive_bypass& archive_;
+    torn_record_watch& torn_;
     start_gate gate_{server_};
     int programs_ = 0;            // their major version; 0: not known yet
     bool archive_hangs_ = false;  // at the last start

@@ -63,7 +63,8 @@ struct local_server::state : server_base {
     rule_keeper rule{*this, link, running};
     watched_stop stopping{*this, death};
     archive_bypass archive_away{*this, inside, running};
-    server_starter starter{*this, link, mark, stopping, archive_away};
+    torn_record_watch torn{*this};
+    server_starter starter{*this, link, mark, stopping, archive_away, torn};
 
     bool orphans_exit = false;  // the last fence has not waited until they were gone
     process_life frozen{};      // frozen by us in this life, and given no upstream since

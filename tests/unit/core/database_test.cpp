@@ -117,6 +117,16 @@ TEST_CASE("fault D14: a standby that replays no further is started again") {
     CHECK(gives<start_standby>(n));
 }
 
+TEST_CASE("a standby that needs a restart gets it without a leader, unless it streams") {
+    const bool streaming = GENERATE(false, true);
+    lone_node n(stored(2, agreed()));
+    server_observation seen = standby_of(1, streaming);
+    seen.start_again = "replay is waiting for the rest of a WAL record";
+    n.see(seen);
+    n.pass(10ms);
+    CHECK(gives<start_standby>(n) == !streaming);
+}
+
 TEST_CASE("R26 a standby that may aim at a dead end is started again, once and not at once") {
     cluster_state value = agreed();
     value.timelines.push_back({3, 1, lsn{5000}, {1, 1}});

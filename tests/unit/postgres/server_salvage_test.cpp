@@ -1,5 +1,9 @@
 // R35 on real servers: the unsent WAL of a killed primary, in the pg_wal of a standby.
 #include "held_process.hpp"
+#include "postgres/archive/archive_status.hpp"
+#include "postgres/format/wal_file.hpp"
+#include "postgres/server/torn_record.hpp"
+#include "postgres/server/wal_salvage.hpp"
 
 using namespace repld;
 using namespace repld::testing;
@@ -97,4 +101,27 @@ TEST_CASE("salvage: what does not come is done without") {
     CHECK(two.b->observe().core.position == report.position);
     report = two.salvage(end, two.from_a(end));
     CHECK(report.position == end);
+}
+
+TEST_CASE("a record at a fork is erased only if it is invalid and need not be archived") {
+    using namespace postgres;
+    pair_of_servers two;
+    two.crash_after(1000);
+    const wal_position fork = two.b->observe().core.position.value();
+    const auto& data = two.a->data();
+    const std::uint64_t size = stored_segment_size(data);
+    const auto after_erasing = [&] {
+        must(erase_torn_record(data, fork));
+        return must(read_wal(data, fork, lsn{fork.end.value + 8}, size));
+    };
+    const std::string zeros(8, '\0');
+    const std::string garbage(8, 'x');
+    CHECK(after_erasing() != zeros);
+
+    must(write_wal(data, fork, garbage, size));
+    const std::string segment = segment_name(segment_of(fork.timeline, fork.end, size), size);
+    must(set_archive_state(data, segment, archive_state::ready));
+    CHECK(after_erasing() == garbage);
+    must(set_archive_state(data, segment, archive_state::done));
+    CHECK(after_erasing() == zeros);
 }

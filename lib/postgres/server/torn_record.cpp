@@ -1,0 +1,93 @@
+#include "postgres/server/torn_record.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <string>
+
+#include "async/disk_worker.hpp"
+#include "postgres/archive/archive_status.hpp"
+#include "postgres/format/wal_file.hpp"
+#include "postgres/format/wal_scan.hpp"
+#include "postgres/server/progress.hpp"
+#include "postgres/server/server_files.hpp"
+#include "postgres/server/wal_salvage.hpp"
+
+namespace repld::postgres {
+namespace {
+
+// The first record of a timeline is small, so recovery normally passes a fork at once.
+constexpr duration fork_patience = std::chrono::seconds(2);
+
+// If the restart has not helped.
+constexpr duration restart_interval = std::chrono::minutes(1);
+
+// The archive must never be offered two contents under one name.
+bool awaits_archiving(const std::filesystem::path& data_directory, const wal_position& at,
+                      std::uint64_t segment_size) {
+    const auto name = segment_name(segment_of(at.timeline, at.end, segment_size), segment_size);
+    return archive_state_of(data_directory, name) == archive_state::ready;
+}
+
+// The end of a timeline at `end`, according to the newest history file, if it may be erased.
+std::optional<wal_position> erasable_fork(const std::filesystem::path& data_directory, lsn end,
+                                          std::uint64_t segment_size) {
+    const auto history = timeline_history(data_directory, newest_history(data_directory));
+    if (!history) return std::nullopt;
+    const auto line = std::ranges::find(*history, end, &timeline_switch::end);
+    if (line == history->end()) return std::nullopt;
+    const wal_position fork{line->timeline, end};
+    if (awaits_archiving(data_directory, fork, segment_size)) return std::nullopt;
+    return fork;
+}
+
+}  // namespace
+
+result<void> erase_torn_record(const std::filesystem::path& data_directory,
+                               const wal_position& end) {
+    const std::uint64_t segment_size = stored_segment_size(data_directory);
+    if (segment_size == 0 || awaits_archiving(data_directory, end, segment_size)) return {};
+    const std::string zeros(wal_page_size - end.end.value % wal_page_size, '\0');
+    const auto rest =
+        read_wal(data_directory, end, lsn{end.end.value + zeros.size()}, segment_size);
+    if (!rest || *rest == zeros) return {};
+    // Unlike find_end_of_wal(), this does not take a read error for the end of WAL.
+    const auto valid = find_end_of_history(data_directory, end, end.timeline, segment_size);
+    // After a WAL switch there may be no record near `end` at all.
+    if (valid ? valid->end != end.end : valid.error().code != errc::refused) return {};
+    return write_wal(data_directory, end, zeros, segment_size);
+}
+
+task<void> torn_record_watch::look(observation& seen, pid_t startup, std::string_view wait_event,
+                                   boot_time deadline) {
+    if (erased_ && seen.replay > erased_->end) erased_.reset();
+    if (stall_ && (stall_->startup != startup || stall_->fork.end != seen.replay)) stall_.reset();
+    // A restart would end the operator's pause.
+    if (seen.replay_paused) stall_.reset();
+    if (!stall_ && !seen.replay_paused && seen.receive > seen.replay && is_out_of_wal(wait_event)) {
+        const auto fork =
+            co_await server_.looking.run(async::job(erasable_fork, server_.settings.data_directory,
+                                                    seen.replay, seen.wal_segment_size),
+                                         until(deadline));
+        if (fork && *fork)
+            stall_ = {startup, **fork, std::max(platform::boot_now() + fork_patience, not_before_)};
+    } else if (stall_ && is_out_of_wal(wait_event) && passed(stall_->due)) {
+        stall_->confirmed = true;
+    }
+    if (is_stuck())
+        seen.core.start_again = fmt::format(
+            "replay is waiting for the rest of a WAL record ({}) that the former primary never "
+            "completed",
+            to_string(stall_->fork));
+}
+
+std::optional<wal_position> torn_record_watch::take() {
+    if (is_stuck()) {
+        erased_ = stall_->fork;
+        not_before_ = platform::boot_now() + restart_interval;
+    }
+    stall_.reset();
+    return pending();
+}
+
+}  // namespace repld::postgres

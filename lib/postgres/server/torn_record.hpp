@@ -1,0 +1,48 @@
+// A primary can fail in the middle of a WAL record, and the next timeline then begins where that
+// record began. Recovery that has read the first part waits for the rest on the new timeline, for
+// as long as the new primary takes to write that much WAL.
+#pragma once
+
+#include <filesystem>
+#include <optional>
+#include <string_view>
+
+#include "postgres/server/server_base.hpp"
+
+namespace repld::postgres {
+
+// Zeroes the rest of the page at `end`, unless the valid WAL of that timeline ends elsewhere or the
+// segment has yet to be archived. Blocks on the disk. Precondition: no postmaster runs. Errors: io.
+[[nodiscard]] result<void> erase_torn_record(const std::filesystem::path& data_directory,
+                                             const wal_position& end);
+
+class torn_record_watch {
+public:
+    explicit torn_record_watch(server_base& server) : server_(server) {}
+
+    // Fills core.start_again if recovery is stuck at a fork.
+    task<void> look(observation& seen, pid_t startup, std::string_view wait_event,
+                    boot_time deadline);
+    [[nodiscard]] bool is_stuck() const { return stall_ && stall_->confirmed; }
+    // The record that the next start has to erase.
+    [[nodiscard]] std::optional<wal_position> take();
+    // Until replay has passed it, or for a minute, the archive must not bring the record back.
+    [[nodiscard]] std::optional<wal_position> pending() const {
+        return passed(not_before_) ? std::nullopt : erased_;
+    }
+
+private:
+    struct stall {
+        pid_t startup = 0;
+        wal_position fork{};
+        boot_time due{};
+        bool confirmed = false;  // recovery was still waiting when it was due
+    };
+
+    server_base& server_;
+    std::optional<stall> stall_{};
+    std::optional<wal_position> erased_{};
+    boot_time not_before_{};
+};
+
+}  // namespace repld::postgres
