@@ -141,17 +141,17 @@ def test_the_primary_fails_in_the_middle_of_a_record(trio, archive):
     standbys = [host for host in trio.data_hosts() if host is not old]
     old.replctl("cluster", "settings", "max_lag", "1GB")
     old.replctl("cluster", "settings", "primary_wait", "0s")
+    old.sql("checkpoint", deadline=60)   # none must fall into the segment that is removed
     for host in standbys:
         host.sql("select pg_wal_replay_pause()")
     old.sql("select pg_switch_wal()")
     first = old.value("select pg_walfile_name(pg_current_wal_insert_lsn())")
     end = old.value("select pg_logical_emit_message(true, 'lab', repeat('x', 16 << 20))", deadline=60)
     rest = old.value("select pg_walfile_name(%s)", (end,))
-    wait_for(lambda: old.value("select bool_and(flush_lsn >= %s) from pg_stat_replication", (end,)), 30, "the record is sent")
+    wait_for(lambda: old.value("select count(*) = 2 from pg_stat_replication where flush_lsn >= %s", (end,)), 30, "it is sent")
     wait_for(lambda: os.path.exists(os.path.join(old.data, "pg_wal", "archive_status", f"{first}.done")), 30, "it is archived")
-    for host in [old, *standbys]:
-        host.power_off()
-    for host in [old, *standbys]:
+    trio.each(lambda host: host.power_off(), trio.data_hosts())
+    for host in trio.data_hosts():
         os.unlink(os.path.join(host.data, "pg_wal", rest))
     for host in standbys:
         trio.start_daemon(host)

@@ -273,6 +273,7 @@ task<observation> local_server::state::observe_server(boot_time deadline, bool& 
         stream_end.arm({seen.walreceiver, process::start_ticks(seen.walreceiver).value_or(0)});
     if (!seen.in_recovery) {
         promoting = {};
+        torn.forget();
         seen.core.state = server_state::primary;
         seen.core.standbys = members_seen(seen.senders, members);
         co_await waits.find(seen, life, deadline);

@@ -189,7 +189,7 @@ known_senders local_server::state::describe_senders() const {
 task<result<void>> local_server::stop(stop_mode mode, duration limit) {
     const auto held = state_;
     // A walreceiver that waits for its upstream to reach its position can ignore SIGTERM.
-    if (held->torn.is_stuck()) mode = stop_mode::immediate;
+    if (held->torn.may_be_stuck()) mode = stop_mode::immediate;
     shutdown_deadline deadline(*held, limit, held->describe_senders());
     const std::string& service = held->settings.service.stop;
     start_gate& gate = held->starter.gate();

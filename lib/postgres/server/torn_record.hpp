@@ -23,7 +23,12 @@ public:
     // Fills core.start_again if recovery is stuck at a fork.
     task<void> look(observation& seen, pid_t startup, std::string_view wait_event,
                     boot_time deadline);
-    [[nodiscard]] bool is_stuck() const { return stall_ && stall_->confirmed; }
+    // Call this when the server has left recovery.
+    void forget() {
+        stall_.reset();
+        erased_.reset();
+    }
+    [[nodiscard]] bool may_be_stuck() const { return stall_.has_value(); }
     // The record that the next start has to erase.
     [[nodiscard]] std::optional<wal_position> take();
     // Until replay has passed it, or for a minute, the archive must not bring the record back.
@@ -38,6 +43,8 @@ private:
         boot_time due{};
         bool confirmed = false;  // recovery was still waiting when it was due
     };
+
+    [[nodiscard]] bool is_stuck() const { return stall_ && stall_->confirmed; }
 
     server_base& server_;
     std::optional<stall> stall_{};
