@@ -135,8 +135,9 @@ def test_a_node_that_leaves_is_told_of_the_archive(trio):
     assert "archive" not in told.err, told
 
 
-def test_the_primary_fails_in_the_middle_of_a_record(trio, archive):
-    """Every host and the archive have the segment with the first part of the record, and nobody has the rest."""
+@pytest.mark.parametrize("archive_works", [True, False])
+def test_the_primary_fails_in_the_middle_of_a_record(trio, archive, archive_works):
+    """Every host has the segment with the first part of the record, and nobody has the rest."""
     old = trio.primary()
     standbys = [host for host in trio.data_hosts() if host is not old]
     old.replctl("cluster", "settings", "max_lag", "1GB")
@@ -144,12 +145,15 @@ def test_the_primary_fails_in_the_middle_of_a_record(trio, archive):
     old.sql("checkpoint", deadline=60)   # none must fall into the segment that is removed
     for host in standbys:
         host.sql("select pg_wal_replay_pause()")
+    if not archive_works:
+        archive.stop()
     old.sql("select pg_switch_wal()")
     first = old.value("select pg_walfile_name(pg_current_wal_insert_lsn())")
     end = old.value("select pg_logical_emit_message(true, 'lab', repeat('x', 16 << 20))", deadline=60)
     rest = old.value("select pg_walfile_name(%s)", (end,))
     wait_for(lambda: old.value("select count(*) = 2 from pg_stat_replication where flush_lsn >= %s", (end,)), 30, "it is sent")
-    wait_for(lambda: os.path.exists(os.path.join(old.data, "pg_wal", "archive_status", f"{first}.done")), 30, "it is archived")
+    status = os.path.join(old.data, "pg_wal", "archive_status", first + (".done" if archive_works else ".ready"))
+    wait_for(lambda: os.path.exists(status), 30, status)
     trio.each(lambda host: host.power_off(), trio.data_hosts())
     for host in trio.data_hosts():
         os.unlink(os.path.join(host.data, "pg_wal", rest))
@@ -157,8 +161,12 @@ def test_the_primary_fails_in_the_middle_of_a_record(trio, archive):
         trio.start_daemon(host)
     new, = wait_for(lambda: trio.primaries(standbys), 60, "a new primary")
     trio.start_daemon(old)
-    new.sql("create table after_the_torn_record ()")
+    table = f"after_{first}"
+    new.sql(f"create table {table} ()")
+    if not archive_works:
+        wait_for(lambda: "stuck at an incomplete WAL record" in new.replctl("cluster", "show", check=False).out, 60, "a warning")
+        archive.go_on()
     for host in trio.data_hosts():
-        wait_for(lambda host=host: host.value("select to_regclass('after_the_torn_record')"), 60, f"{host.name} replays again")
+        wait_for(lambda host=host: host.value("select to_regclass(%s)", (table,)), 60, f"{host.name} replays again")
         assert "PANIC" not in host.server_log_text()
     assert new.value("select pg_walfile_name(pg_current_wal_lsn())")[8:] == first[8:], "the new primary has not passed the record"

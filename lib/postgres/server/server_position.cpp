@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include "postgres/server/progress.hpp"
+
 namespace repld::postgres {
 namespace {
 
@@ -29,8 +31,7 @@ void remember(position_memory& memory, const standby_facts& now) {
 
 bool waits_for_wal(const standby_facts& now) {
     // A paused or delayed replay has other wait events (RecoveryPause, RecoveryApplyDelay).
-    return !now.replay_paused && (now.startup_wait == "RecoveryWalStream" ||
-                                  now.startup_wait == "RecoveryRetrieveRetryInterval");
+    return !now.replay_paused && is_out_of_wal(now.startup_wait);
 }
 
 bool timeline_holds(const position_memory& memory, const standby_facts& now) {

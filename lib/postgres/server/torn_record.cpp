@@ -29,16 +29,13 @@ bool awaits_archiving(const std::filesystem::path& data_directory, const wal_pos
     return archive_state_of(data_directory, name) == archive_state::ready;
 }
 
-// The end of a timeline at `end`, according to the newest history file, if it may be erased.
-std::optional<wal_position> erasable_fork(const std::filesystem::path& data_directory, lsn end,
-                                          std::uint64_t segment_size) {
+// The end of a timeline at `end`, according to the newest history file.
+std::optional<wal_position> fork_at(const std::filesystem::path& data_directory, lsn end) {
     const auto history = timeline_history(data_directory, newest_history(data_directory));
     if (!history) return std::nullopt;
     const auto line = std::ranges::find(*history, end, &timeline_switch::end);
     if (line == history->end()) return std::nullopt;
-    const wal_position fork{line->timeline, end};
-    if (awaits_archiving(data_directory, fork, segment_size)) return std::nullopt;
-    return fork;
+    return wal_position{line->timeline, end};
 }
 
 }  // namespace
@@ -65,14 +62,24 @@ task<void> torn_record_watch::look(observation& seen, pid_t startup, std::string
     // A restart would end the operator's pause.
     if (seen.replay_paused) stall_.reset();
     if (!stall_ && !seen.replay_paused && seen.receive > seen.replay && is_out_of_wal(wait_event)) {
-        const auto fork =
-            co_await server_.looking.run(async::job(erasable_fork, server_.settings.data_directory,
-                                                    seen.replay, seen.wal_segment_size),
-                                         until(deadline));
+        const auto fork = co_await server_.looking.run(
+            async::job(fork_at, server_.settings.data_directory, seen.replay), until(deadline));
         if (fork && *fork)
             stall_ = {startup, **fork, std::max(platform::boot_now() + fork_patience, not_before_)};
     } else if (stall_ && is_out_of_wal(wait_event) && passed(stall_->due)) {
-        stall_->confirmed = true;
+        const auto unarchived = co_await server_.looking.run(
+            async::job(awaits_archiving, server_.settings.data_directory, stall_->fork,
+                       seen.wal_segment_size),
+            until(deadline));
+        if (!unarchived || !stall_) co_return;
+        stall_->confirmed = !*unarchived;
+        if (*unarchived) {
+            // A walreceiver that waits for WAL in vain may show "streaming".
+            seen.core.streaming = false;
+            seen.core.reason =
+                "replay is stuck at an incomplete WAL record; repld removes it once "
+                "archive_command has archived its segment";
+        }
     }
     if (is_stuck())
         seen.core.start_again = fmt::format(

@@ -20,7 +20,8 @@ class torn_record_watch {
 public:
     explicit torn_record_watch(server_base& server) : server_(server) {}
 
-    // Fills core.start_again if recovery is stuck at a fork.
+    // Fills core.start_again if recovery is stuck at a fork, or core.reason if a restart has to
+    // wait.
     task<void> look(observation& seen, pid_t startup, std::string_view wait_event,
                     boot_time deadline);
     // Call this when the server has left recovery.
