@@ -229,6 +229,16 @@ result<void> check_earlier(const rewind_plan& p, const rewind_outcome& rehearsed
         clone_hint};
 }
 
+// The checkpoint on the last own timeline that reaches into its segment, where pg_rewind reads it.
+// A promotion copies that segment, and renames the old one to ".partial" if the server archives.
+wal_position checkpoint_file(const rewind_plan& p) {
+    const std::uint64_t size = p.fork.segment_size;
+    for (const timeline_switch& left : p.own.earlier)
+        if (left.end.value / size > p.checkpoint.end.value / size)
+            return {left.timeline, p.checkpoint.end};
+    return {p.own.timeline, p.checkpoint.end};
+}
+
 // Runs the rehearsal and evaluates it. False: no rewind is required.
 task<result<bool>> find_whether(local_server& server, rewind_plan& p, program_conninfo source) {
     auto rehearsed = co_await rehearse(server, p, std::move(source));
@@ -261,7 +271,7 @@ task<result<bool>> find_whether(local_server& server, rewind_plan& p, program_co
     }
     if (!rehearsed->needed || p.fork.timeline == 0) co_return rehearsed->needed;
     p.checkpoint = rehearsed->checkpoint;
-    auto redo = co_await redo_of(p.bin, p.data / "pg_wal", p.checkpoint, p.fork.segment_size,
+    auto redo = co_await redo_of(p.bin, p.data / "pg_wal", checkpoint_file(p), p.fork.segment_size,
                                  std::min<duration>(p.request.limit, program_limit));
     if (!redo) co_return std::move(redo).error();
     p.redo = *redo;
