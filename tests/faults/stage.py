@@ -36,8 +36,16 @@ class Stage:
         """`synchronous` is 1 or 0, and commits do wait for a standby, or for nobody."""
         primary = self.lab.wait_healthy(HEAL_LIMIT)
         wanted = "1" if mode == "sync" else "0"
+        turns_on = mode == "sync" and not rule_stands(self.lab, mode)
+        before = activations(primary)
         primary.replctl("cluster", "settings", "synchronous", wanted)
         wait_for(lambda: rule_stands(self.lab, mode), 30, f"the rule for commits of mode {mode}")
+        if turns_on:   # commits wait before the standbys are known to have the earlier ones
+            wait_for(lambda: activations(primary) != before, 30, "synchronous replication is active")
+
+
+def activations(primary):
+    return primary.replctl("cluster", "event", "--event", "synchronous", form="json").json["events"]
 
 
 def rule_stands(lab, mode):
