@@ -318,9 +318,12 @@ void election::hear(const envelope& from, const prevote_answer& m) {
     if (m.written && in_force(rule::loss_as_others_heard)) out_.change().hear_written(*m.written);
     if (m.newer) others_.hear_value(*m.newer);
     // Its release may have been lost, or never sent.
-    if (const accepted_value& newest = others_.newest();
-        m.unsent && newest.value.leader == from.from)
-        note_unsent(newest.under, *m.unsent);
+    if (const accepted_value& newest = others_.newest(); m.unsent) {
+        if (newest.value.leader == from.from && m.unsent->timeline == newest.value.last_timeline())
+            note_unsent(newest.under, *m.unsent);
+        else if (!others_.unsent() && m.unsent->timeline == c->position.timeline)
+            others_.hear_unsent({from.from, *m.unsent});
+    }
     judge_opinions();
 }
 

@@ -196,12 +196,14 @@ bool eligibility::answer(const envelope& from, const prevote_request& m) {
     answer.replay_ms = replay_ms_of(server_);
     answer.slot_readiness = server_.slot_readiness;
     answer.origin = durable_.origin;
-    if (const cluster_state* s = durable_.state(); s != nullptr && s->leader == config_.id &&
-                                                   !s->sync && !postgres_.holds_nothing() &&
+    if (const cluster_state* s = durable_.state(); s != nullptr && !s->sync &&
+                                                   !postgres_.holds_nothing() &&
                                                    in_force(rule::salvages_when_answered)) {
-        if (server_.left && server_.left->timeline == s->last_timeline())
+        // Also after a later election: its winner may have died before it wrote or sent anything.
+        if (server_.left && s->gave_out(server_.left->timeline) &&
+            !is_of_another(*s, config_.id, server_.left->timeline))
             answer.unsent = server_.left;
-        answer.recovers = postgres_.recovers();
+        answer.recovers = s->leader == config_.id && postgres_.recovers();
     }
     if (knows_less) answer.newer = durable_.accepted;
     if (voter_.lease_granted()) {

@@ -55,6 +55,18 @@ TEST_CASE("R35 the WAL of a host that has rebooted is fetched without a release"
     CHECK(holds_and_is_needed(rule::salvages_when_answered, lost));
 }
 
+TEST_CASE("R35 the WAL is fetched again if the successor dies during its promotion") {
+    script w({3, 2, {}, 1});
+    w.create_and_join_all();
+    const lsn end = write_unsent(w);
+    w.at(2).pg.slow_promotion = 2s;
+    w.crash_postmaster(1);
+    REQUIRE(w.run_until([&] { return w.at(2).pg.is == condition::promoting; }));
+    w.power_off(2);
+    CHECK_FALSE(loses(w, end));
+    CHECK_SAFE(w);
+}
+
 TEST_CASE("R35 a resume after a crash keeps the writes of the pause") {
     const bool readable = GENERATE(true, false);
     script w({2, 1, {}, 1});
