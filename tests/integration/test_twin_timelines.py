@@ -3,6 +3,7 @@
 n1, n2 and the witness vote. n3 is promoted by hand, and n4 streams from it.
 """
 import os
+import pathlib
 import shutil
 import signal
 
@@ -13,6 +14,7 @@ from archived import Archive, history_is_archived, timeline_of
 from conftest import Shelf, needs_product, with_all
 from lab import processes
 from lab.lab import wait_for
+from lab.settings import write_file
 
 
 def build(lab):
@@ -114,7 +116,7 @@ def test_a_promotion_by_hand_long_before_an_election(lab):
     check_rows_and_restore(lab)
 
 
-def promote_twins(lab):
+def promote_twins(lab, archives=True):
     """Both take the same number at the same position, and the archive learns of either only afterwards."""
     old, archive = lab.primary(), Archive(lab)
     new = lab["n2"] if old is lab["n1"] else lab["n1"]
@@ -129,7 +131,8 @@ def promote_twins(lab):
     wait_for(lambda: lab.primaries([old, new]), 30, "another primary")
     primary = lab.primary([old, new])
     assert timeline_of(primary) == twin and history_of(primary, twin) == history_of(lab["n3"], twin)
-    archive.go_on()
+    if archives:
+        archive.go_on()
     return primary
 
 
@@ -142,6 +145,31 @@ def test_a_promotion_by_hand_during_an_election(lab):
     for name in ("n3", "n4"):
         lab[name].replctl("standby", "clone", "--yes", limit=120)
     check_rows_and_restore(lab)
+
+
+@with_all
+def test_a_twin_of_a_dead_end_is_rewound(lab, request):
+    """The elected twin is lost before any standby follows it, so the cluster continues from the timeline before."""
+    request.session.broken = True
+    pair = [lab["n1"], lab["n2"]]
+    accepting = {}
+    for host in pair:
+        path = pathlib.Path(host.data, "pg_hba.conf")
+        accepting[path] = path.read_text(encoding="utf-8")
+        write_file(str(path), "host replication all all reject\n" + accepting[path])
+        host.sql("select pg_reload_conf()")
+    lost = promote_twins(lab, archives=False)
+    lab.start_daemon(lab["n3"])
+    wait_for(lambda: lost.replctl("cluster", "event", "--event", "strayed", form="json").json["events"], 60, "n3 is found out")
+    pair.remove(lost)
+    lost.power_off()
+    primary = wait_for(lambda: lab.primaries(pair), 60, "another primary")[0]
+    for path, text in accepting.items():
+        write_file(str(path), text)
+    primary.sql("select pg_reload_conf()")
+    primary.sql("insert into kept values (-2)")
+    wait_for(lambda: rows_of(lab["n3"]) == rows_of(primary), 120, "n3 has the primary's rows")
+    assert -1 not in rows_of(lab["n3"])
 
 
 @with_all
