@@ -233,6 +233,8 @@ result<void> check_earlier(const rewind_plan& p, const rewind_outcome& rehearsed
 // A promotion copies that segment, and renames the old one to ".partial" if the server archives.
 wal_position checkpoint_file(const rewind_plan& p) {
     const std::uint64_t size = p.fork.segment_size;
+    const auto is_common = [&](const auto& left) { return left.timeline == p.checkpoint.timeline; };
+    if (std::none_of(p.own.earlier.begin(), p.own.earlier.end(), is_common)) return p.checkpoint;
     for (const timeline_switch& left : p.own.earlier)
         if (left.end.value / size > p.checkpoint.end.value / size)
             return {left.timeline, p.checkpoint.end};
