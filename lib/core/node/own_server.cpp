@@ -72,8 +72,7 @@ void own_server::note_shown() {
     wal_origin origin = durable_.origin;
     if (highest > known.last_timeline()) origin.shown = std::max(origin.shown, highest);
     // Nodes that know a newer value must not take this server's own writes for its source's.
-    if (own > 1 && own == seen_.strayed &&
-        (!known.gave_out(own) || is_of_another(known, config_.id, own)))
+    if (own > 1 && own == seen_.strayed && (!known.gave_out(own) || strayed_by(known)))
         origin = {own - 1, 0, origin.shown};
     record(origin);
 }
@@ -209,15 +208,17 @@ bool own_server::must_freeze(node_id for_leader) const {
 // --- the part of its WAL that counts ------------------------------------------------------------
 
 // Neither its position nor pg_rewind shows where the two histories part: pg_rewind only compares
-// timeline numbers. A dead end is no part of the cluster's history, so a rewind removes all of it.
+// timeline numbers.
 bool own_server::strayed_by(const cluster_state& known) const {
-    if (is_dead_end(known, seen_.strayed) && !durable_.old_era_data) return false;
     return in_force(rule::strayed_is_cloned) && seen_.strayed != 0 &&
            is_of_another(known, config_.id, seen_.strayed);
 }
 
+// A dead end is no part of the cluster's history, so a rewind removes all of it.
 bool own_server::strayed() const {
-    return durable_.state() != nullptr && strayed_by(*durable_.state());
+    const cluster_state* known = durable_.state();
+    return known != nullptr && strayed_by(*known) &&
+           (durable_.old_era_data || !is_dead_end(*known, seen_.strayed));
 }
 
 bool own_server::unproven_by(const cluster_state& known) const {

@@ -77,6 +77,27 @@ TEST_CASE("R26 a standby that followed a promotion by hand is not taken for the 
     CHECK(holds_and_is_needed(rule::origin_proven, follows));
 }
 
+TEST_CASE("R26 a server that strayed on a dead end is not promoted, even by force") {
+    script w({4, 3, {}, 1});
+    w.create_and_join_all();
+    w.clients_write = false;
+    w.run_for(2s);
+    w.stop_daemon(3);
+    w.promote_by_hand(3);
+    w.at(2).pg.slow_promotion = 10s;
+    w.power_off(1);
+    REQUIRE(w.run_until([&] { return w.at(2).pg.is == condition::promoting; }, 20s));
+    w.power_off(2);
+    REQUIRE(w.run_until([&] { return w.leader() == 4; }, 30s));
+    REQUIRE(is_dead_end(w.value(4), 2));
+    w.power_off(4);
+    w.start_daemon(3);
+    w.run_for(10s);
+    REQUIRE(w.at(3).pg.strayed == 2);
+    w.ask(3, stand_for_election{true, true});
+    CHECK_FALSE(w.run_until([&] { return w.leader() == 3; }, 20s));
+}
+
 TEST_CASE("R26 a standby that followed the cluster while its daemon was down keeps its data") {
     script w({3, 0, {}, 1});
     w.create_and_join_all();
