@@ -29,6 +29,10 @@ bool still_receives(const voter& votes, const server_observation& server) {
     return votes.freezes_early() && server.streaming;
 }
 
+bool can_fetch(const server_observation& server, const wal_position& end) {
+    return server.position && server.position->timeline == end.timeline;
+}
+
 }  // namespace
 
 election::election(const node_config& config, outbox& out, standing& role, own_server& postgres,
@@ -321,7 +325,8 @@ void election::hear(const envelope& from, const prevote_answer& m) {
     if (const accepted_value& newest = others_.newest(); m.unsent) {
         if (newest.value.leader == from.from && m.unsent->timeline == newest.value.last_timeline())
             note_unsent(newest.under, *m.unsent);
-        else if (!others_.unsent() && m.unsent->timeline == c->position.timeline)
+        else if (can_fetch(server_, *m.unsent) &&
+                 !(others_.unsent() && can_fetch(server_, others_.unsent()->end)))
             others_.hear_unsent({from.from, *m.unsent});
     }
     judge_opinions();
@@ -360,7 +365,9 @@ void election::note_unsent(const ballot& of, const wal_position& end) {
     if (const auto& known = durable_.written; known && known->under.node == of.node)
         told = {known->under, end, known->verified};
     out_.change().hear_written(told);
-    others_.hear_unsent({of.node, end});
+    // The offer of an earlier primary stays if only that one is of use.
+    if (can_fetch(server_, end) || !others_.unsent() || !can_fetch(server_, others_.unsent()->end))
+        others_.hear_unsent({of.node, end});
 }
 
 // Pre-vote (R19): the opinions of the others before any node is bound, the choice of the better
@@ -557,7 +564,8 @@ void election::judge_opinions() {
 // R35: its answer would tell of WAL to fetch, and is likely to come.
 bool election::misses_last_primary(const candidacy& c, const cluster_state& known) const {
     if (known.sync || known.leader == config_.id || c.opinions.contains(known.leader) ||
-        others_.unsent() || durable_.is_closed(others_.newest().under))
+        (others_.unsent() && others_.unsent()->at == known.leader) ||
+        durable_.is_closed(others_.newest().under))
         return false;
     if (others_.silent_for(known.leader)) return !others_.fell_silent_as_leader(known.leader);
     return now_ - *c.majority_since < opinion_grace;

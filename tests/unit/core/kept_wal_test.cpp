@@ -55,13 +55,18 @@ TEST_CASE("R35 the WAL of a host that has rebooted is fetched without a release"
     CHECK(holds_and_is_needed(rule::salvages_when_answered, lost));
 }
 
-TEST_CASE("R35 the WAL is fetched again if the successor dies during its promotion") {
+TEST_CASE("R35 the WAL is fetched again if the successor dies before any standby follows it") {
+    const auto dies_as = GENERATE(condition::promoting, condition::primary);
     script w({3, 2, {}, 1});
     w.create_and_join_all();
     const lsn end = write_unsent(w);
     w.at(2).pg.slow_promotion = 2s;
+    w.cut_stream(2, 3);
     w.crash_postmaster(1);
-    REQUIRE(w.run_until([&] { return w.at(2).pg.is == condition::promoting; }));
+    REQUIRE(w.run_until([&] { return w.at(2).pg.is == dies_as; }));
+    w.run_for(500ms);
+    w.crash_postmaster(2);
+    w.run_for(8ms);
     w.power_off(2);
     CHECK_FALSE(loses(w, end));
     CHECK_SAFE(w);
