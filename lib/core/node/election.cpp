@@ -29,8 +29,8 @@ bool still_receives(const voter& votes, const server_observation& server) {
     return votes.freezes_early() && server.streaming;
 }
 
-bool can_fetch(const server_observation& server, const wal_position& end) {
-    return server.position && server.position->timeline == end.timeline;
+bool can_take(const server_observation& server, const std::optional<unsent_wal>& offer) {
+    return offer && server.position && server.position->timeline == offer->end.timeline;
 }
 
 }  // namespace
@@ -325,8 +325,7 @@ void election::hear(const envelope& from, const prevote_answer& m) {
     if (const accepted_value& newest = others_.newest(); m.unsent) {
         if (newest.value.leader == from.from && m.unsent->timeline == newest.value.last_timeline())
             note_unsent(newest.under, *m.unsent);
-        else if (can_fetch(server_, *m.unsent) &&
-                 !(others_.unsent() && can_fetch(server_, others_.unsent()->end)))
+        else if (m.unsent->timeline == c->position.timeline && !can_take(server_, others_.unsent()))
             others_.hear_unsent({from.from, *m.unsent});
     }
     judge_opinions();
@@ -366,7 +365,7 @@ void election::note_unsent(const ballot& of, const wal_position& end) {
         told = {known->under, end, known->verified};
     out_.change().hear_written(told);
     // The offer of an earlier primary stays if only that one is of use.
-    if (can_fetch(server_, end) || !others_.unsent() || !can_fetch(server_, others_.unsent()->end))
+    if (can_take(server_, unsent_wal{of.node, end}) || !can_take(server_, others_.unsent()))
         others_.hear_unsent({of.node, end});
 }
 
@@ -720,9 +719,7 @@ void election::judge_promises() {
             if (outcome != tally::won) lacks = unsure_text();
         }
     }
-    if (outcome == tally::won) {
-        return win(*c, basis);
-    }
+    if (outcome == tally::won) return win(*c, basis);
     // A node reported a newer value and has not promised yet. The S of the newer value decides.
     if (outcome == tally::lost && now_ < c->deadline && basis.older_than(newest_known(*c))) return;
     if (outcome == tally::lost || now_ >= c->deadline) {
