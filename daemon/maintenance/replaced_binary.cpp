@@ -70,8 +70,8 @@ task<result<api::no_fields>> restart_standby_on_request(const maintenance_contex
                                                         const command_table& commands,
                                                         api::restart_standby_request request,
                                                         request_context call) {
-    if (call.from != node.cluster.leader())
-        co_return error{errc::refused, "only the primary can restart this standby"};
+    const bool from_leader = co_await node.cluster.is_leader(call.from);
+    if (!from_leader) co_return error{errc::refused, "only the primary can restart this standby"};
     stops.announce(stop_cause::restart);
     co_await stops.wait_until_dispensable();
     // This refuses if the node has been promoted meanwhile.

@@ -40,7 +40,9 @@ result<void> apply_step(const api::rotation_step_request& r, host_secrets& s) {
 
 task<step_reply> take_step(const secret_context& c, api::rotation_step_request request,
                            node_id from) {
-    if (from != c.cluster.leader() && from != c.cluster.id())
+    bool allowed = from == c.cluster.id();
+    if (!allowed) allowed = co_await c.cluster.is_leader(from);
+    if (!allowed)
         co_return error{errc::refused, "only the primary can change the cluster key or password"};
     std::function<result<void>(host_secrets&)> change = [request](host_secrets& s) {
         return apply_step(request, s);

@@ -37,6 +37,12 @@ public:
 
     // 0: none is known.
     [[nodiscard]] node_id leader() const { return view().leader; }
+    // Whether a request comes from the leader. A daemon that has just started, or has missed an
+    // election, learns of the leader only with the next heartbeat.
+    task<bool> is_leader(node_id sender) {
+        const auto known = [this, sender] { return leader() == sender; };
+        co_return co_await changes.until(known, platform::boot_now() + 2 * interval());
+    }
     // Null: no such member, or no cluster.
     [[nodiscard]] const member* find(node_id of) const {
         return state() != nullptr ? state()->find(of) : nullptr;

@@ -83,7 +83,8 @@ void slot_promotion::add_commands(command_table& table) {
     table.add<api::load_slots_request>(
         [this](const api::load_slots_request&,
                const request_context& context) -> task<result<api::no_fields>> {
-            if (context.from != cluster_.leader())
+            const bool from_leader = co_await cluster_.is_leader(context.from);
+            if (!from_leader)
                 co_return error{errc::refused, "the sender is not this node's primary"};
             co_return co_await restart_to_load();
         });

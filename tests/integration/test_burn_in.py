@@ -392,3 +392,32 @@ def test_a_drained_node_is_told_to_restart_after_its_crash_recovery(new_lab):
     wait_for(lambda: new.replctl("cluster", "event", "--event", "follow_failed", form="json").json["events"], 40, "the refusal")
     old.replctl("node", "service", "--action", "restart")
     wait_for(lambda: new.value("select count(*) from pg_stat_replication"), 40, "it streams")
+
+
+def test_the_primary_commands_a_daemon_that_has_only_just_started(lab):
+    primary, standby = roles(lab)
+    for command in (("cluster", "key"), ("cluster", "password", "--generate")) * 2:
+        standby.stop_daemon()
+        lab.start_daemon(standby)
+        wait_for(lambda: all(node["reachable"] for node in lab.glance(primary)["nodes"]), 30, "the link is up")
+        done = primary.replctl(*command, check=False)
+        assert done.code == 0, done
+
+
+def test_a_join_ends_when_its_server_dies(new_lab):
+    lab = new_lab().build(data=1, witness=False, settings_=PATIENT)
+    primary, copy = lab["n1"], lab.add("n2", 2)
+    copy.pg("pg_basebackup", "-d", primary.dsn, "-D", copy.data, "-c", "fast")
+    settings.write_postgres(copy)
+    copy.run("touch", os.path.join(copy.data, "standby.signal"))
+    copy.start_server()
+    startup = copy.value("select pid from pg_stat_activity where backend_type = 'startup'")
+    copy.run("kill", "-STOP", str(startup))  # no walreceiver is started
+    lab.start_daemon(copy)
+    with ThreadPoolExecutor(1) as background:
+        joining = background.submit(join, copy, primary)
+        wait_for(lambda: copy.value("show primary_slot_name"), 30, "the join waits for streaming")
+        copy.run("kill", "-KILL", str(startup))
+        failed = joining.result(timeout=30)
+    assert failed.code == 5 and "--replace" not in failed.err, failed
+    assert join(copy, primary).code == 0

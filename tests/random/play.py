@@ -90,6 +90,10 @@ class Play:
     def _strike(self, fault, roles, predict):
         leader = self.hands.leader()
         host = roles.get(fault.role, leader)
+        if predict and self.hands.touched:
+            # A prediction is for the links that are up, and a restarted daemon is still dialing.
+            with contextlib.suppress(NotInTime):
+                wait_for(lambda: leader.replctl("cluster", "matrix", check=False).code == 0, 5, "all links are up")
         predicted = self.ask("cluster", "whatif", "--lose", host.name).get("rows") if predict else None
         self.counts["fault " + fault.kind] += 1
         with self.hands.fault(fault.kind, host, leader if host is not leader else self.hands.cast()["standby"]):

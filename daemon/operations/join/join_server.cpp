@@ -272,6 +272,8 @@ error not_streaming(const std::string& leader, const postgres::observation& seen
                        ? "Remove the recovery target and restart PostgreSQL; resuming could "
                          "promote it."
                        : "Run SELECT pg_wal_replay_resume() on this node, and join again.";
+    } else if (seen.core.state == server_state::stopped) {
+        why.hint += " Joining again starts the server.";
     } else if (own_data) {
         why.hint += " If this data has ever run as a primary, use --replace to clone instead.";
     }
@@ -323,6 +325,7 @@ task<result<void>> start_and_follow(const join_context& ctx, const api::admissio
     boot_time report_at = platform::boot_now() + stream_report_interval;
     while (platform::boot_now() < deadline) {
         seen = co_await ctx.server->observe();
+        if (seen.core.state == server_state::stopped) break;
         bool streams = seen.core.streaming;
         if (streams && run.keeps_data) streams = co_await walreceiver_survives(*ctx.server);
         if (streams) {

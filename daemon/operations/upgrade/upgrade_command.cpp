@@ -38,7 +38,8 @@ task<facts_reply> own_upgrade_facts(upgrade_parts parts, api::upgrade_facts_requ
 
 task<facts_reply> handle_upgrade_facts(upgrade_parts parts, api::upgrade_facts_request request,
                                        request_context context) {
-    if (context.from != parts.node.cluster.leader())
+    const bool from_leader = co_await parts.node.cluster.is_leader(context.from);
+    if (!from_leader)
         co_return error{errc::refused, "only the primary can prepare an upgrade on this node"};
     co_return co_await own_upgrade_facts(parts, std::move(request));
 }

@@ -46,6 +46,15 @@ TEST_CASE("another cluster is refused, told why, and logged once on each side") 
     CHECK(b.changes.empty());
 }
 
+TEST_CASE("a node does not take its own refusal of a peer for the peer's verdict") {
+    event_loop loop;
+    test_node a(loop, {.id = 1, .cluster = "main", .settings = impatient()});
+    test_node b(loop, {.id = 2, .cluster = "other"});
+    a.set_peers({&b});
+    REQUIRE(loop.until([&] { return !a.mesh->links()[0].last_failure.empty(); }));
+    CHECK(a.mesh->links()[0].failure_kind == error_kind::other);
+}
+
 TEST_CASE("a refused peer is dialed again after the long pause only") {
     event_loop loop;
     mesh_settings settings;

@@ -51,7 +51,9 @@ test_node::test_node(event_loop& loop, options wanted) : chosen(std::move(wanted
     };
     callbacks.admit = [this](const hello& other, const link_origin& origin) -> result<void> {
         if (!other.client && other.cluster != chosen.cluster) {
-            return error{.code = errc::refused, .message = "this is another cluster"};
+            return error{.code = errc::refused,
+                         .message = "this is another cluster",
+                         .kind = error_kind::another_installation};
         }
         admitted.push_back(origin);
         return {};
