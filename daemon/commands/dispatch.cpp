@@ -60,6 +60,14 @@ bool is_read_only(const command_entry& command, const json& arguments) {
     return command.is_read_only != nullptr && command.is_read_only(arguments);
 }
 
+// A daemon resumes its predecessor's lease, or has just been elected and still promotes its server.
+bool is_taking_office(const cluster_service& cluster) {
+    constexpr duration usual_promotion = std::chrono::seconds(3);
+    const node_view view = cluster.view();
+    return view.taking_over ||
+           (cluster.leads() && !view.writable && view.leading_for < usual_promotion);
+}
+
 }  // namespace
 
 dispatcher::dispatcher(const command_table& table, const node_services& services,
@@ -143,7 +151,7 @@ task<json> dispatcher::run(const command_entry& command, json arguments, net::re
             if (const auto why = command.prepare(arguments)) co_return api::encode_failure(*why);
         const bool for_leader =
             spec.runs_on == api::place::leader && !is_read_only(command, arguments);
-        const auto settled = [this] { return !cluster_.view().taking_over || host_.stopped(); };
+        const auto settled = [this] { return !is_taking_office(cluster_) || host_.stopped(); };
         if (for_leader)
             co_await cluster_.changes.until(settled, platform::boot_now() + first_leader_patience);
         if (for_leader && !cluster_.leads()) {

@@ -40,8 +40,10 @@ public:
     // Whether a request comes from the leader. A daemon that has just started, or has missed an
     // election, learns of the leader only with the next heartbeat.
     task<bool> is_leader(node_id sender) {
+        // More than a shared witness waits for one by default, and less than any sender waits.
+        constexpr duration limit = std::chrono::seconds(6);
         const auto known = [this, sender] { return leader() == sender; };
-        co_return co_await changes.until(known, platform::boot_now() + 2 * interval());
+        co_return co_await changes.until(known, platform::boot_now() + limit);
     }
     // Null: no such member, or no cluster.
     [[nodiscard]] const member* find(node_id of) const {

@@ -57,6 +57,7 @@ std::string outcome_text(const slot_outcome& outcome) {
         case outcome_kind::unverified:
             return "unknown (the slot may lack WAL, catalog rows or its plugin; check the "
                    "consumer)";
+        case outcome_kind::absent: return "unknown (the consumer has not resumed; check its log)";
         case outcome_kind::lost:
             return "lost (the new primary had no usable copy; create the slot again and "
                    "resynchronize the consumer)";

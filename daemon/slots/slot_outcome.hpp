@@ -24,7 +24,7 @@ struct promotion_facts {
 };
 
 struct slot_outcome {
-    enum class kind { intact, ahead, unknown_position, unverified, lost };
+    enum class kind { intact, ahead, unknown_position, unverified, absent, lost };
 
     std::string slot;
     kind is = kind::lost;

@@ -396,18 +396,23 @@ task<void> slot_promotion::record_risk(slot_session& session, const server_slots
     co_await store_.save(std::move(record));
 }
 
-// A primary that is promoted again after a crash has its own slots, and no copies to judge.
+// A primary that is promoted again after a crash has its own slots, and no copies to judge. But the
+// new timeline can still strand a physical consumer, for example one that has part of a torn
+// record.
 void slot_promotion::judge_own_slots() {
+    constexpr duration time_to_resume = 20s;
     const postgres::observation& seen = server_->last();
     const cluster_state* const state = cluster_.state();
-    if (state == nullptr || state->last_timeline() != seen.timeline ||
+    if (state == nullptr || state->timelines.size() < 2 ||
+        (state->timelines.end() - 2)->by.node != cluster_.id() ||
+        state->last_timeline() != seen.timeline || cluster_.view().leading_for < time_to_resume ||
         std::exchange(judged_timeline_, seen.timeline) == seen.timeline)
         return;
     std::vector<slot_outcome> outcomes;
     for (const postgres::slot_facts& slot : seen.slots)
-        if (slot.physical && !is_repld_slot(slot.name) && slot.restart.valid() &&
-            slot.restart <= unserved_before(*state, seen))
-            outcomes.push_back({slot.name, slot_outcome::kind::unverified});
+        if (slot.physical && !slot.active && !is_repld_slot(slot.name) && slot.restart.valid() &&
+            slot.restart <= state->timelines.back().fork)
+            outcomes.push_back({slot.name, slot_outcome::kind::absent});
     if (!outcomes.empty()) events_.record(failover_event(outcomes));
 }
 

@@ -2,6 +2,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include <utility>
+
 namespace repld::net {
 namespace {
 
@@ -58,8 +60,15 @@ task<hello_outcome> exchange_hello(std::shared_ptr<connection> link, hello own, 
     if (!judged) {
         envelope no{.type = envelope_type::refuse, .id = 0, .body = encode_error(judged.error())};
         static_cast<void>(link->post(no));
+        refusal refused{refusal::side::here, judged.error(), other->node};
+        // The kind is the other side's verdict on this node (R24). Both sides may refuse.
+        if (std::exchange(refused.why.kind, error_kind::other) != error_kind::other) {
+            const auto verdict = co_await link->receive();
+            if (verdict && verdict->type == envelope_type::refuse)
+                refused.why.kind = decode_error(verdict->body).kind;
+        }
         link->finish();
-        co_return refusal{refusal::side::here, judged.error(), other->node};
+        co_return refused;
     }
     if (other->client)
         link->allow_client();

@@ -421,8 +421,6 @@ task<result<void>> mesh_core::open_link(self_ptr self, peer_ptr peer, tcp_socket
         auto why = outcome.refused().why;
         self->log_.refused(outcome.refused(), origin.address, peer->id);
         if (outcome.refused().by != refusal::side::nobody) why.code = errc::refused;
-        // Callers take the kind for the peer's verdict on this node.
-        if (outcome.refused().by == refusal::side::here) why.kind = error_kind::other;
         co_return why;
     }
     if (self->stopped_ || peer->removed) {

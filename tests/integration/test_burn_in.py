@@ -399,8 +399,16 @@ def test_the_primary_commands_a_daemon_that_has_only_just_started(lab):
     for command in (("cluster", "key"), ("cluster", "password", "--generate")) * 2:
         standby.stop_daemon()
         lab.start_daemon(standby)
-        wait_for(lambda: all(node["reachable"] for node in lab.glance(primary)["nodes"]), 30, "the link is up")
+        wait_for(lambda: all(node["reachable"] for node in lab.glance(standby)["nodes"]), 30, "the links are up")
         done = primary.replctl(*command, check=False)
+        assert done.code == 0, done
+
+
+def test_a_command_right_after_an_election_waits_for_the_promotion(lab):
+    for _ in range(2):
+        old, _ = roles(lab)
+        old.replctl("node", "service", "--action", "restart", "--failover")
+        done = old.replctl("cluster", "password", "--generate", check=False)
         assert done.code == 0, done
 
 

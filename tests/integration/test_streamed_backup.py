@@ -101,19 +101,30 @@ def test_pg_receivewal(trio):
 
 
 @with_all
-def test_a_consumer_that_misses_two_restarts_of_the_primary_is_reported(new_lab):
+def test_a_receiver_with_part_of_a_torn_record_is_reported_and_can_resume(new_lab):
     lab = new_lab()
-    build(lab, data=2)
-    primary, standby = lab.primary(), standby_of(lab)
-    primary.replctl("node", "set", standby.node_name, "priority=0")
-    primary.sql("select pg_create_physical_replication_slot('backup', true), pg_switch_wal()")
-    primary.sql("checkpoint")   # which writes the slot to disk
-    standby.replctl("standby", "replay", "pause")   # while it is behind, repld does not switch to a new segment
-    for timeline in (2, 3):
-        primary.kill_postmaster()
-        wait_for(lambda: lab.primaries() == [primary] and timeline_of(primary) == timeline, 60, "it is promoted again")
-        primary.sql("insert into kept values (1)")
+    build(lab, data=1)
+    primary, witness = lab.primary(), lab["w"]
+    primary.sql("select pg_create_physical_replication_slot('backup', true)")
+    with consumers.Archiver(witness, consumers.primary_of([primary]), "backup") as receiver:
+        wait_for(lambda: primary.value("select count(*) from pg_stat_replication"), 60, "the receiver streams")
+        primary.sql("checkpoint")   # which writes the slot to disk
+        primary.sql("select pg_switch_wal()")
+        first = primary.value("insert into kept values (1) returning pg_walfile_name(pg_current_wal_insert_lsn())")
+        rest = primary.value("select pg_walfile_name(pg_logical_emit_message(true, 'lab', repeat('x', 16 << 20)))", deadline=60)
+        wait_for(lambda: receiver.has_everything_up_to(rest), 60, "the receiver has the record")
+        primary.power_off()
+        os.unlink(os.path.join(primary.data, "pg_wal", rest))
+        lab.start_daemon(primary)
+        wait_for(lambda: lab.primaries() == [primary], 60, "it is promoted again")
 
-    def outcomes():
-        return [each["evidence"] for each in primary.replctl("cluster", "event", "--event", "slot_failover", form="json").json["events"]]
-    assert wait_for(outcomes, 30, "the slot is reported") == [{"backup": "unknown"}]
+        def outcomes():
+            receiver.keep_running()
+            return primary.replctl("cluster", "event", "--event", "slot_failover", form="json").json["events"]
+        assert [each["evidence"] for each in wait_for(outcomes, 40, "the slot is reported")] == [{"backup": "unknown"}]
+        directory = os.path.join(witness.dir, "log", "backup.wal")
+        for name in os.listdir(directory):
+            if name[:24] >= first and not name.endswith(".history"):
+                os.unlink(os.path.join(directory, name))
+        last = primary.value("select pg_walfile_name(pg_switch_wal())")
+        wait_for(lambda: receiver.has_everything_up_to(last), 60, "the receiver resumes")

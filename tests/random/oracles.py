@@ -159,13 +159,16 @@ EXPECTED = [
     (r"error: could not start PostgreSQL.* The postmaster exited", "a fault kills it; an error of its own is judged in its log"),
     (r"error: repld cannot log in .* The login is still waiting", "a frozen server"),
     (r"error: replication slots after the promotion", "the consumers are judged against this report"),
-    (r"error: the switchover .* was dropped because", "a failover came before a scheduled switchover"),
+    (r"error: the switchover .* was (dropped because|refused: .* is not streaming)", "a fault came before a scheduled switchover"),
     (r"error: a quorum was forced without this node", "the operator has declared that host lost"),
 ]
 
 
 def log(name, lines):
-    unexpected = [line for line in lines if ERROR.search(line) and not any(re.search(each, line) for each, _ in EXPECTED)]
+    # Recovery that has read part of a torn record can PANIC on the next timeline (docs/design/postgresql.md).
+    torn = re.findall(r"\[(\d+)\] startup .* (?:invalid contrecord length|there is no contrecord flag)", "\n".join(lines))
+    expected = [each for each, _ in EXPECTED] + [rf"\[{pid}\] startup .* 58P01 PANIC|\(PID {pid}\) was terminated" for pid in torn]
+    unexpected = [line for line in lines if ERROR.search(line) and not any(re.search(each, line) for each in expected)]
     kinds = {re.sub(r"[0-9A-F/]*\d[0-9A-F/]*", "", line): line for line in reversed(unexpected)}
     for line in reversed(kinds.values()):
         yield f"{name}: {line}"

@@ -20,6 +20,8 @@ from stage import STREAM, Stage, rows
 
 # Seconds: for healing; before routine advice is followed; before any other advice is; beyond a prediction of whatif; for VACUUM.
 HEAL, ROUTINE_AFTER, UNAIDED, SLACK, VACUUM_AFTER = 100, 4, 30, 8, 25
+UNARCHIVED_HISTORY = """select count(*) from pg_ls_dir('pg_wal') name where name ~ '[.]history$'
+    and name < pg_walfile_name(pg_current_wal_lsn()) and pg_stat_file('pg_wal/archive_status/' || name || '.done', true) is null"""
 ROUTINE = re.compile(r"cluster (slots --acknowledge|restart --pending|settings gap_acknowledged)|node rejoin --allow|\w+ join")
 REPAIR = re.compile(r"cluster (resume|force-quorum|password|key|slots --ack|restart --pending|settings gap_ack)|"
                     r"standby (promote|clone|switchover)|node (rejoin|undrain|service --action (re)?start|sync)")
@@ -145,6 +147,10 @@ class Play:
         for each in self.stage.poolers.values():
             if each.paused() or set(re.findall(r"\|([\d.]+)\|5432\|", each.ask("show databases"))) - {self.hands.leader().address}:
                 return f"PgBouncer on {each.host.name} is paused or leads elsewhere"
+        # The warning about them comes and goes with each file (decision 0011).
+        with contextlib.suppress(psycopg2.Error):
+            if self.settings["file_edits"] == "on" and self.hands.leader().value(UNARCHIVED_HISTORY):
+                return "history files are being archived again"
         return ""
 
     def _advice(self):

@@ -154,8 +154,7 @@ task<result<api::upgrade_trial>> upgrade_trials::run(api::upgrade_trial_request 
         co_await cancel();
         co_return api::upgrade_trial();
     }
-    const bool from_leader = co_await node_.cluster.is_leader(context.from);
-    if (!from_leader)
+    if (context.from != node_.cluster.leader())
         co_return error{errc::refused, "only the primary can start a trial upgrade on this node"};
     const auto admitted = co_await admit_named_programs(node_, request.target);
     if (!admitted) co_return admitted.error();

@@ -46,13 +46,15 @@ TEST_CASE("another cluster is refused, told why, and logged once on each side") 
     CHECK(b.changes.empty());
 }
 
-TEST_CASE("a node does not take its own refusal of a peer for the peer's verdict") {
+TEST_CASE("the kind of a link's failure is the peer's verdict, not this node's own") {
+    const error_kind ours = GENERATE(error_kind::other, error_kind::another_installation);
+    const error_kind theirs = GENERATE(error_kind::other, error_kind::declared_lost);
     event_loop loop;
-    test_node a(loop, {.id = 1, .cluster = "main", .settings = impatient()});
-    test_node b(loop, {.id = 2, .cluster = "other"});
+    test_node a(loop, {.id = 1, .verdict = ours});
+    test_node b(loop, {.id = 2, .verdict = theirs});
     a.set_peers({&b});
-    REQUIRE(loop.until([&] { return !a.mesh->links()[0].last_failure.empty(); }));
-    CHECK(a.mesh->links()[0].failure_kind == error_kind::other);
+    REQUIRE(loop.until([&] { return a.linked_to(2) || !a.mesh->links()[0].last_failure.empty(); }));
+    CHECK(a.mesh->links()[0].failure_kind == theirs);
 }
 
 TEST_CASE("a refused peer is dialed again after the long pause only") {

@@ -51,10 +51,10 @@ test_node::test_node(event_loop& loop, options wanted) : chosen(std::move(wanted
     };
     callbacks.admit = [this](const hello& other, const link_origin& origin) -> result<void> {
         if (!other.client && other.cluster != chosen.cluster) {
-            return error{.code = errc::refused,
-                         .message = "this is another cluster",
-                         .kind = error_kind::another_installation};
+            return error{.code = errc::refused, .message = "this is another cluster"};
         }
+        if (chosen.verdict != error_kind::other)
+            return error{.code = errc::refused, .message = "replaced", .kind = chosen.verdict};
         admitted.push_back(origin);
         return {};
     };

@@ -71,6 +71,7 @@ public:
         std::function<result<void>(const repld::net::certificate&)> judge{};
         shared_port* shares = nullptr;         // null: it has a port of its own
         std::optional<int> quiet_seconds = 0;  // as in the hello
+        error_kind verdict{};                  // on every peer; "other" admits them
     };
 
     test_node(event_loop& loop, options chosen);
