@@ -95,7 +95,7 @@ def actions(dice, settings):
         Action("unit stop", ["node: node prepare-stop --pid {postmaster}", "node: !stop"]),
         Action("daemon restart", ["node: !restart"]),
         Action("replay", ["standby: standby replay pause"], ["standbys: standby replay resume"]),
-        Action("cascade", ["standby: standby follow --upstream {other}"], ["standbys: standby follow --upstream primary"]),
+        Action("cascade", ["standby: standby follow --upstream {other}"]),   # undone by Play._heal
         Action("rejoin", [dice.choice(["standby: node rejoin", "standby: standby register --force"])]),
         *[Action("clone", ["standby: standby clone --yes" + source], seconds=5)] * 2,
         Action("remove", [leave, *sometimes(f"standby: {JOIN}" + dice.choice(["", " --replace"]))], [rejoin], 4, last=True),

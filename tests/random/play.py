@@ -36,6 +36,7 @@ class Play:
         self.violations, self.counts, self.number = [], collections.Counter(), 0
         self.stage = Stage(lab, layout, self.complain)
         self._lost, self._incidents, self._read = set(), set(), collections.Counter()
+        self.cascaded = set()
 
     def complain(self, oracle, texts):
         for text in texts:
@@ -74,6 +75,8 @@ class Play:
             for action in step.actions:
                 roles = self.hands.cast()
                 self.undo[:0] = [(command, roles) for command in action.undo]
+                if action.name == "cascade":
+                    self.cascaded.add(roles["standby"])
                 *first, last = action.commands
                 done = all(self._command(command, roles, False) for command in first)
                 if done and action is step.actions[-1] and step.moment == "during" and step.faults:
@@ -174,6 +177,9 @@ class Play:
         told = ""
         while True:
             self.undo = [(command, roles) for command, roles in self.undo if self.hands.run(command, roles, True) not in (0, 25)]
+            # A primary keeps its configured upstream for the time when it is a standby again.
+            self.cascaded = {host for host in self.cascaded if host is self.hands.leader()
+                             or self.hands.replctl(host, "standby follow --upstream primary") != 0}
             flaw = flaw_of() or (f"{self.undo[0][0]} fails" if self.undo else "")
             if not flaw:
                 return
