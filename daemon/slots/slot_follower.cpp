@@ -8,6 +8,7 @@
 #include "core/units.hpp"
 #include "core/upstream.hpp"
 #include "protocol/base64.hpp"
+#include "services/limits.hpp"
 #include "slots/slot_outcome.hpp"
 
 namespace repld {
@@ -39,6 +40,24 @@ std::size_t count_data_nodes(const cluster_state& state) {
 
 bool is_logical_advance(const slot_action& step) {
     return step.what == slot_action::kind::advance && !step.database.empty();
+}
+
+// The next start loads them. The primary may drop a slot before the first plan, and a copy that is
+// not recorded would then hold back VACUUM for good. Slots that exist may be somebody else's.
+task<void> record_staged_copies(slot_store& store, postgres::local_server& server,
+                                std::map<std::string, lsn> staged) {
+    std::erase_if(staged, [&](const auto& each) { return store.record().owns(each.first); });
+    if (staged.empty()) co_return;
+    std::function<result<std::vector<postgres::slot_state>>()> list =
+        [directory = server.settings().data_directory] {
+            return result<std::vector<postgres::slot_state>>(postgres::list_slots(directory));
+        };
+    const auto present = co_await server.read_disk(std::move(list), look_limit);
+    if (!present) co_return;
+    for (const postgres::slot_state& slot : *present) staged.erase(slot.name);
+    slot_record record = store.record();
+    for (const auto& [name, restart] : staged) record.copies.insert(name);
+    co_await store.save(std::move(record));
 }
 
 }  // namespace
@@ -243,6 +262,7 @@ task<void> slot_follower::follow(api::sync_slots_request report) {
         if (cluster_.leads() || cluster_.state() == nullptr) co_return;
         if (!local || !local->in_recovery) {
             copies_.plan = {};
+            co_await record_staged_copies(store_, server_->instance(), copies_.evidence.staged);
             co_return;
         }
         copies_.plan = plan_for(report, *local);

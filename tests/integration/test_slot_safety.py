@@ -1,5 +1,6 @@
 """Copies of slots cost no more than their originals (R50), and no consumer skips changes unnoticed (R48)."""
 import os
+import pathlib
 import shutil
 import signal
 
@@ -261,3 +262,22 @@ def test_too_few_slots_cost_copies_but_no_standby(new_lab):
              30, "one copy has no room")
     standby.replctl("standby", "switchover", limit=120)
     assert lab.wait_healthy(60) is standby and slot_names(standby) >= {f"repld_{host.node_id}" for host in standbys(lab)}
+
+
+@with_all
+def test_a_copy_that_a_start_loads_goes_although_its_slot_is_dropped_meanwhile(new_lab):
+    lab = build(new_lab(), lease_duration="6s", heartbeat_interval="1s")
+    primary, standby = lab.primary(), standbys(lab)[0]
+    primary.replctl("cluster", "pause")
+    standby.replctl("node", "service", "--action", "stop")
+    primary.sql("select pg_create_logical_replication_slot('brief', 'test_decoding')")
+    record = pathlib.Path(standby.dir, "state", "slot-copies")
+    wait_for(lambda: record.exists() and "brief" in record.read_text(), 30, "the staged copy is recorded")
+    primary.daemon.send_signal(signal.SIGSTOP)
+    try:
+        standby.replctl("node", "service", "--action", "start")
+        assert "brief" in slot_names(standby)
+        primary.sql("select pg_drop_replication_slot('brief')")
+    finally:
+        primary.daemon.send_signal(signal.SIGCONT)
+    wait_for(lambda: "brief" not in slot_names(standby), 30, "the copy is dropped")

@@ -25,7 +25,7 @@ class Hands:
         self.touched = set()   # names of the hosts that a fault or a local command has affected
         self.held_off = set()  # hosts that the operator keeps off until the end of the step
         self.force = " --force" if len(stage.data) == 2 else ""   # a restart of the only synchronous standby needs it
-        self._running = []
+        self._running, self._hint = [], ""
         self._primary = stage.data[0]
         self.lease = float(stage.layout.settings.get("lease_duration", "6s").removesuffix("s"))
 
@@ -71,7 +71,10 @@ class Hands:
                 fields["token"] = leader.replctl("cluster", "token", check=False).out.strip() or "none"
             if where not in ("any", "members", "standbys"):
                 self.touched.add(host.name)
-            codes.append(self.replctl(host, words.format(join="witness join" if host.role == "witness" else "node join", **fields)))
+            typed = words.format(join="witness join" if host.role == "witness" else "node join", **fields)
+            codes.append(self.replctl(host, typed))
+            if anywhere and codes[-1] == 5 and "use --replace" in self._hint:
+                codes[-1] = self.replctl(host, typed + " --replace")
         return next((code for code in codes if code), 0)
 
     def replctl(self, host, words):
@@ -90,7 +93,7 @@ class Hands:
             process.kill()
             said = process.communicate()[0]
             self.stage.complain("command", [f"{words} hangs on {host.name}: {said[-300:]}"])
-        code = process.returncode
+        code, self._hint = process.returncode, said.partition("HINT:")[2]
         say(f"{host.name}$ replctl {words[:100]} -> {code} in {time.monotonic() - begin:.1f} s", " ".join(said.partition("ERROR:")[2].split())[:400])
         if code < 0 and code != -signal.SIGKILL:
             self.stage.complain("command", [f"{words} ended with signal {-code} on {host.name}"])

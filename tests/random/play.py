@@ -235,7 +235,9 @@ class Play:
             harm = wait_for(lambda: [self._harm(slot, self.lab.primary())], 60, f"the consumer of {slot} can be judged")[0]
             if harm:
                 say(f"the consumer of {slot} {harm}, and is resynchronized")
-                self.complain("consumer", oracles.consumer(slot, harm, self._events()))
+                # The failover that the warning is about may have come at the end of the previous step.
+                if f"cluster slots --acknowledge {slot}" not in self.commands:
+                    self.complain("consumer", oracles.consumer(slot, harm, self._events()))
                 self.counts["consumers resynchronized"] += 1
                 wait_for(lambda: not self.stage.subscribe(slot), 60, f"{slot} is created again")
                 self.stage.wait_for_copies()

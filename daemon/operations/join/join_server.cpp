@@ -275,7 +275,7 @@ error not_streaming(const std::string& leader, const postgres::observation& seen
     } else if (seen.core.state == server_state::stopped) {
         why.hint += " Joining again starts the server.";
     } else if (own_data) {
-        why.hint += " If this data has ever run as a primary, use --replace to clone instead.";
+        why.hint += " If its WAL has diverged from the primary's, use --replace to clone instead.";
     }
     return why;
 }
