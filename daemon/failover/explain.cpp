@@ -265,6 +265,12 @@ sentence_list explain_quorum(const explain_context& ctx, const cluster_state& st
         if (one.leads) leader = id;
     if (leader != 0) {
         lines.push_back(explain_leader(nodes.at(leader)));
+        for (const auto& [id, one] : nodes)
+            if (const node_status* status = ctx.peers.status(id);
+                id != leader && id != ctx.cluster.id() && status != nullptr && status->leader == 0)
+                lines.push_back(fmt::format(
+                    R"({} does not hear from the primary. Run "replctl doctor" to test the links.)",
+                    ctx.cluster.quoted_name(id)));
     } else {
         lines.emplace_back("There is no primary among the reachable nodes.");
         for (const auto& [id, one] : nodes)

@@ -1,5 +1,6 @@
 """One guard replaces another (R30). REPLD_RELEASED names the programs of an earlier release."""
 import os
+import pathlib
 import re
 import shutil
 import signal
@@ -216,9 +217,10 @@ def test_a_guard_of_an_earlier_release_is_replaced(rig, watchdog, daemon_runs):
     if not daemon_runs:
         daemon.end()
     assert rig.guard("--interim", wait=False).popen.wait(10) == 0
-    assert old.popen.wait(5) == -signal.SIGKILL
+    hands_over = b"--interim" in pathlib.Path(program).read_bytes()   # from 9cdfe504 on; an older guard is killed
+    assert old.popen.wait(5) == (0 if hands_over else -signal.SIGKILL)
     if daemon_runs:
         assert daemon.popen.wait(5) == 0, "it was not killed, and ends with its connection"
     watchdog.wait_fed()
     _, given = rig.daemon()
-    assert (given["token"], given["armed_until"]) == (0 if daemon_runs else TOKEN, deadline)
+    assert (given["token"], given["armed_until"]) == (0 if daemon_runs and not hands_over else TOKEN, deadline)

@@ -123,7 +123,8 @@ def test_wal_level_is_raised_for_a_slot_copy(lab):
         with logical_slot(lab):
             hint = hint_of(w, "slots", "n1", "wal_level")
             follow(n2, hint, "cluster parameter")
-            follow(w, hint, "cluster restart")
+            # 25 if the copy is staged by the end of the restart: it needs another one.
+            assert run(w, hint, "cluster restart", check=False).code in (0, 25)
             finish_copies(lab)
 
 

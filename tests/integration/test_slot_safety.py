@@ -268,6 +268,8 @@ def test_too_few_slots_cost_copies_but_no_standby(new_lab):
 def test_a_copy_that_a_start_loads_goes_although_its_slot_is_dropped_meanwhile(new_lab):
     lab = build(new_lab(), lease_duration="6s", heartbeat_interval="1s")
     primary, standby = lab.primary(), standbys(lab)[0]
+    primary.sql("select pg_create_logical_replication_slot('lasting', 'test_decoding')")
+    wait_for_copies(primary, *USABLE)
     primary.replctl("cluster", "pause")
     standby.replctl("node", "service", "--action", "stop")
     primary.sql("select pg_create_logical_replication_slot('brief', 'test_decoding')")
