@@ -180,6 +180,7 @@ def test_lost_majority(lab):
 @with_all
 def test_dead_pooler(lab):
     with known_to_repld(lab, lab["n2"]) as pooler:
+        wait_for(lambda: "RELOAD" in pathlib.Path(pooler.log).read_text(encoding="utf-8"), 30, "repld has routed it")
         pooler.signal(signal.SIGKILL)
         expect("dead_pooler", everywhere(lab), "pgbouncer")
 

@@ -16,6 +16,7 @@ namespace {
 struct dispatch_fixture : test::fake_node {
     dispatch_fixture() {
         config.node.name = "n1";
+        cluster.seen.writable = true;
         add_settings_command(table, cluster, services.peers);
         add_member_commands(table, services);
     }
