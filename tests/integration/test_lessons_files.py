@@ -147,6 +147,8 @@ def test_a_base_backup_that_was_put_there_by_hand_becomes_a_standby(trio):
     standby.stop_server()
     standby.wipe_data()
     standby.pg("pg_basebackup", "-D", standby.data, "-d", primary.dsn, "-c", "fast")
+    with open(f"{standby.data}/postgresql.auto.conf", "a", encoding="utf-8") as file:   # the lab's hosts share a file system
+        file.write(f"unix_socket_directories = '{standby.run_dir}'\n")
     pathlib.Path(standby.data, "by-hand").touch()
     sandbox.give(f"{standby.data}/by-hand")
     primary.sql("create table after_the_backup as select 1")
