@@ -163,8 +163,9 @@ void server_host::postmaster_died() {
     if (stopped_) return;
     tasks_.note_death();
     if (context_.operation_owns_server() || !preparing_promotion_.expired()) return;
-    // Nobody waits for a standby. It may have been stopped in order, to be started again soon.
-    if (was_standby_) {
+    // Only the leader's clients wait. Another server may have been stopped in order, to be started
+    // again soon.
+    if (was_standby_ || !context_.cluster.leads()) {
         quick_until_ = platform::boot_now() + std::chrono::seconds(1);
         return static_cast<void>(wake_.cancel());
     }

@@ -129,6 +129,15 @@ def test_daemon_that_hangs_is_ended_by_the_next_one(patient):
     assert standby.postmaster() == server
 
 
+@with_all
+def test_a_requested_restart_of_a_standby_is_no_crash(patient):
+    standby = next(host for host in patient.data_hosts() if host is not patient.primary())
+    told = len(standby.log_text())
+    for _ in range(30):
+        standby.replctl("node", "service", "--action", "restart")
+    assert "fencing PostgreSQL" not in standby.log_text()[told:]
+
+
 def test_standby_restarted_by_a_person(patient):
     """It is neither killed while it starts, nor started by the daemon at the same moment."""
     standby = next(host for host in patient.data_hosts() if host is not patient.primary())
