@@ -13,6 +13,9 @@ namespace repld::postgres {
 namespace {
 
 constexpr std::size_t suspects_max = 100;
+// A session that was released shows its wait until it gets a CPU, and looks can follow each other
+// within milliseconds.
+constexpr duration time_to_wake = std::chrono::milliseconds(500);
 
 // The look itself reads no catalogue, so it has only the oids.
 std::string names_sql(const sync_wait& wait) {
@@ -66,6 +69,7 @@ void cancelled_waits::date_waits(observation& seen, bool same_primary) {
 // goes on to something else. So a suspect is kept until one of the two is clear.
 task<void> cancelled_waits::find(observation& seen, process_life life, boot_time deadline) {
     const bool same_primary = !seen.in_recovery && life == waited_in_;
+    const bool was_quiet = looked_at_ - quiet_since_ >= time_to_wake;
     date_waits(seen, same_primary);
     std::string state = release_state(seen);
     // Without a list, the checkpointer releases all commits at a moment of its own.
@@ -77,15 +81,13 @@ task<void> cancelled_waits::find(observation& seen, process_life life, boot_time
     if (!quiet) {
         seen.cancelled_waits.clear();
         suspects_.clear();
+        quiet_since_ = looked_at_;
     }
-    // The interval before must have been quiet too: a session that was released just before a look
-    // still shows its wait in that look.
-    if (quiet && was_quiet_)
+    if (quiet && was_quiet)
         for (sync_wait& w : waiting_)
             if (!waits(seen, w) && suspects_.size() < suspects_max)
                 suspects_.push_back(std::move(w));
     waited_in_ = life;
-    was_quiet_ = quiet;
     release_state_ = std::move(state);
     waiting_ = seen.sync_waits;
     if (suspects_.empty()) co_return;
@@ -115,7 +117,7 @@ task<void> cancelled_waits::find(observation& seen, process_life life, boot_time
         cancelled.user = names->text(0, "role");
         cancelled.database = names->text(0, "database");
     }
-    if (was_quiet_) std::ranges::move(found, std::back_inserter(found_));
+    std::ranges::move(found, std::back_inserter(found_));
 }
 
 }  // namespace repld::postgres

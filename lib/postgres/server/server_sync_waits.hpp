@@ -27,7 +27,7 @@ private:
     boot_time looked_at_{};
     std::map<std::string, boot_time> absent_at_{};  // the last look without each of these waits
     std::string release_state_{};
-    bool was_quiet_ = false;  // nothing could release a commit between it and the look before
+    boot_time quiet_since_{};  // nothing could release a commit after this look
 
     std::vector<sync_wait> suspects_{};
     std::vector<sync_wait> found_{};  // by the last look, for the next one to confirm

@@ -46,7 +46,7 @@ TEST_CASE("a cancelled wait for standbys is found, an ended or confirmed one is 
 
     const auto answered = committing_client(group, *a);
     REQUIRE(group.loop().run_until([&] { return a->observe().sync_waits.size() == 1; }));
-    CHECK(found(*a, group, 4).empty());
+    CHECK(found(*a, group, 12).empty());
     const auto waiting = a->observe().sync_waits.at(0);
     CHECK(waiting.application == "app");
 
@@ -70,6 +70,18 @@ TEST_CASE("a cancelled wait for standbys is found, an ended or confirmed one is 
         held.release();
         REQUIRE(group.loop().run_until([&] { return *answered; }));
         CHECK(found(*a, group, 6).empty());
+    }
+    SECTION("confirmed, but several looks come before the session runs again") {
+        held_process session(waiting.pid);
+        const auto released = std::chrono::steady_clock::now();
+        held.release();
+        REQUIRE(a->wait_for(
+            "SELECT replay_lsn = pg_current_wal_flush_lsn() FROM pg_stat_replication", "t"));
+        for (int look = 0; look < 3; ++look) CHECK(a->observe().sync_waits.size() == 1);
+        const bool was_brief = std::chrono::steady_clock::now() - released < 500ms;
+        session.release();
+        REQUIRE(group.loop().run_until([&] { return *answered; }));
+        if (was_brief) CHECK(found(*a, group, 6).empty());
     }
     SECTION("a look sees the release before it sees the new list") {
         a->sql("ALTER SYSTEM SET synchronous_standby_names = ''");
@@ -103,7 +115,7 @@ TEST_CASE("a commit that is released while no flushed position moves was not can
     REQUIRE(group.loop().run_until([&] { return a->observe().sync_waits.size() == 1; }));
     REQUIRE(
         a->wait_for("SELECT flush_lsn = pg_current_wal_flush_lsn() FROM pg_stat_replication", "t"));
-    CHECK(found(*a, group, 4).empty());
+    CHECK(found(*a, group, 12).empty());
     replay.release();
     REQUIRE(group.loop().run_until([&] { return *answered; }));
     CHECK(found(*a, group, 6).empty());
