@@ -290,6 +290,14 @@ duration archive_keeper::patience_for(const archive_step& step) {
 }
 
 task<void> archive_keeper::carry_out(archive_step step, timeline_id living) {
+    if (step.what == archive_step::act::wake) {
+        std::function<result<void>()> wake = [postmaster = local_.last().postmaster] {
+            postgres::wake_archiver(postmaster);
+            return result<void>{};
+        };
+        static_cast<void>(co_await server_.read_disk(std::move(wake), look_limit));
+        co_return;
+    }
     bool told = false;
     const bool own_segment = postgres::is_own_segment(step.name, living);
     if (step.what == archive_step::act::confirm ||

@@ -40,7 +40,7 @@ archive_step archive_order::next(archiver_view seen) {
     if (!contains(seen.waiting, asked_)) asked_.clear();
     const bool fails = contains(seen.waiting, seen.failed_on);
     if (fails && refuses_copy(seen)) {
-        if (seen.failures < failures_before_ + refusals_enough) return {act::wait};
+        if (seen.failures < failures_before_ + refusals_enough) return {act::wake};
         confirmed_ = seen.failed_on;
         return {act::confirm, seen.failed_on};
     }

@@ -41,6 +41,7 @@ struct archive_step {
     enum class act {
         nothing,   // every history file is in the archive
         wait,      // for the archiver
+        wake,      // the archiver, which rests for a minute after three failures
         offer,     // tell the archiver of `name`
         withdraw,  // take `name` back: others wait behind it
         settle,    // count `name` as archived: the archive takes others, never this one

@@ -81,6 +81,15 @@ TEST_CASE("a name that is in the archive already holds up nothing for long") {
     CHECK(order.next(m.seen()).what == act::nothing);
 }
 
+TEST_CASE("the archiver is woken while it owes refusals of a history file") {
+    archiver_model m;
+    m.history = {{file_of(7), archive_state::ready}, {file_of(6), archive_state::open}};
+    m.archive = {file_of(6)};
+    archive_order order;
+    CHECK(m.quiet_turn(order) == archive_step{act::offer, file_of(6)});
+    CHECK(m.quiet_turn(order).what == act::wake);
+}
+
 TEST_CASE("history files that the archive has already are settled in a quiet cluster") {
     archiver_model m;
     m.history = {{file_of(7), archive_state::ready}, {file_of(6), archive_state::open},
