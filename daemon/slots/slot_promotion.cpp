@@ -357,12 +357,17 @@ task<void> slot_promotion::leave_fork_segment() {
     // to be repaired. The former primary may have such a record too.
     const bool is_patient = leading_for < 1min;
     slot_names expected{postgres::rewind_slot};
+    const timeline_entry& previous = *(state.timelines.end() - 2);
     for (const member& m : state.members) {
         const node_status* const status = peers_.is_linked(m.id) ? peers_.status(m.id) : nullptr;
+        // It has missed both promotions, and needs this segment in the archive.
+        if (status != nullptr && status->timeline != 0 && status->timeline < previous.timeline &&
+            unserved_before(state, seen).valid())
+            continue;
         if (is_patient && status != nullptr && m.role == node_role::data && m.id != cluster_.id() &&
             status->replay <= fork)
             co_return;
-        if (status != nullptr || (is_patient && m.id == (state.timelines.end() - 2)->by.node))
+        if (status != nullptr || (is_patient && m.id == previous.by.node))
             expected.insert(postgres::slot_name(m.id));
     }
     const bool somebody_is_away = std::ranges::any_of(seen.slots, [&](const auto& slot) {

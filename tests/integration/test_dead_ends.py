@@ -223,6 +223,27 @@ def test_a_timeline_of_a_server_that_was_promoted_without_repld(trio, archive):
     assert archive.restored_rows() == list(range(1, last + 1))
 
 
+@with_all
+def test_a_standby_that_misses_two_promotions_in_one_segment_catches_up_in_a_quiet_cluster(trio, archive):
+    archive.add_row()
+    standby, other = others(trio, trio.primary())[:2]
+    startup, receiver = (standby.value("select pid from pg_stat_activity where backend_type = %s", [kind])
+                         for kind in ("startup", "walreceiver"))
+    processes.send(startup, signal.SIGSTOP)   # so that it starts no other walreceiver
+    try:
+        processes.send(receiver, signal.SIGTERM)
+        wait_for(lambda: not processes.alive(receiver), 10, "it no longer streams")
+        trio.primary().sql("create table missed ()")
+        wait_for(lambda: other.value("select to_regclass('missed') is not null"), 10, "the other standby is ahead")
+        for _ in range(2):
+            before = timeline_of(trio.primary())
+            trio.primary().kill_postmaster()
+            wait_for(lambda before=before: timeline_of(trio.primary()) > before, 60, "a promotion")
+    finally:
+        processes.send(startup, signal.SIGCONT)
+    trio.wait_healthy(60).sql("drop table missed")
+
+
 def test_what_a_server_promoted_without_repld_has_left_is_not_archived(trio, archive):
     """It was fenced before its archiver had stored the history file of a timeline that nobody gave out."""
     switch_over(trio, standby_of(trio))
