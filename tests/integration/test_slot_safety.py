@@ -8,11 +8,12 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg2
+import pytest
 
 import slotted
 from conftest import needs_postgres, with_all
 from hosts import folder
-from lab import processes
+from lab import processes, versions
 from lab.consumers import Archiver, Decoder, Load, OffsetConsumer, copies, items, primary_of, slot_names, wait_for_copies
 from lab.host import Host
 from lab.lab import holds_for, wait_for
@@ -23,7 +24,7 @@ invariants, lab_fixture, shelf_fixture = slotted.invariants, slotted.lab_fixture
 
 LEFT_THE_FORK = r"""
 select pg_walfile_name(substring(pg_read_file('pg_wal/' || left(file, 8) || '.history') from '(\S+/\S+)\t[^\t]*$')::pg_lsn) < file
-from pg_walfile_name(pg_current_wal_lsn() + 1) file"""
+from pg_walfile_name(pg_current_wal_insert_lsn()) file"""
 
 
 def slot_warnings(lab):
@@ -291,6 +292,8 @@ def test_too_few_slots_cost_copies_but_no_standby(new_lab):
 
 @with_all
 def test_a_copy_that_a_start_loads_goes_although_its_slot_is_dropped_meanwhile(new_lab):
+    if versions.under_test() >= 16:
+        pytest.skip("such a standby creates this copy without a start")
     lab = build(new_lab(), lease_duration="6s", heartbeat_interval="1s")
     primary, standby = lab.primary(), standbys(lab)[0]
     primary.sql("select pg_create_logical_replication_slot('lasting', 'test_decoding')")

@@ -10,7 +10,7 @@ import psycopg2
 import psycopg2.extras
 
 from . import processes, sandbox
-from .lab import wait_for
+from .lab import NotInTime, wait_for
 from .versions import version_of
 
 SERVER = {"wal_level": "logical", "hot_standby_feedback": "on", "wal_receiver_status_interval": "1s",
@@ -48,7 +48,13 @@ def wait_for_copies(host, *states, limit=90):
         if not seen or set(seen.values()) - set(states):
             raise RuntimeError(seen)
         return seen
-    return wait_for(settled, limit, f"every copy is {' or '.join(states)}")
+    try:
+        return wait_for(settled, limit, f"every copy is {' or '.join(states)}")
+    except NotInTime:
+        for each in host.lab.data_hosts():
+            if each.postmaster():
+                print(each.name, each.sql("select s::text from pg_replication_slots s"))
+        raise
 
 
 def failover_reports(host):
