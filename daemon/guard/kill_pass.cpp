@@ -15,7 +15,7 @@ bool is_spared(const process_line& line) noexcept {
     if (line.session <= 1 || line.session == line.pid || line.group != line.session) return false;
     process_line leader;
     const bool led = read_process(line.session, leader) && !leader.dead;
-    return (!led || is_archiver(line.session)) && !is_server_program(line.pid);
+    return (!led || may_be_archiver(line.session)) && !is_server_program(line.pid);
 }
 
 }  // namespace

@@ -141,11 +141,11 @@ bool is_startup_process(pid_t pid) noexcept {
     return postgres::is_startup_title(title.substr(0, title.find('\0')));
 }
 
-bool is_archiver(pid_t pid) noexcept {
+bool may_be_archiver(pid_t pid) noexcept {
     std::array<char, 512> buffer{};
-    const auto title = read_start(pid, "cmdline", buffer);
-    return postgres::role_of_title(title.substr(0, title.find('\0'))) ==
-           postgres::server_role::archiver;
+    auto title = read_start(pid, "cmdline", buffer);
+    title = title.substr(0, title.find('\0'));
+    return title.empty() || postgres::role_of_title(title) == postgres::server_role::archiver;
 }
 
 bool has_environment(pid_t pid, std::string_view entry) noexcept {

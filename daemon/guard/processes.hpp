@@ -44,8 +44,8 @@ struct process_line {
 [[nodiscard]] bool is_server_program(pid_t pid) noexcept;
 // A startup process: the server is in recovery (or has not been out of it for long).
 [[nodiscard]] bool is_startup_process(pid_t pid) noexcept;
-// The archiver, which leads the session of its archive_command.
-[[nodiscard]] bool is_archiver(pid_t pid) noexcept;
+// The archiver, which leads the session of its archive_command. An exiting process has no title.
+[[nodiscard]] bool may_be_archiver(pid_t pid) noexcept;
 // Whether its environment, as it was when its program began, has this entry ("name=value").
 [[nodiscard]] bool has_environment(pid_t pid, std::string_view entry) noexcept;
 

@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <string>
 
 #include "catch.hpp"
@@ -134,6 +135,7 @@ TEST_CASE("a kill reaches who stands in the folder and who was noted, and nobody
 }
 
 TEST_CASE("a command whose archiver the daemon has already killed is spared") {
+    const bool still_exiting = GENERATE(false, true);
     REQUIRE(open_process_table());
     const folder place;
     REQUIRE(::prctl(PR_SET_CHILD_SUBREAPER, 1) == 0);
@@ -143,17 +145,21 @@ TEST_CASE("a command whose archiver the daemon has already killed is spared") {
     if (archiver == 0) {
         ::setsid();
         const waiting_child child(place.path.c_str());
-        ::_exit(::write(up[1], &child.pid, sizeof child.pid) > 0 ? 0 : 1);
+        // A process loses its title when it frees its memory, before it becomes a zombie.
+        program_invocation_name[0] = '\0';
+        if (::write(up[1], &child.pid, sizeof child.pid) > 0 && still_exiting) ::pause();
+        ::_exit(0);
     }
     pid_t command = 0;
     REQUIRE(::read(up[0], &command, sizeof command) > 0);
-    ::waitpid(archiver, nullptr, 0);
+    if (!still_exiting) ::waitpid(archiver, nullptr, 0);
     const waiting_child backend(place.path.c_str(), true);
     noted_processes noted;
     noted.note_all(0, place.id);
     CHECK(noted.size() == 1);
     CHECK(noted.knows(backend.name()));
     CHECK(kill_pass(place.id, noted) == 1);
+    if (still_exiting && ::kill(archiver, SIGKILL) == 0) ::waitpid(archiver, nullptr, 0);
     ::kill(command, SIGUSR1);
     int status = 0;
     ::waitpid(command, &status, 0);
