@@ -351,8 +351,8 @@ def test_a_rewind_that_never_began_does_not_keep_the_server_down(new_lab):
     lab.network.cut_port(old.name, new.name, old.port)
     old.sql("create table lost ()")
     old.power_off()
-    lab.network.heal()
     wait_for(lambda: lab.primaries([new]), 60, "a failover")
+    lab.network.heal()   # any earlier, the kernel would still deliver the WAL
     lab.start_daemon(old, limit=30)
     wait_for(lambda: new.sql("select 1 from pg_stat_activity where client_addr = %s and query ~* 'checkpoint'", [old.address]),
              90, "the rewind waits")
