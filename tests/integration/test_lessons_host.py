@@ -204,6 +204,11 @@ def test_programs_with_other_names(trio):
 def test_the_error_of_a_single_user_run_is_logged(trio):
     """A primary that is lost before its first checkpoint needs that run before its rewind."""
     primary, standby = roles(trio)
+    # A former primary may still have its commit hold, and only the checkpointer can lift that.
+    standby.sql("alter system reset synchronous_standby_names")
+    standby.sql("select pg_reload_conf()")
+    wait_for(lambda: standby.value("show synchronous_standby_names") == "", 10, "no hold is left")
+    standby.sql("checkpoint")
     os.kill(standby.value("select pid from pg_stat_activity where backend_type = 'checkpointer'"), signal.SIGSTOP)
     primary.stop_server()
     wait_for(lambda: trio.primaries([standby]), 60, "the standby is promoted")
