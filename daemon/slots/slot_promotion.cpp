@@ -360,9 +360,11 @@ task<void> slot_promotion::leave_fork_segment() {
     const timeline_entry& previous = *(state.timelines.end() - 2);
     for (const member& m : state.members) {
         const node_status* const status = peers_.is_linked(m.id) ? peers_.status(m.id) : nullptr;
-        // It has missed both promotions, and needs this segment in the archive.
+        // It has missed both promotions, and needs this segment in the archive. WAL beyond the
+        // earlier fork may be a torn record.
         if (status != nullptr && status->timeline != 0 && status->timeline < previous.timeline &&
-            unserved_before(state, seen).valid())
+            unserved_before(state, seen).valid() &&
+            (!is_patient || (status->receive.valid() && status->receive <= previous.fork)))
             continue;
         if (is_patient && status != nullptr && m.role == node_role::data && m.id != cluster_.id() &&
             status->replay <= fork)
