@@ -55,7 +55,10 @@ task<void> slot_limits::enforce() {
     const auto is_in = [this](server_state state) {
         return node_.server->last().core.state == state && !node_.host.leaving();
     };
-    if (is_in(server_state::primary) || is_in(server_state::standby)) co_await release_feedback();
+    // A standby passes an xmin on only while it streams.
+    if (is_in(server_state::primary) ||
+        (is_in(server_state::standby) && node_.server->last().core.streaming))
+        co_await release_feedback();
     if (!is_in(server_state::standby) || node_.cluster.leads()) co_return;
     co_await drop_harmful_copies();
     co_await keep_copies_valid();
