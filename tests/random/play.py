@@ -156,6 +156,9 @@ class Play:
         for each in self.stage.poolers.values():
             if each.paused() or set(re.findall(r"\|([\d.]+)\|5432\|", each.ask("show databases"))) - {self.hands.leader().address}:
                 return f"PgBouncer on {each.host.name} is paused or leads elsewhere"
+        with contextlib.suppress(RuntimeError):
+            if "unknown" in consumers.copies(self.hands.leader()).values():
+                return "a standby has not heard of the slots yet"
         # The warning about them comes and goes with each file (decision 0011).
         with contextlib.suppress(psycopg2.Error):
             if self.settings["file_edits"] == "on" and self.hands.leader().value(UNARCHIVED_HISTORY):
@@ -322,6 +325,7 @@ class Play:
     def finish(self, patience=90):
         """What takes too long for every step: leftovers and both restores."""
         say("---- the end")
+        self._heal(self._daemons_flaw)   # the warning about a skipped timeline comes only once pg_receivewal is back
         with contextlib.suppress(NotInTime):
             wait_for(lambda: not list(self._leftovers()) or self._load_copies(), patience, "nothing is left over")
         self.complain("leftovers", self._leftovers())
