@@ -33,6 +33,14 @@ def assert_harmless(cluster, script):
     assert (outcome.lost, outcome.primaries) == (0, [primary.name])
 
 
+def test_the_guard_and_the_daemon_see_one_boot_id(cluster):
+    """A container mounts its own over the kernel's. A guard ignores a deadline that was stored under another one."""
+    primary = cluster.primary()
+    daemon, guard = (primary.run(f"cat /proc/{show(primary, unit, 'MainPID')}/root/proc/sys/kernel/random/boot_id").stdout
+                     for unit in ("repld", "repld-guard"))
+    assert daemon and guard == daemon
+
+
 def test_needrestart(cluster):
     primary = cluster.primary()
     before = [show(primary, unit, "MainPID") for unit in ("repld", "repld-guard")]
@@ -169,7 +177,7 @@ def test_two_clusters_on_one_host(new_cluster):
     started = "psql -p 5433 -Atc 'select pg_is_in_recovery(), pg_postmaster_start_time()'"
     before = host.run(started, user="postgres").stdout
     host.run("systemctl restart repld-guard@other repld@other")
-    wait_for(lambda: show(host, "repld@other", "StatusText") == 'primary of cluster "other"', "the instance leads again")
+    wait_for(lambda: show(host, "repld@other", "StatusText").startswith('primary of cluster "other";'), "the instance leads again")
     assert before.startswith("f|") and host.run(started, user="postgres").stdout == before
 
     host.run(f"{replctl} cluster pause --reason restart; systemctl restart {unit}")
@@ -177,7 +185,7 @@ def test_two_clusters_on_one_host(new_cluster):
     host.run(f"{replctl} cluster resume")
     host.reboot()
     for daemon, name in (("repld", "main"), ("repld@other", "other")):
-        wait_for(lambda: show(host, daemon, "StatusText") == f'primary of cluster "{name}"', f"{daemon} leads after the boot")
+        wait_for(lambda: show(host, daemon, "StatusText").startswith(f'primary of cluster "{name}";'), f"{daemon} leads after the boot")
     ready, postgres = show(host, "repld@other", "ActiveEnterTimestampMonotonic"), show(host, unit, "InactiveExitTimestampMonotonic")
     assert int(ready) <= int(postgres)
 
