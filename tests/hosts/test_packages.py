@@ -96,7 +96,7 @@ def test_removal_leaves_postgresql_running(new_cluster):
         assert not processes(host)
         assert postmaster(host) == before and sql(host, "select count(*) > 0 from probe") == [(True,)]
         host.run("apt-get purge repld")
-        assert files_left(host) == WRITTEN_BY_HAND
+        assert files_left(host) - {f"{CONFIG}/postgresql.conf.repld-old"} == WRITTEN_BY_HAND   # the original, saved by the join
     began = time.monotonic()
     cluster.n1.run(f"systemctl restart {UNIT}")
     assert cluster.outcome_since(began).primaries == ["n1"]
