@@ -227,6 +227,8 @@ def test_a_timeline_of_a_server_that_was_promoted_without_repld(trio, archive):
 def test_a_standby_that_misses_two_promotions_in_one_segment_catches_up_in_a_quiet_cluster(trio, archive):
     archive.add_row()
     standby, other = others(trio, trio.primary())[:2]
+    standby.replctl("node", "service", "--action", "restart")   # on 13, a former primary lacks restore_command until then
+    trio.wait_healthy(60)
     startup, receiver = (standby.value("select pid from pg_stat_activity where backend_type = %s", [kind])
                          for kind in ("startup", "walreceiver"))
     processes.send(startup, signal.SIGSTOP)   # so that it starts no other walreceiver
