@@ -24,7 +24,8 @@ const activity slot_recording{"slots", "record the copies of replication slots",
                               "Replication slots are not copied to this node until it can."};
 const activity slot_parameters{"slots", "set the parameters for slot synchronization"};
 
-// The join yields one row even without slots. Some columns only exist in later versions.
+// The join yields one row even without slots. Some columns only exist in later versions. A
+// walsender of this daemon, as in clear_feedback(), is no consumer.
 std::string slots_query(int version) {
     const bool has_sync = version >= slot_sync_version;
     return fmt::format(
@@ -41,7 +42,8 @@ std::string slots_query(int version) {
         "current_setting('sync_replication_slots', true) = 'on' AS sync_worker, "
         "current_setting('synchronized_standby_slots', true) AS synchronized OFFSET 0) g "
         "LEFT JOIN (pg_replication_slots s LEFT JOIN pg_stat_replication r ON r.pid = "
-        "s.active_pid) ON true ORDER BY 1",
+        "s.active_pid AND r.application_name <> current_setting('application_name')) ON true "
+        "ORDER BY 1",
         version >= 140000 ? "s.two_phase" : "false", has_sync ? "s.failover" : "false",
         has_sync ? "s.synced" : "false",
         version >= standby_decoding_version ? "s.conflicting" : "false");

@@ -6,9 +6,11 @@ import shutil
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import psycopg2
 import pytest
+from psycopg2.extras import PhysicalReplicationConnection
 
 import slotted
 from conftest import needs_postgres, with_all
@@ -185,6 +187,21 @@ def test_the_slot_of_an_outside_standby_does_not_hold_back_vacuum_after_a_switch
     finally:
         outside.pg("pg_ctl", "stop", "-D", data, "-m", "immediate", "-w", "-s")
     drop_everywhere(lab, "reports")
+
+
+@with_all
+def test_a_copy_is_still_dropped_after_repld_has_used_it(lab):
+    """It does for a moment, when it clears the slot's xmin."""
+    primary, standby = lab.primary(), standbys(lab)[0]
+    primary.sql("select pg_create_physical_replication_slot('used', true)")
+    wait_for_copies(primary, "ready")
+    with closing(psycopg2.connect(standby.local_dsn, application_name="repld", connection_factory=PhysicalReplicationConnection)) as own:
+        cursor = own.cursor()
+        cursor.execute("IDENTIFY_SYSTEM")
+        cursor.start_replication("used", start_lsn=cursor.fetchone()[2])
+        primary.sql("select pg_create_physical_replication_slot('later', true)")
+        wait_for(lambda: "later" in slot_names(standby), 30, "the standby has read its slots again")
+    drop_everywhere(lab, "used", "later")
 
 
 @with_all
