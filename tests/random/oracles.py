@@ -134,7 +134,8 @@ ERROR = re.compile(r"\] (error:|critical:|ERROR|FATAL) | \w{5} (ERROR|FATAL|PANI
 # (pattern, why it is no fault of repld). PostgreSQL's lines have the SQLSTATE before the severity.
 EXPECTED = [
     (r" 57P0[123] |canceling authentication|ERROR (S: login|varcache_apply) failed", "a server that stops or starts ends and refuses sessions"),
-    (r" 08[0P]0[0-9] |walreceiver .* FATAL:  could not (send|receive|connect|start WAL)", "the other end of a connection has gone"),
+    (r" 08[0P]0[0-9] |walreceiver .* FATAL:  could not (send|receive|connect|start WAL)|base backup could not send data",
+     "the other end of a connection has gone"),
     (r"\(repld\) 25P03 ", "a frozen daemon's transaction ends by its own timeout, so that it holds nothing up"),
     (r"\(repld\) 57014 .* user request", "repld cancels a query when the node that asked for it has gone"),
     (r' 28P01 .* user "repld"', "PostgreSQL has one password for a role, and the nodes pick up a new one a moment later"),
