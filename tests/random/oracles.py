@@ -49,14 +49,16 @@ def loss(lost, excuse, survivors):
         yield f"{node} had replayed writes that are lost now"
 
 
-def lost_report(lost, present, incidents):
-    """`cluster lost` lists every lost write unless it says that it is incomplete, and no row that is still there."""
+def lost_report(lost, present, incidents, killed=False):
+    """`cluster lost` lists every lost write unless it says that it is incomplete, and no row that is still there. `killed`: a fault
+    may have hit the server that reads the rows."""
     listed = {(row["new"]["writer"], int(row["new"]["number"])) for incident in incidents for row in incident["rows"]
               if row["table"] == "lab_written" and row["operation"] == "insert"}
     missing = {(write.writer, write.number) for write in lost} - listed
     if missing and all(incident["status"] == "complete" for incident in incidents):
         yield f"{len(missing)} lost writes are not listed, such as {min(missing)}"
-    yield from (f"a report has failed: {each['failure']}" for each in incidents if each["status"] == "failed")
+    yield from (f"a report has failed: {each['failure']}" for each in incidents
+                if each["status"] == "failed" and not (killed and "server closed the connection" in each["failure"]))
     if listed & present:
         yield f"{min(listed & present)} is listed as lost, but is in the table"
 

@@ -284,7 +284,8 @@ class Play:
         incidents = [each for each in self.ask("cluster", "lost")["incidents"] if each["id"] not in self._incidents]
         self._incidents |= {each["id"] for each in incidents}
         # A host that was declared lost keeps its writes in its old data directory.
-        self.complain("cluster lost", oracles.lost_report([] if "force-quorum" in commands else lost, present, incidents))
+        self.complain("cluster lost", oracles.lost_report([] if "force-quorum" in commands else lost, present, incidents,
+                                                          bool(kinds & {"backend", "postmaster"})))
         failed_over = None if kinds or re.search("!off|!stop|--failover", commands) else False
         if self.forecast:
             row, primary, writer = self.forecast
