@@ -209,7 +209,7 @@ def test_the_watchdog_timeout_fits_the_lease(rig, watchdog):
 @pytest.mark.skipif("REPLD_RELEASED" not in os.environ, reason="REPLD_RELEASED names no earlier release")
 @pytest.mark.parametrize("daemon_runs", [False, True])
 def test_a_guard_of_an_earlier_release_is_replaced(rig, watchdog, daemon_runs):
-    program = shutil.copy(os.path.join(os.environ["REPLD_RELEASED"], "repld-guard"), sandbox.directory())
+    program = shutil.copy(find_program("repld-guard", os.environ["REPLD_RELEASED"]), sandbox.directory())
     old = Process([program, "--run", rig.run, "--watchdog", watchdog.path], log=rig.log)
     rig.started.append(old)
     rig.wait_socket()

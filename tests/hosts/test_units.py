@@ -8,6 +8,7 @@ import pytest
 from booted import PATIENCE, wait_for
 from cluster import DATA, PG, postmaster
 from conftest import with_all
+from lab.lab import find_program
 
 
 def show(host, unit, name):
@@ -136,7 +137,7 @@ def test_a_member_with_an_invalid_file(cluster):
 @pytest.mark.parametrize("units", ["repld-guard", "repld-guard.service repld.service"])
 def test_restart_of_a_guard_of_an_earlier_release(cluster, units):
     primary = cluster.primary()
-    shutil.copy(os.path.join(os.environ["REPLD_RELEASED"], "repld-guard"), primary.path("/usr/local/bin"))
+    shutil.copy(find_program("repld-guard", os.environ["REPLD_RELEASED"]), primary.path("/usr/local/bin"))
     drop_in = "/run/systemd/system/repld-guard.service.d"
     # That guard replaces nobody, so it starts as the successor of a killed one, while the daemon is held.
     primary.run(f"""mkdir -p {drop_in}; daemon=$(systemctl show --value -p MainPID repld)

@@ -117,7 +117,7 @@ def check_mixed_cluster(new, old):
     for field in ("repld_version", "repld_commit"):
         assert nodes[new.name][field] in new.replctl("--version").out
     assert len(version_warnings(new)) == 1
-    for since, *words in ((2, "cluster", "password"), (3, "cluster", "settings", "survive", "location"),
+    for since, *words in ((2, "cluster", "password", "--generate"), (3, "cluster", "settings", "survive", "location"),
                           (3, "cluster", "settings", "lost_rows", "off"), (3, "node", "drain", new.name),
                           (3, "node", "set", new.name, "synchronous=off"), (3, "cluster", "slots"),
                           (4, "cluster", "settings", "slot_hold", "on"), (4, "cluster", "dissolve", "--dry-run"),
