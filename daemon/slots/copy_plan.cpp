@@ -357,6 +357,7 @@ private:
     void plan_leftover(const slot_info& slot) {
         if (slot.name.starts_with(seed_prefix)) return plan_seed(slot);
         if (slot.synced && in_.enabled && !in_.cascaded) plan_.wants_sync_worker = local_.feedback;
+        if (slot.synced) plan_.synced.insert(slot.name);
         if (slot.synced || !plan_.record.owns(slot.name)) return;
         const slot_info* original = find_slot(in_.primary.slots, slot.name);
         if (original != nullptr && is_managed(*original)) return;
@@ -382,6 +383,12 @@ private:
 };
 
 }  // namespace
+
+// A copy beyond the report's WAL is of a newer slot with the same name.
+bool is_obsolete_synced_copy(const slot_info& copy, const api::sync_slots_request& report) {
+    return copy.synced && copy.consumer.empty() && report.dropped.contains(copy.name) &&
+           find_slot(report.slots, copy.name) == nullptr && copy.position() <= report.wal_end.end;
+}
 
 std::string held_name(const std::string& slot) {
     constexpr std::size_t stem_max = 58;  // a name has up to 63 bytes

@@ -106,6 +106,7 @@ struct copy_plan {
     slot_names from_files{};  // slots that only a restart can load
     slot_names orphans{};     // kept although nothing advances them
     slot_names newly_lost{};  // which the primary cannot report, because it never heard of them
+    slot_names synced{};      // which only PostgreSQL can drop
     bool wants_sync_worker = false;
     bool wants_snapshot = false;
 };
@@ -116,6 +117,10 @@ struct copy_plan {
 // lacks. A standby without a logical slot removes them at each restartpoint.
 [[nodiscard]] bool has_mappings(const api::sync_slots_request& primary, const server_slots& local,
                                 const slot_info& slot, const slot_info& copy);
+
+// PostgreSQL's copy of a slot that the primary has dropped. It can linger for 30 s.
+[[nodiscard]] bool is_obsolete_synced_copy(const slot_info& copy,
+                                           const api::sync_slots_request& report);
 
 // A slot of this server from which `wanted` can be copied without skipping a change, the seed if
 // possible; null: none.

@@ -164,7 +164,8 @@ api::sync_slots_response slot_follower::response() const {
     }
     if (copies_.report)
         for (const std::string& name : copies_.report->dropped)
-            if (store_.record().owns(name)) answer.not_dropped.insert(name);
+            if (store_.record().owns(name) || copies_.plan.synced.contains(name))
+                answer.not_dropped.insert(name);
     slot_names names = wanted_files();
     const bool outdated = std::ranges::any_of(names, [this](const std::string& name) {
         const slot_info* slot = copies_.report ? find_slot(copies_.report->slots, name) : nullptr;

@@ -447,6 +447,20 @@ void slot_promotion::judge_own_slots() {
     if (!outcomes.empty()) events_.record(failover_event(outcomes));
 }
 
+// They have just become ordinary slots, which would retain WAL for a consumer that is gone.
+task<void> slot_promotion::drop_obsolete_copies(slot_session& session, const server_slots& local) {
+    for (const slot_info& copy : local.slots) {
+        if (!copies_.report || !is_obsolete_synced_copy(copy, *copies_.report)) continue;
+        const auto dropped = co_await session.drop_in_use(copy.name);
+        std::string text =
+            fmt::format(R"({} replication slot "{}", which the former primary no longer had{})",
+                        dropped ? "dropped" : "could not drop", copy.name,
+                        dropped ? "" : ": " + dropped.error().message);
+        events_.record(
+            {dropped ? severity::info : severity::warning, "slot_dropped", std::move(text)});
+    }
+}
+
 task<void> slot_promotion::finish_promotion() {
     const bool loaded = co_await store_.load();
     if (!loaded) co_return;
@@ -516,6 +530,7 @@ task<void> slot_promotion::finish_promotion() {
         for (const std::string& name : facts.report->invalid)
             outcomes.push_back({name, slot_outcome::kind::lost});
     if (!outcomes.empty()) events_.record(failover_event(outcomes));
+    if (enabled) co_await drop_obsolete_copies(session, *local);
     if (!record.at_risk.empty()) co_await server_->observe();  // the warning depends on the slots
     judged_timeline_ = timeline;
     former_.reset();

@@ -41,6 +41,7 @@ private:
     task<void> advance_loaded_copies();
     task<void> complete_copies(slot_session& session, server_slots local, promotion_facts& facts);
     [[nodiscard]] promotion_facts facts_at(wal_position fork, int version) const;
+    task<void> drop_obsolete_copies(slot_session& session, const server_slots& local);
     void judge_own_slots();
     void start_early_copies(wal_position end);
     task<void> record_risk(slot_session& session, const server_slots& local, slot_outcome outcome,

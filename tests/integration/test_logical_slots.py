@@ -1,4 +1,5 @@
 """Replication slots follow the primary. Judged by what real consumers receive. The witness's host runs the consumers."""
+import concurrent.futures
 import contextlib
 import glob
 import json
@@ -114,6 +115,32 @@ def test_a_slot_that_was_dropped_while_a_node_was_away_is_dropped_after_a_promot
     wait_for(lambda: "retired" not in slot_names(away), 20, "the node that was away drops its copy")
     assert failover_reports(away) == reports, "the slot is not reported as lost"
     wait_for(lambda: not any(map(remembered, lab.data_hosts())), 30, "the name is forgotten")
+
+
+@pytest.mark.skipif(VERSION < 17, reason="PostgreSQL synchronizes slots from 17 on")
+def test_a_dropped_failover_slot_does_not_return_with_a_promotion(lab):
+    """PostgreSQL's worker sleeps for up to 30 s. Here it is stopped until the primary is down."""
+    old, successor = lab.primary(), standbys(lab)[0]
+    for name in ("retired", "current"):
+        old.sql("select pg_create_logical_replication_slot(%s, 'test_decoding', failover => true)", (name,))
+    wait_for(lambda: changes(old, "retired") | changes(old, "current") == set() and set(copies(old).values()) == {"ready"},
+             90, "the copies are ready")
+    server = old.postmaster()
+    worker = successor.value("select pid from pg_stat_activity where backend_type = 'slotsync worker'")
+    os.kill(worker, signal.SIGSTOP)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        try:
+            old.sql("select pg_drop_replication_slot('retired')")
+            wait_for(lambda: ("retired", successor.name) not in copies(old), 20, "repld notices")
+            holds_for(3, lambda: "retired" in slot_names(successor), "the copy outlasts several reports")
+            switchover = pool.submit(successor.replctl, "standby", "switchover", limit=120)
+            wait_for(lambda: old.postmaster() != server, 60, "the primary is down")
+        finally:
+            os.kill(worker, signal.SIGCONT)
+        switchover.result()
+    assert lab.wait_healthy(90) is successor
+    wait_for(lambda: not any("retired" in slot_names(host) for host in lab.data_hosts()), 60, "no node has the slot")
+    drop_everywhere(lab, "current")
 
 
 @with_all

@@ -281,6 +281,18 @@ TEST_CASE("PostgreSQL 17 synchronizes failover slots, except to a cascading stan
         CHECK(s.plan().newly_lost.empty());
         CHECK(s.state() == copy_state::ready);
     }
+    SECTION("a synchronized copy is obsolete only if the primary has dropped that very slot") {
+        slot_info& copy = s.with_copy();
+        copy.synced = true;
+        s.primary.slots.clear();
+        s.primary.wal_end.end = copy.confirmed;
+        CHECK(s.plan().synced.contains("cdc"));
+        CHECK_FALSE(is_obsolete_synced_copy(copy, s.primary));
+        s.primary.dropped.insert("cdc");
+        CHECK(is_obsolete_synced_copy(copy, s.primary));
+        ++copy.confirmed.value;
+        CHECK_FALSE(is_obsolete_synced_copy(copy, s.primary));
+    }
     SECTION("a former primary keeps its slot until the consumer has moved, and a seed after that") {
         s.with_copy(1500);
         s.primary.slots[0].confirmed = lsn{1500};
