@@ -384,10 +384,12 @@ private:
 
 }  // namespace
 
-// A copy beyond the report's WAL is of a newer slot with the same name.
+// The copy of an invalidated slot may be its consumer's only way back. A copy beyond the report's
+// WAL is of a newer slot with the same name.
 bool is_obsolete_synced_copy(const slot_info& copy, const api::sync_slots_request& report) {
-    return copy.synced && copy.consumer.empty() && report.dropped.contains(copy.name) &&
-           find_slot(report.slots, copy.name) == nullptr && copy.position() <= report.wal_end.end;
+    return copy.synced && report.dropped.contains(copy.name) &&
+           !report.invalid.contains(copy.name) && find_slot(report.slots, copy.name) == nullptr &&
+           copy.position() <= report.wal_end.end;
 }
 
 std::string held_name(const std::string& slot) {

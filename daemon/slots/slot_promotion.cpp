@@ -45,6 +45,11 @@ WHERE slot_name = {} AND slot_type = 'logical' AND NOT active AND pg_is_in_recov
   AND current_setting('restore_command') = ''
   AND '{}' > greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()))";
 
+// Clients are connected already, and may have created the slot again or begun to read it.
+constexpr const char* drop_synced_sql = R"(
+SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+WHERE slot_name = {} AND synced AND NOT active)";
+
 // Of a server that was the primary. Nothing: it may still write, or that is not known yet.
 task<std::optional<wal_position>> final_wal_end(server_service& server) {
     const server_state state = server.last().core.state;
@@ -451,7 +456,9 @@ void slot_promotion::judge_own_slots() {
 task<void> slot_promotion::drop_obsolete_copies(slot_session& session, const server_slots& local) {
     for (const slot_info& copy : local.slots) {
         if (!copies_.report || !is_obsolete_synced_copy(copy, *copies_.report)) continue;
-        const auto dropped = co_await session.drop_in_use(copy.name);
+        std::string sql = fmt::format(drop_synced_sql, postgres::quote_literal(copy.name));
+        const auto dropped = co_await session.query(std::move(sql), "", look_limit);
+        if (dropped && dropped->empty()) continue;
         std::string text =
             fmt::format(R"({} replication slot "{}", which the former primary no longer had{})",
                         dropped ? "dropped" : "could not drop", copy.name,

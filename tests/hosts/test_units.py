@@ -143,7 +143,7 @@ def test_restart_of_a_guard_of_an_earlier_release(cluster, units):
     primary.run(f"""mkdir -p {drop_in}; daemon=$(systemctl show --value -p MainPID repld)
         printf '[Service]\\nType=exec\\nExecStart=\\nExecStart=/usr/local/bin/repld-guard --run /run/repld\\n' > {drop_in}/old.conf
         systemctl daemon-reload; kill -STOP $daemon; systemctl kill -s KILL repld-guard; systemctl restart repld-guard
-        until journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show --value -p InvocationID repld-guard) | grep -q 'running in'; do :; done
+        until journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show --value -p InvocationID repld-guard) | grep -q ' in /run/repld;'; do :; done
         kill -CONT $daemon; rm -r {drop_in}; systemctl daemon-reload""")
     assert cluster.wait_healthy() is primary
     assert primary.run(f"readlink /proc/{guards(primary)[0]}/exe").stdout == "/usr/local/bin/repld-guard\n"

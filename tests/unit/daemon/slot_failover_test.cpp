@@ -290,7 +290,12 @@ TEST_CASE("PostgreSQL 17 synchronizes failover slots, except to a cascading stan
         CHECK_FALSE(is_obsolete_synced_copy(copy, s.primary));
         s.primary.dropped.insert("cdc");
         CHECK(is_obsolete_synced_copy(copy, s.primary));
-        ++copy.confirmed.value;
+        SECTION("a newer slot has the name") {
+            ++copy.confirmed.value;
+        }
+        SECTION("the slot has only been invalidated") {
+            s.primary.invalid.insert("cdc");
+        }
         CHECK_FALSE(is_obsolete_synced_copy(copy, s.primary));
     }
     SECTION("a former primary keeps its slot until the consumer has moved, and a seed after that") {
