@@ -10,6 +10,7 @@
 #include "platform/files.hpp"
 #include "platform/parse_number.hpp"
 #include "postgres/format/conf_files.hpp"
+#include "postgres/format/controldata.hpp"
 #include "postgres/format/data_mode.hpp"
 
 namespace repld::postgres {
@@ -19,7 +20,7 @@ namespace fs = std::filesystem;
 
 constexpr const char* replaced_limits_name = "repld.limits";
 
-// The defaults are the same in 13 to 18.
+// The defaults of PostgreSQL 13 to 18.
 const limit_values& defaults() {
     static const limit_values known{{"max_connections", 100},
                                     {"max_worker_processes", 8},
@@ -27,6 +28,13 @@ const limit_values& defaults() {
                                     {"max_prepared_transactions", 0},
                                     {"max_locks_per_transaction", 64}};
     return known;
+}
+
+limit_values defaults_in(const fs::path& data_directory) {
+    limit_values values = defaults();
+    if (data_directory_version(data_directory).value_or(0) >= 19)
+        values["max_locks_per_transaction"] = 128;
+    return values;
 }
 
 std::optional<std::int64_t> number_of(const std::string& text) {
@@ -47,8 +55,9 @@ setting_changes find_overrides(const fs::path& data_directory) {
 // `instead`: entries to assume in postgresql.auto.conf.
 result<std::map<std::string, limit_range>> limits_in_files(const fs::path& data_directory,
                                                            const setting_changes& instead) {
+    const limit_values standard = defaults_in(data_directory);
     std::vector<std::string> names;
-    for (const auto& [name, value] : defaults()) names.push_back(name);
+    for (const auto& [name, value] : standard) names.push_back(name);
     std::map<std::string, limit_range> found;
     const auto take = [&found](const std::string& name, std::int64_t value) {
         const auto [at, fresh] = found.try_emplace(name, limit_range{value, value});
@@ -61,7 +70,7 @@ result<std::map<std::string, limit_range>> limits_in_files(const fs::path& data_
         for (const std::string& name : names) {
             const auto at = set->find(name);
             const auto value = at == set->end() ? std::nullopt : number_of(at->second);
-            take(name, value.value_or(defaults().at(name)));
+            take(name, value.value_or(standard.at(name)));
         }
     }
     // postgresql.auto.conf counts after all others.

@@ -7,6 +7,7 @@
 #include "catch.hpp"
 #include "postgres/format/settings_file.hpp"
 #include "postgres/server/server_archive.hpp"
+#include "postgres/server/server_limits.hpp"
 
 using namespace repld;
 using namespace repld::postgres;
@@ -135,4 +136,14 @@ TEST_CASE("the operator's restore_command is known while it is bypassed") {
     REQUIRE(read_auto_setting(dir.path(), "restore_command").value_or("") == no_archive);
     CHECK(configured_restore_command(dir.path()).value_or("") == "fetch %f %p");
     CHECK(restore_command_at_start(dir.path()).value_or("") == "fetch %f %p");
+}
+
+TEST_CASE("a limit that no file sets has the default of the data directory's version") {
+    const testing::temporary_directory dir;
+    const int version = GENERATE(18, 19);
+    put(dir.path() / "PG_VERSION", std::to_string(version) + "\n");
+    put(dir.path() / "postgresql.conf", "");
+    const auto low = has_low_limits(dir.path(), {{"max_locks_per_transaction", 128}});
+    REQUIRE(low);
+    CHECK(*low == (version == 18));
 }
