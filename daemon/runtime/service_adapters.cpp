@@ -64,6 +64,13 @@ private:
     local_node& node_;
 };
 
+constexpr const char* primary_changed = "the primary changed while the request was being forwarded";
+
+bool reached_former_leader(const json& reply) {
+    const json::json_pointer message("/error/message");
+    return reply.contains(message) && reply.at(message) == primary_changed;
+}
+
 class peer_adapter final : public peer_service {
 public:
     explicit peer_adapter(local_node& node) : node_(node) {}
@@ -93,15 +100,21 @@ public:
             co_return api::encode_failure(error{errc::unreachable, "no node holds the lease",
                                                 node_.core.core().view().state,
                                                 "See \"replctl cluster show\"."});
-        co_return co_await pass_to(to, std::move(command), std::move(args), std::move(progress),
-                                   limit);
+        json reply = co_await pass_to(to, command, args, progress, limit);
+        if (args.value("forwarded", false) || !reached_former_leader(reply)) co_return reply;
+        // The former leader has not acted on the request, so its successor can.
+        cluster_service& cluster = node_.services.cluster;
+        const auto succeeded = [&cluster, to] { return cluster.leader() != to; };
+        if (!co_await cluster.changes.until(succeeded, platform::boot_now() + patience))
+            co_return reply;
+        co_return co_await ask_leader(std::move(command), std::move(args), std::move(progress),
+                                      limit);
     }
     task<json> pass_to(node_id to, std::string command, json args, net::progress_sink progress,
                        duration limit) override {
         if (args.value("forwarded", false))
-            co_return api::encode_failure(error{
-                errc::unreachable, "the primary changed while the request was being forwarded", "",
-                "Try again."});
+            co_return api::encode_failure(
+                error{errc::unreachable, primary_changed, "", "Try again."});
         args["forwarded"] = true;
         json request = {{"command", std::move(command)}, {"args", std::move(args)}};
         auto reply = co_await call(to, std::move(request), limit, std::move(progress));

@@ -500,3 +500,24 @@ def test_slots_are_judged_when_a_former_primary_takes_over_from_its_successor(ne
     wait_for(lambda: lab.primaries([first]), 60, "the former primary takes over")
     wait_for(lambda: [each["evidence"] for each in first.replctl("cluster", "event", "--event", "slot_failover", form="json").json["events"]
                       if each["node_name"] == first.node_name] == [{"cdc": "unknown"}], 30, "the slot is judged")
+
+
+def test_a_command_that_reaches_the_former_primary_is_answered_by_the_new_one(lab):
+    primary, standby = roles(lab)
+    witness, = (host for host in lab.hosts.values() if host not in (primary, standby))
+
+    def failures(switchover):
+        outcomes = []
+        while not switchover.done():
+            outcomes.append(witness.replctl("cluster", "abort", "--dry-run", check=False))
+        assert outcomes
+        return [each for each in outcomes if each.code != 0]
+    lab.network.spoil(0.15, 0, 0)   # a request is always in flight when the primary changes
+    try:
+        with ThreadPoolExecutor(4) as background:
+            switchover = background.submit(standby.replctl, "standby", "switchover", limit=120)
+            assert not sum(background.map(failures, [switchover] * 3), [])
+            switchover.result()
+    finally:
+        lab.network.repair()
+    assert lab.wait_healthy(60) is standby
