@@ -64,6 +64,7 @@ private:
     local_node& node_;
 };
 
+// Peers recognize this refusal by its text, so it must not be reworded.
 constexpr const char* primary_changed = "the primary changed while the request was being forwarded";
 
 bool reached_former_leader(const json& reply) {
@@ -85,30 +86,19 @@ public:
                           duration limit) override {
         const std::int64_t wait =
             std::min(args.value("wait_seconds", leader_wait_seconds), leader_wait_seconds);
-        const duration patience = std::min<duration>(limit, std::chrono::seconds(wait));
-        co_await wait_for_leader(platform::boot_now() + patience, progress);
-        if (node_.leads()) {
-            json request = {{"command", std::move(command)}, {"args", std::move(args)}};
-            net::request_origin self;
-            self.node = node_.id();
-            self.identity = node_.core.core().durable().identity;
-            co_return co_await node_.answer(std::move(request), std::move(self),
-                                            std::move(progress));
-        }
-        const node_id to = node_.services.cluster.leader();
-        if (to == 0 || to == node_.id())
-            co_return api::encode_failure(error{errc::unreachable, "no node holds the lease",
-                                                node_.core.core().view().state,
-                                                "See \"replctl cluster show\"."});
-        json reply = co_await pass_to(to, command, args, progress, limit);
-        if (args.value("forwarded", false) || !reached_former_leader(reply)) co_return reply;
-        // The former leader has not acted on the request, so its successor can.
+        const boot_time deadline =
+            platform::boot_now() + std::min<duration>(limit, std::chrono::seconds(wait));
+        co_await wait_for_leader(deadline, progress);
         cluster_service& cluster = node_.services.cluster;
-        const auto succeeded = [&cluster, to] { return cluster.leader() != to; };
-        if (!co_await cluster.changes.until(succeeded, platform::boot_now() + patience))
-            co_return reply;
-        co_return co_await ask_leader(std::move(command), std::move(args), std::move(progress),
-                                      limit);
+        const auto replaced = [&cluster, asked = cluster.leader()] {
+            return cluster.leader() != asked;
+        };
+        json reply = co_await ask_known_leader(command, args, progress, limit);
+        if (args.value("forwarded", false) || !reached_former_leader(reply)) co_return reply;
+        if (!co_await cluster.changes.until(replaced, deadline)) co_return reply;
+        co_await wait_for_leader(deadline, progress);
+        co_return co_await ask_known_leader(std::move(command), std::move(args),
+                                            std::move(progress), limit);
     }
     task<json> pass_to(node_id to, std::string command, json args, net::progress_sink progress,
                        duration limit) override {
@@ -147,6 +137,25 @@ public:
     void publish_status() override { node_.exchange->publish(); }
 
 private:
+    task<json> ask_known_leader(std::string command, json args, net::progress_sink progress,
+                                duration limit) {
+        if (node_.leads()) {
+            json request = {{"command", std::move(command)}, {"args", std::move(args)}};
+            net::request_origin self;
+            self.node = node_.id();
+            self.identity = node_.core.core().durable().identity;
+            co_return co_await node_.answer(std::move(request), std::move(self),
+                                            std::move(progress));
+        }
+        const node_id to = node_.services.cluster.leader();
+        if (to == 0 || to == node_.id())
+            co_return api::encode_failure(error{errc::unreachable, "no node holds the lease",
+                                                node_.core.core().view().state,
+                                                "See \"replctl cluster show\"."});
+        co_return co_await pass_to(to, std::move(command), std::move(args), std::move(progress),
+                                   limit);
+    }
+
     // The leader's daemon may be restarting, and then has no links for a moment; or an election is
     // under way.
     task<void> wait_for_leader(boot_time deadline, net::progress_sink progress) {

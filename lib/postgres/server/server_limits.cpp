@@ -75,6 +75,7 @@ result<std::map<std::string, limit_range>> limits_in_files(const fs::path& data_
     }
     // postgresql.auto.conf counts after all others.
     for (const std::string& name : names) {
+        if (!found.contains(name)) take(name, standard.at(name));
         const auto set = read_auto_setting(data_directory, name);
         if (!set) return set.error();
         const auto& entry = instead.contains(name) ? instead.at(name) : *set;
@@ -94,10 +95,7 @@ setting_changes raise(const std::map<std::string, limit_range>& files, const lim
     setting_changes changes;
     for (const auto& [name, least] : wanted) {
         const auto known = files.find(name);
-        const auto standard = defaults().find(name);
-        const std::int64_t without = standard == defaults().end() ? 0 : standard->second;
-        const limit_range own =
-            known == files.end() ? limit_range{without, without} : known->second;
+        const limit_range own = known == files.end() ? limit_range{} : known->second;
         // Never below the value of any file, since that may be the one that counts.
         if (own.least < least) changes[name] = std::to_string(std::max(least, own.most));
     }

@@ -142,7 +142,7 @@ TEST_CASE("a limit that no file sets has the default of the data directory's ver
     const testing::temporary_directory dir;
     const int version = GENERATE(18, 19);
     put(dir.path() / "PG_VERSION", std::to_string(version) + "\n");
-    put(dir.path() / "postgresql.conf", "");
+    put(dir.path() / GENERATE("postgresql.conf", "postgresql.auto.conf"), "");
     const auto low = has_low_limits(dir.path(), {{"max_locks_per_transaction", 128}});
     REQUIRE(low);
     CHECK(*low == (version == 18));
