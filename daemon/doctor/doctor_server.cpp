@@ -240,8 +240,8 @@ void check_harmful_settings(const examined_node& n, const api::config_facts& con
     if (!config.pending_restart.empty())
         out.warning("settings",
                     fmt::format("pending restart: {}", fmt::join(config.pending_restart, ", ")),
-                    "They take effect at the next restart, planned or not. Run \"replctl node "
-                    "service --action restart\" on that node.");
+                    "They take effect at the next restart, planned or not. Run \"replctl cluster "
+                    "restart --pending\" to apply them.");
     else if (reported.empty())
         out.ok("settings", "no parameter is pending a restart");
 }

@@ -521,3 +521,17 @@ def test_a_command_that_reaches_the_former_primary_is_answered_by_the_new_one(la
     finally:
         lab.network.repair()
     assert lab.wait_healthy(60) is standby
+
+
+def test_the_advice_of_doctor_applies_a_lowered_limit(new_lab):
+    lab = new_lab().build(data=2, settings_=PATIENT)
+    primary, _ = roles(lab)
+    primary.replctl("cluster", "parameter", "max_prepared_transactions", "5")
+    primary.replctl("cluster", "restart", "--pending", limit=120)
+    primary, _ = roles(lab)
+    primary.replctl("cluster", "parameter", "max_prepared_transactions", "2")
+    found = primary.replctl("doctor", form="json", check=False).json["findings"]
+    hint, = {each["hint"] for each in found if each["check"] == "settings" and each["hint"]}
+    hints.follow(primary, hint, "(?:cluster|node)")
+    lab.wait_healthy(60)
+    assert [host.value("show max_prepared_transactions") for host in lab.data_hosts()] == ["2", "2"]
