@@ -206,6 +206,18 @@ TEST_CASE("a rewind neither deletes what a clone has set aside nor brings the so
     };
     const fs::path old = keep(postgres::free_name_inside(a->data()));
     const fs::path old_wal = keep(postgres::free_name_inside(a->data() / "pg_wal"));
+    if (std::stoi(b->sql("SHOW server_version_num")) < 150000) {  // its pg_rewind spares nothing
+        const auto refused = loop.run(postgres::rewind(a->server(), request_for(group, *b, 2)));
+        REQUIRE_FALSE(refused);
+        CHECK(refused.error().code == errc::refused);
+        for (const fs::path& folder : {old, old_wal}) {
+            CHECK(text_of(folder / "base" / "1259") == "old");
+            fs::remove_all(folder);
+        }
+        CHECK(must(loop.run(postgres::rewind(a->server(), request_for(group, *b, 2)))).method ==
+              "pg_rewind");
+        return;
+    }
     keep(b->data() / "repld-old-7.DS_Store");
 
     // As an earlier version has called it.
