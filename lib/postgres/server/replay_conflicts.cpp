@@ -7,12 +7,13 @@ namespace repld::postgres {
 // A wait for a lock shows the lock. A wait for a snapshot does not: the session with the oldest
 // rows is then the first in the way. Neither does a wait for a page: a session reads a table there,
 // with a snapshot and a lock on the table. An idle cursor never lets go, while a query ends by
-// itself.
+// itself. PostgreSQL 19 calls that wait BufferCleanup.
 std::string_view replay_conflicts_sql() noexcept {
     return R"(
 WITH all_sessions AS MATERIALIZED (SELECT * FROM pg_catalog.pg_stat_get_activity(NULL)),
-  startup AS (SELECT pid, wait_event_type AS kind, wait_event AS event FROM all_sessions
-    WHERE backend_type = 'startup'),
+  startup AS (SELECT pid, wait_event AS event,
+      CASE wait_event WHEN 'BufferCleanup' THEN 'BufferPin' ELSE wait_event_type END AS kind
+    FROM all_sessions WHERE backend_type = 'startup'),
   locks AS MATERIALIZED (SELECT * FROM pg_catalog.pg_lock_status()
     WHERE EXISTS (SELECT FROM startup WHERE kind IN ('Lock', 'BufferPin'))),
   holders AS (SELECT h.pid FROM locks h JOIN locks w ON h.granted AND NOT w.granted

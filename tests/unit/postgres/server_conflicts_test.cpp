@@ -71,8 +71,9 @@ TEST_CASE("a promotion ends a cursor that rests on a page which replay cleans, a
         must(group.loop().run(cursor->query_simple(step, 5s)));
     a->sql("VACUUM report");
     REQUIRE(
-        b->wait_for("SELECT wait_event_type FROM pg_stat_activity WHERE backend_type = 'startup'",
-                    "BufferPin"));
+        b->wait_for("SELECT wait_event IN ('BufferPin', 'BufferCleanup') "
+                    "FROM pg_stat_activity WHERE backend_type = 'startup'",
+                    "t"));
     const auto named =
         must(group.loop().run(must(group.loop().run(open_client(b->conninfo())))
                                   ->query(std::string(postgres::replay_conflicts_sql()), {}, 5s)));
