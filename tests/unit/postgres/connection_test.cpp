@@ -141,7 +141,7 @@ task<void> copies(connection& c) {
 
 task<void> quoting(connection& c) {
     for (const char* text : {"", "it's", "back\\slash", "'\\'", "a\"b", "two\nlines"}) {
-        for (const char* conforming : {"on", "off"}) {
+        for (const char* conforming : {"on", c.server_version() < 190000 ? "off" : "on"}) {
             const auto r =
                 co_await c.query("SET standard_conforming_strings = " + std::string(conforming) +
                                      "; SELECT " + quote_literal(text) + " AS t",

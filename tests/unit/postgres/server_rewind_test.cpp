@@ -160,6 +160,10 @@ TEST_CASE("a server that was killed before the first checkpoint of its promotion
     test_group group;
     auto& loop = group.loop();
     auto a = group.primary("a");
+    if (std::stoi(a->sql("SHOW server_version_num")) >= 190000) {
+        WARN("this version does not promote while its checkpointer is held: skipped");
+        return;
+    }
     auto b = group.standby("b", *a);
     REQUIRE(a->wait_for("SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'", "1"));
     {

@@ -276,6 +276,8 @@ TEST_CASE("the first commit after a promotion waits by the rule set before it", 
     must(group.loop().run(b->server().freeze(2s)));
     const bool naive = GENERATE(true, false);
     CAPTURE(naive);
+    // PostgreSQL 19 does not promote while its checkpointer is held.
+    if (naive && std::stoi(b->sql("SHOW server_version_num")) >= 190000) return;
     held_process checkpointer(checkpointer_of(*b));
     const commit_rule rule = rule_for({3}, 1);
     if (naive) {

@@ -21,7 +21,6 @@ const std::vector<std::string> for_everybody{"default_transaction_isolation = se
                                              "bytea_output = escape",
                                              "extra_float_digits = -5",
                                              "synchronous_commit = remote_apply",
-                                             "standard_conforming_strings = off",
                                              "session_preload_libraries = 'no_such_library'"};
 
 // Keeps everybody out of a standby, and of a server where transactions are read-only.
@@ -62,10 +61,12 @@ TEST_CASE("settings for the whole server keep repld from nothing") {
     REQUIRE(a->wait_for("SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'", "1"));
     a->sql("ALTER ROLE postgres SET default_transaction_isolation = 'repeatable read'");
     a->sql("CREATE ROLE owner_of_tables");
+    const int version = std::stoi(a->sql("SHOW server_version_num"));
+    if (version >= 170000) write_down_logins(*a);
     a->sql("ALTER ROLE postgres SET role = owner_of_tables");
-    if (std::stoi(a->sql("SHOW server_version_num")) >= 170000) write_down_logins(*a);
     for (auto* s : {a.get(), b.get()}) {
         s->set(for_everybody);
+        if (version < 190000) s->set({"standard_conforming_strings = off"});
         must(group.loop().run(s->server().stop(postgres::stop_mode::fast, 10s)));
     }
     // pg_ctl would wait for a server that lets nobody in: the library is not there.

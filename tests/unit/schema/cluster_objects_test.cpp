@@ -38,7 +38,9 @@ task<void> dry_run_then_twice(const testing::test_server& server) {
     if (!plan) FAIL(to_string(plan.error()));
     CHECK_FALSE(plan->role_exists);
     CHECK_FALSE(plan->database_exists);
-    CHECK(plan->statements.size() == 10);
+    const bool has_login_triggers =
+        std::stoi(co_await ask_at(server.conninfo(), "SHOW server_version_num")) >= 170000;
+    CHECK(plan->statements.size() == (has_login_triggers ? 11U : 10U));
     for (const auto& one : plan->statements) CHECK(one.find("SCRAM") == std::string::npos);
     CHECK(co_await ask_at(server.conninfo(),
                           "SELECT count(*) FROM pg_roles WHERE rolname='repld'") == "0");

@@ -42,12 +42,13 @@ task<void> rows_are_added(const testing::test_server& server) {
         if (!written) FAIL(to_string(written.error()));
     }
     CHECK(co_await first_value(**sql, "SELECT count(*) FROM repld.monitoring_history") == "2");
-    CHECK(co_await first_value(
-              **sql,
-              "SELECT primary_node_id || ' ' || standby_node_id || ' ' || "
-              "last_wal_primary_location || ' ' || last_wal_standby_location || ' ' || "
-              "replication_lag || ' ' || apply_lag FROM repld.monitoring_history") ==
-          "1 2 0/3000148 0/3000100 72 8");
+    CHECK(
+        co_await first_value(**sql,
+                             "SELECT primary_node_id || ' ' || standby_node_id || ' ' || "
+                             "(last_wal_primary_location = '0/3000148') || ' ' || "
+                             "(last_wal_standby_location = '0/3000100') || ' ' || "
+                             "replication_lag || ' ' || apply_lag FROM repld.monitoring_history") ==
+        "1 2 true true 72 8");
     CHECK(co_await first_value(
               **sql, "SELECT last_monitor_time - last_apply_time FROM repld.monitoring_history") ==
           "00:01:00");

@@ -101,10 +101,11 @@ task<void> rows_arrive(const testing::test_server& server) {
 
     // repmgr's dashboards read these columns.
     CHECK(co_await sql->ask("SELECT primary_node_id || ' ' || standby_name || ' ' || node_type || "
-                            "' ' || last_wal_primary_location || ' ' || replication_lag || ' ' || "
+                            "' ' || (last_wal_primary_location = '0/3000148') || ' ' || "
+                            "replication_lag || ' ' || "
                             "replication_time_lag || ' ' || apply_lag || ' ' || active "
                             "FROM repld.replication_status WHERE standby_node_id = 2") ==
-          "1 n2 standby 0/3000148 256 bytes 00:00:01.5 72 bytes true");
+          "1 n2 standby true 256 bytes 00:00:01.5 72 bytes true");
     CHECK(co_await sql->ask("SELECT count(*) FROM repld.replication_status WHERE node_type = "
                             "'witness' AND replication_lag IS NULL") == "1");
 
