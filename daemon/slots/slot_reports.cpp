@@ -28,8 +28,8 @@ std::pair<std::string, std::string> explain_copy(copy_state state, const std::st
                     "Start the consumer, or wait until it has caught up."};
         case copy_state::waiting_for_feedback:
             return {"the primary does not yet retain the catalog rows that the copy needs",
-                    "Check that the standby is streaming, and that hot_standby_feedback is on in "
-                    "its upstream too."};
+                    "Check that the consumer is advancing, that the standby is streaming, and that "
+                    "hot_standby_feedback is on in its upstream too."};
         case copy_state::syncing:
             return {"PostgreSQL has not finished synchronizing the slot",
                     "It finishes when the consumer advances. Otherwise see the standby's server "

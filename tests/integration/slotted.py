@@ -3,7 +3,7 @@ import pytest
 
 from conftest import SETTINGS, Shelf, needs_product
 from lab import consumers, versions
-from lab.consumers import failover_reports, slot_names
+from lab.consumers import copies, failover_reports, slot_names
 from lab.lab import wait_for
 from lab.slot_monitor import SlotMonitor
 
@@ -93,6 +93,16 @@ def acknowledge(host, *names):
 def changes(host, slot):
     rows = host.sql("select data from pg_logical_slot_get_changes(%s, null, null)", (slot,), deadline=30)
     return {int(row[0].rsplit(":", 1)[1]) for row in rows if "INSERT" in row[0]}
+
+
+def consume_until_ready(primary, *names):
+    """A checkpoint logs the running transactions, and only that record lets a slot's catalog_xmin advance."""
+    def ready():
+        primary.sql("checkpoint")
+        for name in names:
+            changes(primary, name)
+        return {state for (name, _), state in copies(primary).items() if name in names} == {"ready"}
+    wait_for(ready, 60, "the copies are ready")
 
 
 @pytest.fixture(scope="module", name="shelf")

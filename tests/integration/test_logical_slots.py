@@ -17,8 +17,8 @@ from lab.consumers import Archiver, Decoder, Load, copies, failover_reports, ite
 from lab.host import Host
 from lab.lab import NotInTime, holds_for, wait_for
 from slotted import (
-    USABLE, VERSION, acknowledge, all_intact, at_risk, build, changes, drop_everywhere, promoted, standbys, start_subscriber,
-    switch_over, watch)
+    USABLE, VERSION, acknowledge, all_intact, at_risk, build, changes, consume_until_ready, drop_everywhere, promoted, standbys,
+    start_subscriber, switch_over, watch)
 
 invariants, lab_fixture, shelf_fixture = slotted.invariants, slotted.lab_fixture, slotted.shelf_fixture
 
@@ -173,7 +173,7 @@ def test_a_copy_without_the_mapping_files_of_a_catalog_rewrite_is_not_ready(lab)
     primary.sql("select pg_create_logical_replication_slot('mapped', 'test_decoding')")
     wait_for(lambda: changes(primary, "mapped") is not None and set(copies(primary).values()) <= set(USABLE), 60, "copies")
     primary.replctl("cluster", "restart", "--pending", limit=120)
-    wait_for_copies(primary, "ready")
+    consume_until_ready(primary, "mapped")
     primary.sql("create table rewritten (id int)")
     primary.sql("vacuum full pg_class")
     end = primary.value("select pg_current_wal_flush_lsn()")
@@ -189,6 +189,42 @@ def test_a_copy_without_the_mapping_files_of_a_catalog_rewrite_is_not_ready(lab)
         return set(copies(primary).values()) == {"ready"}
     wait_for(consumed_and_ready, 60, "it is ready once the consumer has passed the rewrite")
     drop_everywhere(lab, "mapped")
+
+
+@with_all
+@pytest.mark.skipif(VERSION >= 16, reason="the standby creates the copy itself")
+def test_a_copy_that_is_older_than_the_feedback_needs_its_consumer(lab):
+    """The primary ignores feedback that would move catalog_xmin back (PhysicalReplicationSlotNewXmin() in walsender.c)."""
+    primary = lab.primary()
+    primary.replctl("cluster", "settings", "slot_exclude", "idle")
+    primary.sql("select pg_switch_wal()")  # so that the standbys keep the segment that "idle" needs
+    for name in ("idle", "busy"):
+        primary.sql("select pg_create_logical_replication_slot(%s, 'test_decoding')", (name,))
+    wait_for(lambda: changes(primary, "busy") is not None and set(copies(primary).values()) == {"excluded", "restart_required"},
+             60, "the copies are staged")
+    primary.replctl("cluster", "restart", "--pending", limit=120)
+
+    def feedback_has_passed_idle():
+        primary.sql("select txid_current()")
+        consume_until_ready(primary, "busy")
+        return primary.value("select bool_and(age(p.catalog_xmin) < age(i.catalog_xmin)) "
+                             "from pg_replication_slots p, pg_replication_slots i where p.active and i.slot_name = 'idle'")
+    wait_for(feedback_has_passed_idle, 60, "the feedback is newer than the idle slot")
+    primary.replctl("cluster", "settings", "slot_exclude", "")
+    wait_for_copies(primary, *USABLE)
+    primary.replctl("cluster", "restart", "--pending", limit=120)
+
+    def idle_is_waiting():
+        return all(copies(primary)["idle", host.name] == "waiting_for_feedback" for host in standbys(lab))
+    wait_for(idle_is_waiting, 30, "the copies are loaded")
+    holds_for(3, idle_is_waiting, "feedback alone does not help")
+    idle, = (slot for slot in primary.replctl("cluster", "slots", form="json").json["slots"] if slot["name"] == "idle")
+    assert all("consumer" in copy["hint"] for copy in idle["standbys"]), idle
+    consume_until_ready(primary, "idle", "busy")
+    primary.sql("insert into items values (-6)")
+    primary, report = switch_over(lab)
+    assert all_intact(report) and changes(primary, "idle") == {-6}, report
+    drop_everywhere(lab, "idle", "busy")
 
 
 @with_all
