@@ -151,9 +151,15 @@ task<result<line_list>> leave_for_good(const dissolve_context& ctx) {
     const auto slots = co_await ctx.slots.end_failover();
     if (!slots) co_return slots.error();
     const auto seen = co_await ctx.server->observe();
-    for (const postgres::slot_facts& slot : seen.slots)
-        if (slot.name.starts_with("repld_") || seen.in_recovery)
-            left.push_back(fmt::format(R"(replication slot "{}")", slot.name));
+    for (const postgres::slot_facts& slot : seen.slots) {
+        if (!slot.name.starts_with("repld_") && !seen.in_recovery) continue;
+        left.push_back(fmt::format(R"(replication slot "{}")", slot.name));
+        if (!slot.physical && !slot.active)
+            left.back() += fmt::format(
+                ", which retains WAL and can hold back VACUUM; if it is the copy of a failover "
+                "slot, stop this standby and delete pg_replslot/{}",
+                slot.name);
+    }
     if (!seen.in_recovery && !seen.synchronous_standby_names.empty())
         left.push_back(
             fmt::format("synchronous_standby_names = '{}'; commits block while these are down",

@@ -105,7 +105,6 @@ bool slot_publisher::is_idle() const {
 // reached this node before its promotion.
 slot_names slot_publisher::dropped_slots(const slot_names& present) const {
     const cluster_state& state = *cluster_.state();
-    if (!state.settings.slot_failover) return {};
     const slot_record& record = store_.record();
     slot_names dropped = record.dropped;
     const bool is_full = dropped.size() > dropped_slots_max;
@@ -118,6 +117,7 @@ slot_names slot_publisher::dropped_slots(const slot_names& present) const {
                           (peer != standbys_.end() && peer->second.dropped.contains(name));
                });
     });
+    if (!state.settings.slot_failover) return dropped;
     for (const std::string& name : record.left)
         if (!present.contains(name) && !record.lost.contains(name) &&
             !is_excluded(state.settings.slot_exclude, name))

@@ -132,7 +132,9 @@ def test_a_dropped_failover_slot_does_not_return_with_a_promotion(lab):
         try:
             old.sql("select pg_drop_replication_slot('retired')")
             wait_for(lambda: ("retired", successor.name) not in copies(old), 20, "repld notices")
-            holds_for(3, lambda: "retired" in slot_names(successor), "the copy outlasts several reports")
+            for value in ("off", "on"):
+                old.replctl("cluster", "settings", "slot_failover", value)
+                holds_for(2, lambda: "retired" in slot_names(successor), "the copy outlasts several reports")
             switchover = pool.submit(successor.replctl, "standby", "switchover", limit=120)
             wait_for(lambda: old.postmaster() != server, 60, "the primary is down")
         finally:
@@ -141,6 +143,48 @@ def test_a_dropped_failover_slot_does_not_return_with_a_promotion(lab):
     assert lab.wait_healthy(90) is successor
     wait_for(lambda: not any("retired" in slot_names(host) for host in lab.data_hosts()), 60, "no node has the slot")
     drop_everywhere(lab, "current")
+
+
+def create_failover_slot(primary, name):
+    primary.sql("select pg_create_logical_replication_slot(%s, 'test_decoding', failover => true)", (name,))
+    consume_until_ready(primary, name)
+
+
+@with_all
+@pytest.mark.skipif(VERSION < 17, reason="PostgreSQL synchronizes slots from 17 on")
+def test_switching_slot_failover_off_strands_no_synchronized_copy(lab):
+    """Only PostgreSQL's worker can advance or drop such a copy."""
+    primary, others = lab.primary(), standbys(lab)
+    create_failover_slot(primary, "cdc")
+    primary.sql("select pg_create_physical_replication_slot('barman', true)")
+    wait_for_copies(primary, "ready")
+    primary.replctl("cluster", "settings", "slot_failover", "off")
+    wait_for(lambda: not any("barman" in slot_names(host) for host in others), 20, "the standbys know the setting")
+    xid = primary.value("select txid_current()")
+
+    def vacuum_is_free():
+        primary.sql("checkpoint")
+        changes(primary, "cdc")
+        return primary.value("select bool_and(catalog_xmin::text::bigint > %s) from pg_replication_slots", (xid,))
+    wait_for(vacuum_is_free, 60, "no slot holds back VACUUM")
+    drop_everywhere(lab, "cdc", "barman")
+    wait_for(lambda: all(host.value("show sync_replication_slots") == "off" for host in others), 20, "the workers are stopped")
+    primary.replctl("cluster", "settings", "slot_failover", "on")
+
+
+@with_all
+@pytest.mark.skipif(VERSION < 17, reason="PostgreSQL synchronizes slots from 17 on")
+def test_dissolving_names_the_way_to_remove_a_synchronized_copy(new_lab):
+    lab = new_lab().build(data=2, settings_=SETTINGS, options={"postgres": consumers.SERVER})
+    primary, standby = lab.primary(), standbys(lab)[0]
+    create_failover_slot(primary, "cdc")
+    dissolved = primary.replctl("cluster", "dissolve", "--yes", limit=120)
+    assert "pg_replslot/cdc" in dissolved.out + dissolved.err, dissolved
+    standby.stop_server()
+    shutil.rmtree(os.path.join(standby.data, "pg_replslot", "cdc"))
+    standby.start_server()
+    wait_for(lambda: primary.value("select active and catalog_xmin is null from pg_replication_slots where slot_name ~ '^repld_'"),
+             30, "the standby streams, and no longer holds back VACUUM")
 
 
 @with_all

@@ -281,6 +281,21 @@ TEST_CASE("PostgreSQL 17 synchronizes failover slots, except to a cascading stan
         CHECK(s.plan().newly_lost.empty());
         CHECK(s.state() == copy_state::ready);
     }
+    SECTION("without slot_failover, a worker that repld started runs until its copies are gone") {
+        s.enabled = false;
+        s.primary.primary = 1;
+        s.record.sets_parameters = true;
+        CHECK_FALSE(s.plan().wants_sync_worker);
+        s.with_copy().synced = true;
+        CHECK(s.plan().wants_sync_worker);
+        SECTION("the worker is the operator's") {
+            s.record.sets_parameters = false;
+        }
+        SECTION("the node is leaving") {
+            s.primary = {};
+        }
+        CHECK_FALSE(s.plan().wants_sync_worker);
+    }
     SECTION("a synchronized copy is obsolete only if the primary has dropped that very slot") {
         slot_info& copy = s.with_copy();
         copy.synced = true;
