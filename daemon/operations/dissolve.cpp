@@ -157,7 +157,7 @@ task<result<line_list>> leave_for_good(const dissolve_context& ctx) {
         if (!slot.physical && !slot.active)
             left.back() += fmt::format(
                 ", which retains WAL and can hold back VACUUM; if it is the copy of a failover "
-                "slot, stop this standby and delete pg_replslot/{}",
+                "slot and no longer advances, stop this standby and delete pg_replslot/{}",
                 slot.name);
     }
     if (!seen.in_recovery && !seen.synchronous_standby_names.empty())
