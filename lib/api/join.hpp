@@ -132,11 +132,12 @@ struct join_begin_request {
     bool knows_upgrades = false;
     bool knows_placement = false;
     bool wants_files = false;
+    bool holds_slot = false;  // its server streams through its slot, after an interrupted join
     bool dry_run = false;
 
     void fields(auto& field) {
         API_FIELDS(from, replace_member, knows_upgrades, dry_run);
-        API_FIELDS_IF_SET(upstream, certificate, knows_placement, wants_files);
+        API_FIELDS_IF_SET(upstream, certificate, knows_placement, wants_files, holds_slot);
         field.required("member", joiner);
     }
 };

@@ -175,6 +175,26 @@ def test_a_replaced_host_is_not_taken_for_a_restored_one(lab):
     assert events(primary, "state_went_back") == went_back
 
 
+def test_a_replacement_that_was_interrupted_after_its_clone_can_be_repeated(lab):
+    """The server that streams through the old host's slot is the new host's own by then."""
+    primary, standby = roles(lab)
+    reinstall(standby, primary)
+    primary.replctl("cluster", "pause")  # so that the primary outlasts its daemon
+    told = len(standby.log_text())
+    with ThreadPoolExecutor() as pool:
+        interrupted = pool.submit(join, standby, primary, "--replace-member")
+        wait_for(lambda: "cloning" in standby.log_text()[told:], 30, "the clone has begun")
+        primary.stop_daemon(signal.SIGKILL)
+    assert interrupted.result().code == 3, interrupted.result()
+    lab.start_daemon(primary)
+    wait_for(lambda: primary.replctl("cluster", "resume"), 30, "the pause ends")
+    assert standby.value("select status from pg_stat_wal_receiver") == "streaming"
+    server = standby.postmaster()
+    joined = join(standby, primary, "--replace-member")
+    assert joined.code == 0 and standby.postmaster() == server, joined
+    assert lab.wait_healthy(60) is primary
+
+
 def test_a_join_names_pgpassword_as_the_cause(lab):
     primary, standby = roles(lab)
     standby.daemon_prefix = ["env", "PGPASSWORD=of-another-role"]

@@ -131,7 +131,8 @@ task<result<api::admission>> begin_join(const admission_context& ctx,
                         "Try again in a moment."};
     if (const auto valid = check_certificate_of(ctx.proofs, request); !valid)
         co_return valid.error();
-    if (*replaced != 0)
+    const bool has_taken_over = request.holds_slot && *replaced == joiner.id;
+    if (*replaced != 0 && !has_taken_over)
         if (const auto freed = co_await free_slot_of(ctx, *replaced, request.dry_run); !freed)
             co_return freed.error();
     std::optional<node_id> upstream;

@@ -301,7 +301,12 @@ task<join_reply> join_cluster(const join_context& ctx, node_role role,
     }
 
     run.step("asking", fmt::format("requesting admission from {}", request.address));
-    const api::join_begin_request begin = admission_request(ctx, request);
+    api::join_begin_request begin = admission_request(ctx, request);
+    if (request.replace_member && ctx.server != nullptr) {
+        const auto seen = co_await ctx.server->observe();
+        begin.holds_slot = seen.walreceiver_status == "streaming" &&
+                           seen.primary_slot_name == postgres::slot_name(begin.joiner.id);
+    }
     const auto admitted =
         co_await ask_cluster(ctx, begin, request.address, request.token, join_begin_limit);
     if (!admitted) co_return admitted.error();
