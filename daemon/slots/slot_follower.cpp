@@ -80,10 +80,14 @@ void slot_follower::add_commands(command_table& table) {
 }
 
 unsigned slot_follower::readiness() const {
+    const auto& present = server_->last().slots;
+    // After a restart, or on a former primary, nothing is proven. A slot still beats none.
+    if (!copies_.report)
+        return static_cast<unsigned>(std::ranges::count_if(
+            present, [this](const auto& slot) { return store_.record().owns(slot.name); }));
     unsigned score = 0;
     for (const auto& [name, state] : copies_.plan.states) {
         // The plan dates from the primary's last report, and a clone may have come since.
-        const auto& present = server_->last().slots;
         if (std::ranges::find(present, name, &postgres::slot_facts::name) == present.end() &&
             !copies_.evidence.staged.contains(name))
             continue;

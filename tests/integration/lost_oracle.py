@@ -208,7 +208,7 @@ def cut_off(lab, seed):
                 for row in incident["rows"]}
     assert len(reported) == len(incident["rows"]), f"seed {seed}: a row is reported twice"
     assert reported == rows, f"seed {seed}: {incident['omissions']} {incident['failure']}"
-    assert omissions(incident) == omitted, f"seed {seed}"
+    assert omissions(incident) == omitted, f"seed {seed}: {incident['omissions']} instead of {omitted}"
     assert incident["status"] == ("partial" if omitted else "complete")
     assert sum(table[count] for table in incident["tables"] for count in ("inserted", "updated", "deleted")) == len(rows)
 

@@ -175,7 +175,8 @@ def test_a_replaced_host_is_not_taken_for_a_restored_one(lab):
     assert events(primary, "state_went_back") == went_back
 
 
-def test_a_replacement_that_was_interrupted_after_its_clone_can_be_repeated(lab):
+@pytest.mark.parametrize("options", [(), ("--replace",)])
+def test_a_replacement_that_was_interrupted_after_its_clone_can_be_repeated(lab, options):
     """The server that streams through the old host's slot is the new host's own by then."""
     primary, standby = roles(lab)
     reinstall(standby, primary)
@@ -190,9 +191,27 @@ def test_a_replacement_that_was_interrupted_after_its_clone_can_be_repeated(lab)
     wait_for(lambda: primary.replctl("cluster", "resume"), 30, "the pause ends")
     assert standby.value("select status from pg_stat_wal_receiver") == "streaming"
     server = standby.postmaster()
-    joined = join(standby, primary, "--replace-member")
-    assert joined.code == 0 and standby.postmaster() == server, joined
+    joined = join(standby, primary, "--replace-member", *options)
+    assert joined.code == 0 and (standby.postmaster() == server) == (not options), joined
     assert lab.wait_healthy(60) is primary
+
+
+def test_a_cold_start_prefers_the_former_primary_to_a_standby_without_its_slots(new_lab):
+    lab = new_lab().build(data=2, settings_=PATIENT, options=OPTIONS)
+    standby, primary = lab["n1"], lab["n2"]  # a tie goes to the lower id
+    primary.replctl("standby", "switchover", limit=120)
+    assert lab.wait_healthy(60) is primary
+    standby.stop_daemon(signal.SIGKILL)
+    primary.sql("select pg_create_physical_replication_slot('backup', true)")
+    wait_for(lambda: "backup" in primary.replctl("cluster", "slots", check=False).out, 20, "repld knows the slot")
+    lab["w"].stop_daemon()
+    primary.stop_daemon(signal.SIGKILL)
+    for host in (primary, standby):
+        host.stop_server()  # a clean shutdown leaves both with the same WAL
+    for host in (primary, standby):
+        lab.start_daemon(host)
+    assert lab.wait_healthy(60, lab.data_hosts()) is primary
+    assert primary.value("select count(*) from pg_replication_slots where slot_name = 'backup'") == 1
 
 
 def test_a_join_names_pgpassword_as_the_cause(lab):

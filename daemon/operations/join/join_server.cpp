@@ -240,7 +240,10 @@ task<result<void>> clone_for_join(const join_context& ctx, const api::admission&
     options.source =
         ctx.host.conninfo.streaming(admitted.source_conninfo.value_or(admitted.conninfo));
     // The leader has kept the WAL since it was asked; a standby has no slot for a stranger.
-    if (source == admitted.leader) options.slot = postgres::slot_name(ctx.cluster.id());
+    // After an interrupted join, the local server may be using the slot.
+    const std::string slot = postgres::slot_name(ctx.cluster.id());
+    if (source == admitted.leader && !(running && ctx.server->last().primary_slot_name == slot))
+        options.slot = slot;
     const auto copied =
         co_await copy_with_progress(*ctx.copies, std::move(options), run.call.progress);
     if (!copied) co_return copied;
