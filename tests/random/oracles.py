@@ -161,12 +161,14 @@ EXPECTED = [
     (r'FATAL: .* database "repld"|42P01 .* "repld.events"', "`cluster dissolve` drops that database, and `cluster create` fills it again"),
     (r"error: could not log in .* (could not connect|57P03|not yet accepting|not respond in time|server closed)",
      "a server is cut off, hangs or stops"),
-    (r"error: cannot rejoin: .* (server closed the connection|Connection refused|shutting down|timeout expired)|a rewind of its data directory was interrupted",
+    (r"error: cannot rejoin: .* (server closed the connection|Connection refused|shutting down|timeout expired)|"
+     r"a rewind of its data directory was interrupted",
      "a fault ends a rejoin; the node stays down until it is repeated, which is judged as healing"),
     (r"error: could not start PostgreSQL.* The postmaster exited", "a fault kills it; an error of its own is judged in its log"),
     (r"error: repld cannot log in .* The login is still waiting", "a frozen server"),
     (r"error: replication slots after the promotion", "the consumers are judged against this report"),
-    (r"error: the switchover .* was (dropped because|refused: .* (is not streaming|is unreachable|cannot connect))", "a fault came before a scheduled switchover"),
+    (r"error: the switchover .* was (dropped because|refused: .* (is not streaming|is unreachable|cannot connect|archive_command is failing))",
+     "a fault came before a scheduled switchover"),
     (r"error: a quorum was forced without this node", "the operator has declared that host lost"),
 ]
 
