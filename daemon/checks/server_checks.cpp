@@ -186,10 +186,15 @@ slot_findings check_slots(const cluster_state& state, node_id self, server_role 
     std::set<std::string> present_or_coming;
     if (facts.slots_coming)
         present_or_coming.insert(facts.slots_coming->begin(), facts.slots_coming->end());
+    // PostgreSQL only synchronizes from a primary.
+    const bool is_cascaded = as == server_role::standby && wished_upstream(state, self) != 0;
     slot_findings found;
     for (const api::slot_facts& slot : facts.slots) {
         present_or_coming.insert(slot.name);
-        if (slot.is_lost()) found.lost.push_back(slot.name);
+        if (slot.is_lost())
+            found.lost.push_back(slot.name);
+        else if (slot.is_stranded || (slot.is_synced() && is_cascaded))
+            found.stranded.push_back(slot.name);
         if (slot.active || slot.is_copy || slot.is_lost() || cascaded.contains(slot.name)) continue;
         if (as == server_role::standby && slot.is_logical()) {
             if (!slot.is_synced()) found.idle_logical.push_back(slot);

@@ -59,6 +59,7 @@ struct slot_findings {
     std::vector<std::string> missing{};  // repld should have created them
     std::vector<api::slot_facts> idle{};
     std::vector<api::slot_facts> idle_logical{};  // on a standby, except copies of the primary's
+    std::vector<std::string> stranded{};          // synchronized slots that nothing advances
 };
 // Some slots are idle by design: on a standby those for the other members, and on the primary that
 // of a cascaded standby.

@@ -68,6 +68,9 @@ SELECT json_build_object(
      'active', active, 'status', wal_status, 'failover', to_jsonb(s)->'failover',
      'kept', pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()
         ELSE pg_current_wal_lsn() END, restart_lsn)::bigint,
+     'stranded', coalesce(to_jsonb(s)->'synced' = 'true' AND pg_is_in_recovery() AND 'off' IN
+        (current_setting('sync_replication_slots', true), current_setting('hot_standby_feedback')),
+        false),
      'synced', to_jsonb(s)->'synced' = 'true' AND NOT temporary)), '[]')
      FROM pg_replication_slots s WHERE slot_name <> 'repld_rewind'),
   'rewind_slot', (SELECT wal_status FROM pg_replication_slots WHERE slot_name = 'repld_rewind'),

@@ -92,7 +92,14 @@ void check_replication_slots(const examined_node& n, finding_sink& out) {
                         fmt::join(idle, ", ")),
             "They advance with the primary's slot of the same name while that is active. To drop "
             "an unused one: SELECT pg_drop_replication_slot('NAME').");
-    if (found.lost.empty() && found.missing.empty() && found.idle.empty())
+    if (!found.stranded.empty())
+        out.warning("slots",
+                    fmt::format("no worker synchronizes these slots, so they can retain WAL and "
+                                "hold back VACUUM: {}",
+                                fmt::join(found.stranded, ", ")),
+                    "Only PostgreSQL can advance or drop them. Let this standby stream from the "
+                    "primary, with sync_replication_slots and hot_standby_feedback on.");
+    if (found.lost.empty() && found.missing.empty() && found.idle.empty() && found.stranded.empty())
         out.ok("slots", "every other data node has a slot");
 }
 

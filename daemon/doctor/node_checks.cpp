@@ -130,6 +130,10 @@ node_check slots_check(const slot_findings& found) {
     std::vector<std::string> idle;
     for (const auto* list : {&found.idle, &found.idle_logical})
         for (const api::slot_facts& slot : *list) idle.push_back(slot.name);
+    // Only a warning, because a job may be calling pg_sync_replication_slots().
+    if (idle.empty() && !found.stranded.empty())
+        return {"slots", check_level::warning,
+                fmt::format("no worker synchronizes: {}", fmt::join(found.stranded, ", "))};
     if (idle.empty()) return {"slots", check_level::ok, "no unexpected inactive slots"};
     return {"slots", check_level::critical, fmt::format("inactive: {}", fmt::join(idle, ", "))};
 }

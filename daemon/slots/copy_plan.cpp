@@ -358,9 +358,11 @@ private:
         if (slot.name.starts_with(seed_prefix)) return plan_seed(slot);
         // Nothing else can advance or drop such a slot, so repld's worker outlasts slot_failover.
         // A node that leaves has no primary.
-        const bool runs_worker =
-            in_.enabled || (in_.record.sets_parameters && in_.primary.primary != 0);
-        if (slot.synced && runs_worker && !in_.cascaded) plan_.wants_sync_worker = local_.feedback;
+        if (slot.synced &&
+            (in_.enabled || (in_.record.sets_parameters && in_.primary.primary != 0))) {
+            plan_.manages_sync_worker = true;
+            plan_.wants_sync_worker = local_.feedback && !in_.cascaded;
+        }
         if (slot.synced) plan_.synced.insert(slot.name);
         if (slot.synced || !plan_.record.owns(slot.name)) return;
         const slot_info* original = find_slot(in_.primary.slots, slot.name);

@@ -108,6 +108,7 @@ struct copy_plan {
     slot_names newly_lost{};  // which the primary cannot report, because it never heard of them
     slot_names synced{};      // which only PostgreSQL can drop
     bool wants_sync_worker = false;
+    bool manages_sync_worker = false;  // also while it cannot run, so that it is started again
     bool wants_snapshot = false;
 };
 

@@ -291,7 +291,7 @@ task<void> slot_follower::follow(api::sync_slots_request report) {
                                       std::ranges::any_of(report.slots, &slot_info::failover);
             // The list takes effect at the moment of a promotion.
             report.synchronized.erase(postgres::slot_name(cluster_.id()));
-            if (synchronizes || copies_.plan.wants_sync_worker)
+            if (synchronizes || copies_.plan.manages_sync_worker)
                 co_await store_.set_parameters(*local, report.synchronized,
                                                copies_.plan.wants_sync_worker);
             else

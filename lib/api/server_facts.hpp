@@ -20,7 +20,8 @@ struct slot_facts {
     // promotion drops it (src/backend/replication/logical/slotsync.c).
     std::optional<bool> failover{};
     std::optional<bool> synced{};
-    bool is_copy = false;  // maintained by slot_failover; only in a report for `doctor`
+    bool is_stranded = false;  // synced, on a standby whose settings keep the sync worker off
+    bool is_copy = false;      // maintained by slot_failover; only in a report for `doctor`
 
     [[nodiscard]] bool is_logical() const { return type == "logical"; }
     [[nodiscard]] bool is_lost() const { return wal_status == "lost"; }
@@ -29,6 +30,7 @@ struct slot_facts {
         API_FIELDS(name, type, active, failover, synced);
         field("status", wal_status);
         field("kept", retained_bytes);
+        field.if_set("stranded", is_stranded);
         field.if_set("copy", is_copy);
     }
 };

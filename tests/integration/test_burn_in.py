@@ -9,6 +9,7 @@ import pytest
 import hints
 from conftest import PATIENT, Shelf, needs_postgres, needs_product, with_all
 from lab import processes, settings, slow_disk
+from lab.consumers import Archiver, primary_of
 from lab.lab import holds_for, wait_for
 from lab.loss import Loss, forget_reports
 
@@ -173,6 +174,24 @@ def test_a_replaced_host_is_not_taken_for_a_restored_one(lab):
     assert joined.code == 0, joined
     wait_for(lambda: events(primary, "state_readmitted") != readmitted, 40, "the new host may vote")
     assert events(primary, "state_went_back") == went_back
+
+
+def test_a_host_is_not_replaced_while_its_slot_is_in_use(lab):
+    """pg_receivewal stands in for the old host's server, which shares its directory with the new one in the lab."""
+    primary, standby = roles(lab)
+    slot = standby.value("show primary_slot_name")
+    reinstall(standby, primary)
+    primary.sql("select pg_terminate_backend(active_pid) from pg_replication_slots where slot_name = %s", (slot,))
+
+    def is_active():
+        return primary.value("select active from pg_replication_slots where slot_name = %s", (slot,))
+    wait_for(lambda: not is_active(), 20, "the slot is free")
+    with Archiver(lab["w"], primary_of([primary]), slot):
+        wait_for(is_active, 20, "the slot is in use")
+        refused = join(standby, primary, "--replace-member")
+        assert refused.code == 2 and is_active(), refused
+    joined = join(standby, primary, "--replace-member")
+    assert joined.code == 0 and lab.wait_healthy(60) is primary, joined
 
 
 @pytest.mark.parametrize("options", [(), ("--replace",)])

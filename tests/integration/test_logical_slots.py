@@ -145,6 +145,11 @@ def test_a_dropped_failover_slot_does_not_return_with_a_promotion(lab):
     drop_everywhere(lab, "current")
 
 
+def slot_warnings(primary, host):
+    found = primary.replctl("doctor", form="json", check=False).json["findings"]
+    return [row["finding"] for row in found if (row["node"], row["check"], row["verdict"]) == (host.name, "slots", "warning")]
+
+
 def create_failover_slot(primary, name):
     primary.sql("select pg_create_logical_replication_slot(%s, 'test_decoding', failover => true)", (name,))
     consume_until_ready(primary, name)
@@ -160,6 +165,15 @@ def test_switching_slot_failover_off_strands_no_synchronized_copy(lab):
     wait_for_copies(primary, "ready")
     primary.replctl("cluster", "settings", "slot_failover", "off")
     wait_for(lambda: not any("barman" in slot_names(host) for host in others), 20, "the standbys know the setting")
+    assert not slot_warnings(primary, others[0])
+    others[0].sql("alter system set hot_standby_feedback = off")
+    others[0].sql("select pg_reload_conf()")
+    wait_for(lambda: others[0].value("show sync_replication_slots") == "off", 20, "the worker cannot run without feedback")
+    assert any("cdc" in each for each in slot_warnings(primary, others[0]))
+    assert others[0].replctl("node", "check", "--slots", check=False).code == 25
+    others[0].sql("alter system set hot_standby_feedback = on")
+    others[0].sql("select pg_reload_conf()")
+    wait_for(lambda: not slot_warnings(primary, others[0]), 20, "the worker is started again")
     xid = primary.value("select txid_current()")
 
     def vacuum_is_free():

@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "core/assert.hpp"
 #include "core/restored.hpp"
@@ -176,6 +177,11 @@ void keeper::time_passes() {
     if (postgres_.is_busy() && server_.state != server_state::primary && !waits_in_vain()) return;
     if (server_.state == server_state::standby && successor_.makes_room())
         return successor_.freeze();
+    // Synchronous commits on a new leader may be waiting for this server, so no delay outlasts the
+    // leader under which it began.
+    if (others_.leader_to_follow() != 0 &&
+        std::exchange(led_under_, followed_->under) != followed_->under)
+        not_before_ = now_;
     const bool may_write =
         server_.state == server_state::primary || server_.state == server_state::orphaned;
     if (now_ < not_before_ && !may_write) return;

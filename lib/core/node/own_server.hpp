@@ -61,7 +61,10 @@ public:
     void stop() { seen_.state = server_state::stopped; }
     void stop_for_good(const std::optional<wal_position>& left = {});
     void start();
-    void point_at(node_id upstream) { seen_.upstream = upstream; }
+    void point_at(node_id upstream) {
+        seen_.upstream = upstream;
+        seen_.wal_gone = false;  // that was the previous upstream
+    }
     void change();
     void shut_down();
     void distrust(std::string why);

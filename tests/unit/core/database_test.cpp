@@ -142,6 +142,27 @@ TEST_CASE("fault D6: a standby whose upstream has lost its WAL is cloned, where 
     CHECK(outlook.next == rejoin_outlook::rung::refused);
 }
 
+TEST_CASE("WAL that the previous upstream has lost is no reason to clone from the next one") {
+    lone_node n = following(rejoin_policy::clone);
+    server_observation seen = standby_of(4, false);
+    seen.wal_gone = true;
+    n.see(seen);
+    n.pass(10ms);
+    REQUIRE(gives<follow_upstream>(n));
+    n.task_done();
+    // The delay after a repointing passes without a new observation.
+    for (round_number round = 10; round < 16; ++round) {
+        n.receive(1, lone_node::heartbeat_of(1, 1, round, true));
+        n.pass(500ms);
+    }
+    CHECK(n.last_task<rejoin_server>() == nullptr);
+    seen.upstream = 1;
+    n.see(seen);
+    n.receive(1, lone_node::heartbeat_of(1, 1, 16, true));
+    n.pass(1010ms);
+    CHECK(gives<rejoin_server>(n));
+}
+
 TEST_CASE("fault D14: a standby that replays no further is started again") {
     lone_node n = following(rejoin_policy::rewind);
     server_observation seen = standby_of(1, true);

@@ -25,6 +25,24 @@ TEST_CASE("a switchover: the target leads at once, nothing is lost, the old prim
     }
 }
 
+TEST_CASE("switchovers in quick succession: the standbys follow each new primary at once") {
+    script w({3, 0, {}, 1});
+    w.create_and_join_all();
+    for (const node_id target : {2, 3, 1, 3}) {
+        // The primary learns from the next heartbeat that the target is streaming.
+        for (int tries = 0; !wait_for(w, w.ask(w.leader(), switch_over{target, {}})); ++tries) {
+            REQUIRE(tries < 20);
+            w.run_for(50ms);
+        }
+        REQUIRE(w.run_until([&] { return w.leader() == target; }, 5s));
+        const duration promoted = w.now();
+        REQUIRE(w.run_until([&] { return w.all_stream() && !w.value(target).switchover; }, 10s));
+        INFO("to node " << target << "\n" << w.tell());
+        CHECK(w.now() - promoted < 500ms);
+    }
+    CHECK_SAFE(w);
+}
+
 TEST_CASE("a switchover is refused with its reason") {
     script w({3, 1, {}, 1});
     w.create_and_join_all();

@@ -290,9 +290,15 @@ TEST_CASE("PostgreSQL 17 synchronizes failover slots, except to a cascading stan
         CHECK(s.plan().wants_sync_worker);
         SECTION("the worker is the operator's") {
             s.record.sets_parameters = false;
+            CHECK_FALSE(s.plan().manages_sync_worker);
         }
         SECTION("the node is leaving") {
             s.primary = {};
+            CHECK_FALSE(s.plan().manages_sync_worker);
+        }
+        SECTION("the worker is only suspended while the node is cascaded") {
+            s.cascaded = true;
+            CHECK(s.plan().manages_sync_worker);
         }
         CHECK_FALSE(s.plan().wants_sync_worker);
     }
