@@ -29,7 +29,7 @@ expect elections 1..2
    8.020s  n2    PostgreSQL accepts writes on 0/3094500 on timeline 2
    8.021s  n2    this node is now the primary on timeline 2, which begins at 0/30944B0
    8.030s  n2    archives 00000002.history
-   8.199s  n3    now following "n2"
+   8.046s  n3    now following "n2"
   11.000s  world all faults end
   11.024s  n1    rejoining this node: its WAL (0/30B3F34 on timeline 1) has diverged from the cluster at 0/30944B0 on timeline 1
   11.630s  n1    throws away its WAL from 0/30B3F34 on timeline 1, is now at 0/30F1C46 on timeline 2
