@@ -97,8 +97,9 @@ void check_replication_slots(const examined_node& n, finding_sink& out) {
                     fmt::format("no worker synchronizes these slots, so they can retain WAL and "
                                 "hold back VACUUM: {}",
                                 fmt::join(found.stranded, ", ")),
-                    "Only PostgreSQL can advance or drop them. Let this standby stream from the "
-                    "primary, with sync_replication_slots and hot_standby_feedback on.");
+                    "The worker needs hot_standby_feedback and a standby that streams from the "
+                    "primary. If slot_failover is off, also run ALTER SYSTEM SET "
+                    "sync_replication_slots = on there, and reload.");
     if (found.lost.empty() && found.missing.empty() && found.idle.empty() && found.stranded.empty())
         out.ok("slots", "every other data node has a slot");
 }

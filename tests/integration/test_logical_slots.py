@@ -171,6 +171,8 @@ def test_switching_slot_failover_off_strands_no_synchronized_copy(lab):
     wait_for(lambda: others[0].value("show sync_replication_slots") == "off", 20, "the worker cannot run without feedback")
     assert any("cdc" in each for each in slot_warnings(primary, others[0]))
     assert others[0].replctl("node", "check", "--slots", "--nagios", check=False).code == 1
+    checks = others[0].replctl("standby", "switchover", "--dry-run", form="json").json["checks"]
+    assert [row["verdict"] for row in checks if row["check"] == "slots" and "cdc" in str(row)] == ["warning"], checks
     others[0].sql("alter system set hot_standby_feedback = on")
     others[0].sql("select pg_reload_conf()")
     wait_for(lambda: not slot_warnings(primary, others[0]), 20, "the worker is started again")

@@ -219,19 +219,28 @@ private:
             if (!slot.is_logical() && !slot.name.starts_with("repld_"))
                 foreign.push_back(slot.name);
         }
+        std::vector<std::string> stranded;
+        for (const api::slot_facts& slot : facts_of(v_.to).slots)
+            if (slot.is_stranded) stranded.push_back(slot.name);
         if (!logical.empty())
             add("slots", grade::blocked,
                 fmt::format("logical slots do not exist on the new primary: {}",
                             fmt::join(logical, ", ")),
                 "Their consumers would lose their position. Stop them and recreate the slots "
                 "afterwards, or use --force.");
+        else if (!stranded.empty())
+            add("slots", grade::warning,
+                fmt::format("no worker synchronizes these slots to the new primary: {}",
+                            fmt::join(stranded, ", ")),
+                "Their consumers may receive changes again, and a slot that was dropped will come "
+                "back. See \"replctl doctor\".");
         else if (!foreign.empty())
             add("slots", grade::warning,
                 fmt::format(
                     "slots that repld does not manage will be missing on the new primary: {}",
                     fmt::join(foreign, ", ")));
         else
-            add("slots", grade::good, "all slots are managed by repld");
+            add("slots", grade::good, "no slot will be missing on the new primary");
     }
 
     void connections() {

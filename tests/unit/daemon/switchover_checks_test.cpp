@@ -196,6 +196,10 @@ TEST_CASE("what a stop would end or wait for is blocked or told") {
     CHECK(f.of("slots") == check_verdict::blocked);
     copy["synced"] = true;
     CHECK(f.of("slots") == check_verdict::warning);  // "mine" is still there
+    primary["slots"].erase(primary["slots"].size() - 2);
+    CHECK(f.of("slots") == check_verdict::good);
+    copy["stranded"] = true;
+    CHECK(f.of("slots") == check_verdict::warning);
     copy["status"] = "lost";
     CHECK(f.of("slots") == check_verdict::blocked);
     primary["wal_log_hints"] = false;
