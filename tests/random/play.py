@@ -327,6 +327,10 @@ class Play:
         """What takes too long for every step: leftovers and both restores."""
         say("---- the end")
         self._heal(self._daemons_flaw)   # the warning about a skipped timeline comes only once pg_receivewal is back
+        # The standbys need their overrides until the primary has been restarted with a lowered limit.
+        if self.lab.primary().value("select pending_restart from pg_settings where name = 'max_connections'"):
+            self._follow(self.lab.primary(), "cluster restart --pending")
+            self._heal(self._daemons_flaw)
         with contextlib.suppress(NotInTime):
             wait_for(lambda: not list(self._leftovers()) or self._load_copies(), patience, "nothing is left over")
         self.complain("leftovers", self._leftovers())
