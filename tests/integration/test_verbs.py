@@ -375,7 +375,12 @@ def test_watch_and_follow(trio):
     assert "the cluster is paused" in out and "no longer paused" in out, out
     out, code = interrupt(trio, primary, following)
     events = [json.loads(line) for line in out.splitlines()]
-    assert code == 0 and [event["id"] for event in events] == sorted(event["id"] for event in events), out
+    ids = sorted(event["id"] for event in events)
+    written = primary.sql("select id from repld.events where id between %s and %s order by id", (ids[0], ids[-1]), database="repld")
+    assert code == 0 and ids == [row[0] for row in written], out
+    # Each poll is in order of time, and another node's event can get its id late.
+    own = [event["id"] for event in events if event["node_id"] == primary.node_id]
+    assert own == sorted(own), out
     assert {"paused", "resumed"} <= {event["event"] for event in events}, out
     refused = trio["w"].replctl("cluster", "event", "--follow", check=False)
     assert refused.code == 2 and "witness" in refused.err, refused
