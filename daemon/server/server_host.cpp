@@ -16,9 +16,7 @@
 #include "platform/os_error.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/silence.hpp"
-#include "postgres/format/member_mark.hpp"
 #include "postgres/format/settings_file.hpp"
-#include "postgres/rewind/rewind_branch.hpp"
 #include "postgres/server/start_gate.hpp"
 #include "postgres/server/wal_salvage.hpp"
 #include "server/foreign_timeline.hpp"
@@ -36,7 +34,9 @@ constexpr duration between_requested_polls = std::chrono::milliseconds(2);
 
 constexpr duration forget_slot_limit = std::chrono::seconds(5);
 constexpr duration shutdown_position_limit = std::chrono::milliseconds(500);
-constexpr duration verify_limit = std::chrono::seconds(30);
+constexpr duration origin_check_limit = std::chrono::seconds(10);
+// Synchronous commits may be waiting for this standby. The check is repeated in the background.
+constexpr duration check_before_follow_limit = std::chrono::milliseconds(500);
 // Of a fast shutdown without progress. A standby loses nothing by an immediate one.
 constexpr duration restart_stall_limit = std::chrono::seconds(10);
 // The core answers every request, and each task has limits of its own.
@@ -231,6 +231,7 @@ task<postgres::observation> server_host::look() {
     last_ = seen;
     if (seen.core.state == server_state::standby && !tasks_.changes_server()) was_standby_ = true;
     if (seen.core.state == server_state::primary) was_standby_ = false;
+    if (context_.cluster.leads() && seen.timeline != 0) wrote_on_ = seen.timeline;
     if (seen.by_files && login().text.empty()) login_.soon();
     copies_.release_wal(seen.core.streaming);
     // A host that is yet to join may have no data directory.
@@ -254,6 +255,11 @@ task<std::optional<wal_position>> server_host::shutdown_position() {
 task<void> server_host::search_left_wal() {
     co_await left_wal_.search();
     observe_soon();
+}
+
+task<void> server_host::check_origin() {
+    const auto same = co_await origin_.check(last_, origin_check_limit);
+    if (!same) observe_soon();
 }
 
 bool server_host::streams_as_itself(const postgres::observation& seen) {
@@ -305,6 +311,7 @@ task<void> server_host::watch_loop() {
         if (seen.core.state == server_state::standby)
             co_await rejoin_.marks().server_is_up(has_task);
         if (seen.core.commits_wait) co_await sessions_.terminate_duplicate_walsenders(seen);
+        if (!tasks_.is_busy() && origin_.is_due(seen)) async::spawn(executor_, check_origin());
         const bool changes = platform::boot_now() < quick_until_ ||
                              last_.core.state == server_state::starting ||
                              (last_.core.state == server_state::orphaned && !last_.core.borrowed);
@@ -533,6 +540,12 @@ task<server_task_done> server_host::one(follow_upstream t) {
         server_task_done started = co_await one(again);
         if (!started.ok) co_return started;
     }
+    // Streaming would overwrite the evidence. A primary that has just stepped down loses no time.
+    if (!origin_.has_checked(last_) && last_.timeline != wrote_on_) {
+        const auto same = co_await origin_.check(last_, check_before_follow_limit);
+        if (!same) co_return failed(same.error());
+    }
+    origin_.postpone();
     const postgres::observation before = last_;
     const node_id had = context_.whose_server(before.primary_conninfo);
     std::string bounded = postgres::with_bounded_silence(conninfo);
@@ -547,22 +560,7 @@ task<server_task_done> server_host::one(follow_upstream t) {
 }
 
 task<server_task_done> server_host::one(verify_wal t) {
-    std::string source = context_.host.conninfo.upstream(t.source);
-    if (source.empty()) co_return not_a_member(t.source);
-    result<bool> same = false;
-    if (!t.contested)
-        same = co_await postgres::has_same_wal(server_, std::move(source), t.own,
-                                               context_.last_timeline(),
-                                               platform::boot_now() + verify_limit);
-    if (!same)
-        co_return server_task_done{
-            0, false, same.error().detail.empty() ? same.error().message : same.error().detail,
-            std::nullopt};
-    if (*same) co_return outcome({});
-    const auto marked = co_await server_.on_disk(
-        async::job(postgres::mark_as_strayed, server_.settings().data_directory, t.own.timeline),
-        seal_limit);
-    co_return failed(marked ? error{errc::refused, "it differs"} : marked.error());
+    co_return outcome(co_await origin_.prove(t));
 }
 
 // The tasks that features ask for.

@@ -15,6 +15,7 @@
 #include "postgres/server/server_controller.hpp"
 #include "server/left_wal.hpp"
 #include "server/login_probe.hpp"
+#include "server/origin_check.hpp"
 #include "server/polling.hpp"
 #include "server/rewind_marks.hpp"
 #include "server/server_context.hpp"
@@ -101,6 +102,7 @@ private:
     task<server_task_done> one(start_primary t);
     task<server_task_done> one(lend_server t);
     task<void> search_left_wal();
+    task<void> check_origin();
     task<std::optional<wal_position>> shutdown_position();
     task<void> after_promotion();
     // After a rewind or a clone: streams from the start.
@@ -116,6 +118,7 @@ private:
     server_copies copies_;
     task_lane tasks_;
     server_rejoin rejoin_;
+    origin_check origin_{server_, context_, tasks_};
     left_wal left_wal_;
     timeline_checkpoint checkpoint_;
     server_sessions sessions_;
@@ -130,7 +133,8 @@ private:
     std::uint64_t last_loan_ = 0;
     boot_time quick_until_{};
     node_id wal_gone_at_ = 0;
-    bool called_ = false;  // for a look, since the last one began
+    timeline_id wrote_on_ = 0;  // when it last led
+    bool called_ = false;       // for a look, since the last one began
     bool stopped_ = false;
     std::weak_ptr<bool> preparing_promotion_;         // also expires when the task is cancelled
     std::weak_ptr<std::vector<std::string>> saving_;  // during save_lost_data()

@@ -70,6 +70,13 @@ bool cluster_state::gave_out(timeline_id timeline) const {
     return entry_of(*this, timeline) != nullptr;
 }
 
+std::vector<timeline_entry> living_branch(const cluster_state& state) {
+    std::vector<timeline_entry> branch;
+    for (auto e = state.timelines.rbegin(); e != state.timelines.rend(); ++e)
+        if (branch.empty() || e->timeline == branch.back().parent) branch.push_back(*e);
+    return branch;
+}
+
 bool is_dead_end(const cluster_state& state, timeline_id timeline) {
     return !state.timelines.empty() && timeline > state.timelines.front().timeline &&
            !end_on_branch(state, timeline);

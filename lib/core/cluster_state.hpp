@@ -242,6 +242,9 @@ struct lineage {
 };
 [[nodiscard]] lineage locate(const cluster_state& state, const wal_position& position);
 
+// The timelines that lead to the last one, newest first.
+[[nodiscard]] std::vector<timeline_entry> living_branch(const cluster_state& state);
+
 // Not on the living branch: its promotion failed, its primary was lost before another node had its
 // WAL, or nobody gave it out. Nothing is known of timelines from before the list.
 [[nodiscard]] bool is_dead_end(const cluster_state& state, timeline_id timeline);
