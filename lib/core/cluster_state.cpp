@@ -131,6 +131,7 @@ wal_position by_history(const cluster_state& known, const std::vector<wal_positi
 
 bool is_unproven(const cluster_state& known, node_id holder, const wal_origin& origin,
                  timeline_id timeline) {
+    if (origin.diverged) return true;
     if (origin.proven == 0 || !in_force(rule::origin_proven)) return false;
     return std::any_of(known.timelines.begin(), known.timelines.end(), [&](const auto& e) {
         const bool decides = e.timeline == timeline ? e.parent != 0 && !e.restored

@@ -70,6 +70,8 @@ struct wal_origin {
     timeline_id proven = 0;
     node_id source = 0;     // the upstream that repld gave it last
     timeline_id shown = 0;  // the highest number that it has had before the register assigned it
+    // It joined with diverged data. None of that counts until it is compared, rewound or cloned.
+    bool diverged = false;
     bool operator==(const wal_origin&) const = default;
 };
 

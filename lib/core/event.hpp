@@ -67,6 +67,7 @@ struct create_cluster {
 struct enter_cluster {  // the leader has admitted this node
     std::string cluster;
     std::uint64_t system_identifier = 0;
+    wal_origin origin{};  // R26: what the join has found
 };
 struct add_member {
     member added;

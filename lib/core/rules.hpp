@@ -93,6 +93,7 @@ enum class rule {
     reconnect_checked,             // R18 No thaw: nor at a feature's request
     primary_start_checked,         // R32 Boot as a standby: also at a feature's request
     dissolve_agreed,               // R51 Dissolving elects nobody
+    join_remembered,               // R26 Timelines: data that joined diverged does not count
     count_
 };
 

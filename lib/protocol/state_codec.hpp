@@ -41,6 +41,7 @@ inline constexpr auto origin_fields = [](auto codec, auto& origin) {
     codec("proven", origin.proven);
     codec("source", origin.source);
     codec("shown", origin.shown);
+    codec.if_set("diverged", origin.diverged);
 };
 
 // Both a message and a part of the durable state.

@@ -98,6 +98,7 @@ constexpr std::array<rule_name, static_cast<std::size_t>(rule::count_)> rule_nam
     {rule::reconnect_checked, "reconnect_checked"},
     {rule::primary_start_checked, "primary_start_checked"},
     {rule::dissolve_agreed, "dissolve_agreed"},
+    {rule::join_remembered, "join_remembered"},
 }};
 
 constexpr bool rules_in_order() {

@@ -194,8 +194,14 @@ task<void> cancel_join(const join_context& ctx, const api::join_options& request
 }
 
 task<result<void>> become_member(const join_context& ctx, const api::admission& admitted,
-                                 const api::join_options& request) {
+                                 const join_run& run) {
+    const api::join_options& request = run.request;
     enter_cluster enter;
+    // Older peers ignore `diverged`, and distrust all but the first timeline.
+    if (!run.divergence.empty())
+        enter.origin = {.proven = 1, .shown = run.timeline, .diverged = true};
+    else if (ctx.server != nullptr && !admitted.history.empty())
+        enter.origin = {.proven = admitted.history.front().timeline, .source = admitted.leader_id};
     enter.cluster = admitted.cluster;
     enter.system_identifier = admitted.system_identifier;
     const auto entered = co_await ctx.cluster.request(std::move(enter), member_limit);
@@ -232,6 +238,11 @@ task<join_reply> describe_joined(const join_context& ctx, const api::admission& 
         reply->text = fmt::format("witness \"{}\" has joined", name);
     else if (run.divergence.empty())
         reply->text = fmt::format("node \"{}\" is streaming from \"{}\"", name, admitted.leader);
+    else if (ctx.cluster.state()->settings.rejoin == rejoin_policy::follow)
+        reply->text = fmt::format(
+            "{}. {}\nnode \"{}\" has joined; to discard its diverged WAL, run \"replctl node "
+            "rejoin --allow rewind\"",
+            left_history, run.divergence, name);
     else
         reply->text =
             fmt::format("{}. {}\nnode \"{}\" has joined and will rejoin \"{}\" automatically",
@@ -328,7 +339,7 @@ task<join_reply> join_cluster(const join_context& ctx, node_role role,
                                      .steps = run.steps};
 
     run.step("registering", fmt::format("registering with {}", admitted->leader));
-    const auto joined = co_await become_member(ctx, *admitted, request);
+    const auto joined = co_await become_member(ctx, *admitted, run);
     if (!joined) co_return joined.error();
     co_return co_await describe_joined(ctx, *admitted, run);
 }

@@ -87,6 +87,15 @@ parting where_left(const timeline_list& history, const wal_position& last,
     // The primary is on an earlier timeline than these data, or on one of another server.
     if (!fork || fork->timeline == theirs.timeline) return on_strange_timeline(last.timeline);
     if (fork->timeline == last.timeline && last.end <= fork->at) return {};
+    // pg_rewind takes equal numbers for the same timeline.
+    own.earlier.push_back({last.timeline, last.end, {}});
+    for (const auto& each : own.earlier)
+        if (each.timeline > fork->timeline &&
+            std::ranges::count(history, each.timeline, &api::history_entry::timeline) != 0)
+            return {fmt::format("The data and the primary each have their own timeline {}, so it "
+                                "cannot be rewound.",
+                                each.timeline),
+                    true};
     const auto line = std::ranges::find(history, fork->timeline, &api::history_entry::timeline);
     const bool restored = line != history.end() && line->restored;
     if (fork->timeline != last.timeline)

@@ -68,6 +68,7 @@ task<result<void>> check_history(const node_services& ctx, const api::admission&
                                  const postgres::control_data& control, join_run& run) {
     const auto seen = co_await ctx.server->observe();
     const wal_position last = co_await data_end(ctx.server->instance(), control, seen.core);
+    run.timeline = last.timeline;
     parting left;
     if (ctx.cluster.durable().other_era)
         left = where_reused(admitted.history, last, ctx.cluster.state()->timelines);
@@ -283,21 +284,21 @@ error not_streaming(const std::string& leader, const postgres::observation& seen
     return why;
 }
 
-// A copy that was started without standby.signal has WAL of its own on the primary's timeline.
-// Streaming would overwrite the evidence. If the WAL cannot be compared, the join goes ahead.
-task<result<void>> check_same_wal(server_service& server, const api::admission& admitted,
-                                  std::string conninfo) {
-    const auto seen = co_await server.observe();
-    if (admitted.history.empty() || seen.timeline == 0 || !seen.replay.valid())
-        co_return result<void>{};
+// A copy that was started without standby.signal has WAL of its own on the primary's timeline, and
+// a backup may have followed another server through the archive. False: it cannot be compared.
+task<result<bool>> verify_wal_up_to(server_service& server, const api::admission& admitted,
+                                    std::string conninfo, wal_position end, join_run& run) {
+    if (admitted.history.empty()) co_return true;  // an older leader; the member compares it later
+    if (end.timeline == 0 || !end.end.valid()) co_return false;
     const auto same = co_await postgres::has_same_wal(
-        server.instance(), postgres::under_name(conninfo, postgres::copy_name),
-        {seen.timeline, seen.replay}, admitted.history.front().timeline,
-        platform::boot_now() + disk_limit);
-    if (same.value_or(true)) co_return result<void>{};
-    co_return error{errc::failed_undone, left_history,
-                    "Its WAL differs from the primary's, so it has run as a primary itself.",
-                    "Use --replace to move the data aside and clone."};
+        server.instance(), postgres::under_name(conninfo, postgres::copy_name), end,
+        admitted.history.front().timeline, platform::boot_now() + disk_limit);
+    if (same.value_or(true)) co_return same.has_value();
+    run.needs_wal = false;
+    co_return error{
+        errc::failed_undone, left_history,
+        "Its WAL differs from the primary's, so it has run as a primary or followed another one.",
+        fmt::format("Use --replace --from {} to move the data aside and clone.", admitted.leader)};
 }
 
 task<result<void>> start_and_follow(const join_context& ctx, const api::admission& admitted,
@@ -311,10 +312,13 @@ task<result<void>> start_and_follow(const join_context& ctx, const api::admissio
     }
     // It could not stream. As a member it is rewound or cloned, as the setting "rejoin" allows.
     if (!run.divergence.empty()) co_return result<void>{};
-    if (run.keeps_data) {
-        const auto same = co_await check_same_wal(*ctx.server, admitted, conninfo);
-        run.needs_wal = same.has_value();
-        if (!same) co_return same;
+    // Before streaming overwrites the evidence.
+    result<bool> verified = run.copies_member;
+    if (!*verified) {
+        seen = co_await ctx.server->observe();
+        const wal_position replay{seen.timeline, seen.replay};
+        verified = co_await verify_wal_up_to(*ctx.server, admitted, conninfo, replay, run);
+        if (!verified) co_return verified.error();
     }
     run.step("following", fmt::format("following {}", leader));
     borrowed_step follow =
@@ -331,7 +335,16 @@ task<result<void>> start_and_follow(const join_context& ctx, const api::admissio
         seen = co_await ctx.server->observe();
         if (seen.core.state == server_state::stopped) break;
         bool streams = seen.core.streaming;
-        if (streams && run.keeps_data) streams = co_await walreceiver_survives(*ctx.server);
+        if (streams && (run.keeps_data || !*verified))
+            streams = co_await walreceiver_survives(*ctx.server);
+        // The primary no longer had the older WAL. Recovery replays a streamed record only if it
+        // continues the previous one; a standby with delayed replay is compared at its end.
+        if (streams && !*verified) {
+            const wal_position end = seen.core.position.value_or(wal_position{});
+            verified = co_await verify_wal_up_to(*ctx.server, admitted, conninfo, end, run);
+            if (!verified) co_return verified.error();
+            streams = *verified || ctx.server->last().replay > seen.replay;
+        }
         if (streams) {
             const auto own =
                 co_await check_own_address(ctx.host, ctx.proofs.secrets().passfile(), true);
@@ -480,6 +493,7 @@ task<result<void>> prepare_server(const join_context& ctx, const api::admission&
 
     // The next attempt would use the copied data.
     run.needs_wal = true;
+    run.copies_member = clone && options->command.empty();
     if (clone) done = co_await clone_for_join(ctx, admitted, *options, running, run);
     if (!done) co_return done;
     if (admitted.files && (clone || !running))

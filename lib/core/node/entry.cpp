@@ -32,7 +32,6 @@ void entry::enter(const std::string& cluster, std::uint64_t system_identifier) {
     durable_state& kept = out_.change();
     kept.cluster = cluster;
     kept.written.reset();
-    // A join checks the data itself.
     kept.origin = {0, 0, kept.system_identifier == system_identifier ? kept.origin.shown : 0};
     kept.system_identifier = system_identifier;
 }
@@ -83,7 +82,7 @@ void entry::request(std::uint64_t id, const enter_cluster& r) {
     enter(r.cluster, r.system_identifier);
     if (auto& other = out_.change().other_era) other->era.erase(unknown_era);
     postgres_.leave_old_era();
-    postgres_.join();
+    postgres_.join(r.origin);
     out_.when_durable(out_.write(), reply{id, {}});
 }
 

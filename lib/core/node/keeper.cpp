@@ -331,7 +331,8 @@ void keeper::follow_leader() {
         timeline_released_ = false;
         stalled_since_.reset();
         left_dead_end_.reset();
-        if (server_.position && server_.position->timeline == s->last_timeline()) {
+        if (server_.position && server_.position->timeline == s->last_timeline() &&
+            !durable_.origin.diverged) {
             postgres_.leave_old_era();
             postgres_.note_source(chosen.upstream, s->last_timeline());
         }
@@ -426,9 +427,13 @@ void keeper::point_at(node_id upstream) {
     postgres_.run(follow_upstream{upstream});
 }
 
-// R26. WAL on a dead end is rewound whatever its origin.
+// R26. WAL on a dead end is rewound whatever its origin, and so is that of a diverged joiner.
 bool keeper::needs_proof() const {
-    return postgres_.unproven() && !is_dead_end(*durable_.state(), server_.position->timeline);
+    if (!postgres_.unproven()) return false;
+    const cluster_state& known = *durable_.state();
+    return durable_.origin.diverged
+               ? locate(known, *server_.position).is == lineage::relation::on_branch
+               : !is_dead_end(known, server_.position->timeline);
 }
 
 void keeper::verify() {

@@ -94,7 +94,7 @@ void own_server::note_shown() {
     if (highest > known.last_timeline()) origin.shown = std::max(origin.shown, highest);
     // Nodes that know a newer value must not take this server's own writes for its source's.
     if (own > 1 && own == seen_.strayed && (!known.gave_out(own) || strayed_by(known)))
-        origin = {own - 1, 0, origin.shown};
+        origin = {own - 1, 0, origin.shown, origin.diverged};
     record(origin);
 }
 
@@ -259,9 +259,11 @@ void own_server::note_source(node_id source, timeline_id up_to) {
 
 // A stopped server whose data are being replaced (R25) has no WAL that a candidate could lack: its
 // old data do not count any more, and it has no position until a leader starts it. The same is true
-// of a server that strayed, which will be cloned, and of another database.
+// of a server that strayed, which will be cloned, of one that joined diverged, and of another
+// database.
 bool own_server::holds_nothing() const {
-    return strayed() || foreign_ || (durable_.rejoining && seen_.state == server_state::stopped);
+    return strayed() || foreign_ || durable_.origin.diverged ||
+           (durable_.rejoining && seen_.state == server_state::stopped);
 }
 
 wal_position own_server::worth(const wal_position& position) const {
@@ -309,6 +311,12 @@ void own_server::forget_void(const cluster_state& agreed, nonce heard_by_leader)
     }
     out_.change().voided = 0;
     out_.write();
+}
+
+void own_server::join(wal_origin found) {
+    joining_ = true;
+    found.shown = std::max(found.shown, durable_.origin.shown);
+    if (in_force(rule::join_remembered)) out_.change().origin = found;
 }
 
 void own_server::enter_era(const cluster_state& later) {

@@ -110,7 +110,7 @@ public:
 
     // --- R41: data from an earlier era
     // An operator has let this node join, and the join has checked its data.
-    void join() { joining_ = true; }
+    void join(wal_origin found);
     // Precondition: the accepted value is still that of the earlier era.
     void enter_era(const cluster_state& later);
     // The data is known to be of the current era.
