@@ -56,6 +56,16 @@ task<wal_position> data_end(postgres::local_server& server, const postgres::cont
     co_return found ? std::max(stored, *found) : stored;
 }
 
+// After pg_rewind, or from a backup without WAL, a server opens only once it has streamed.
+result<bool> lacks_wal_to_open(const std::filesystem::path& data,
+                               const postgres::control_data& control) {
+    if (postgres::lies_there(data / "backup_label")) return true;
+    const wal_position consistent{control.min_recovery_end_timeline, control.min_recovery_end};
+    if (!consistent.end.valid()) return false;
+    const auto end = postgres::find_end_of_wal(data, consistent, control.wal_segment_size);
+    return !end || *end < consistent;
+}
+
 error primary_of_same_cluster() {
     return {errc::refused, "PostgreSQL on this host is running as a primary of the same cluster",
             "It may contain data that the cluster does not have.",
@@ -111,6 +121,15 @@ task<result<void>> check_data_directory(const node_services& ctx, const api::adm
                         hint};
     const auto usable = co_await check_history(ctx, admitted, *control, run);
     run.keeps_data = run.needs_wal = usable.has_value();
+    if (!usable || !run.divergence.empty() ||
+        ctx.server->last().core.state == server_state::standby)
+        co_return usable;
+    const auto lacks = co_await ctx.server->instance().read_disk(
+        async::job(lacks_wal_to_open, postgres.data_directory, *control), wal_search_limit);
+    if (lacks.value_or(false))
+        run.starts_from = {
+            postgres::with_bounded_silence(ctx.host.conninfo.streaming(admitted.conninfo)),
+            postgres::slot_name(ctx.cluster.id())};
     co_return usable;
 }
 
@@ -258,10 +277,16 @@ task<result<void>> clone_for_join(const join_context& ctx, const api::admission&
 
 task<result<void>> start_server(const join_context& ctx, join_run& run) {
     run.step("starting", "starting PostgreSQL as a standby");
-    borrowed_step start = [](postgres::server_controller& server) {
-        return server.start_as_standby(std::chrono::seconds(120));
+    borrowed_step start = [from = run.starts_from](postgres::server_controller& server) {
+        return server.start_as_standby(std::chrono::seconds(120), from);
     };
     co_return co_await ctx.server->borrow(std::move(start));
+}
+
+task<result<void>> stop_for_join(const join_context& ctx) {
+    return ctx.server->borrow([](postgres::server_controller& server) {
+        return server.stop(postgres::stop_mode::fast, stream_limit);
+    });
 }
 
 error not_streaming(const std::string& leader, const postgres::observation& seen, bool own_data) {
@@ -306,7 +331,13 @@ task<result<void>> start_and_follow(const join_context& ctx, const api::admissio
     const std::string& leader = admitted.leader;
     auto seen = co_await ctx.server->observe();
     if (seen.core.state == server_state::primary) co_return primary_of_same_cluster();
-    if (seen.core.state == server_state::stopped) {
+    const bool waits_for_wal =
+        seen.core.state == server_state::starting && !run.starts_from.conninfo.empty();
+    if (waits_for_wal) {
+        const auto stopped = co_await stop_for_join(ctx);
+        if (!stopped) co_return stopped;
+    }
+    if (waits_for_wal || seen.core.state == server_state::stopped) {
         const auto started = co_await start_server(ctx, run);
         if (!started) co_return started.error();
     }
@@ -387,10 +418,7 @@ task<result<std::string>> try_config(const join_context& ctx, config_copy copy, 
         works = session.error();
     }
     run.step("stopping", "restoring this host's configuration");
-    borrowed_step stop = [](postgres::server_controller& controller) {
-        return controller.stop(postgres::stop_mode::fast, stream_limit);
-    };
-    const auto stopped = co_await ctx.server->borrow(std::move(stop));
+    const auto stopped = co_await stop_for_join(ctx);
     const auto restored = co_await server.on_disk(async::job(restore_files, *replaced), disk_limit);
     if (!restored || !stopped) co_return restored ? stopped.error() : restored.error();
     co_return fmt::format("{}. {}", works.error().message, works.error().detail);

@@ -29,10 +29,11 @@ struct join_run {
     // Where a failover left the local data behind, if it did. The new member then rejoins by
     // itself.
     std::string divergence{};
-    timeline_id timeline = 0;    // of the data that it found
-    bool keeps_data = false;     // the local data is used as it is
-    bool copies_member = false;  // by pg_basebackup, so its origin is known
-    bool needs_wal = false;      // data on this host needs the WAL that the leader keeps for it
+    timeline_id timeline = 0;                 // of the data that it found
+    postgres::upstream_target starts_from{};  // only for data that cannot open by itself
+    bool keeps_data = false;                  // the local data is used as it is
+    bool copies_member = false;               // by pg_basebackup, so its origin is known
+    bool needs_wal = false;  // data on this host needs the WAL that the leader keeps for it
 
     // Reports to replctl and to the log, and makes `name` the state of this node.
     void step(const std::string& name, const std::string& text) {
