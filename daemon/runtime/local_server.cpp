@@ -35,6 +35,7 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
         task_outcomes.see(e, platform::boot_now());
         if (auto* observed = std::get_if<server_seen>(&e)) {
             observed->seen.shutting_down = board.shutting_down(platform::boot_now());
+            observed->seen.archive = archive->observation();
             complete(observed->seen);
             check_synchronous(health, leads() ? state() : nullptr, observed->seen);
             if (state() != nullptr)
@@ -82,8 +83,10 @@ void local_node::make_server(const node_hooks& hooks) {
     settings.archived_history = [this] { return archive->known(); };
     settings.dead_end = [this](std::string command, timeline_id own) -> task<timeline_id> {
         if (state() == nullptr) co_return 0;
-        co_return co_await dead_end_in_archive(server->server(), std::move(command), own, *state(),
-                                               config.paths.state);
+        const timeline_id found = co_await dead_end_in_archive(server->server(), std::move(command),
+                                                               own, *state(), config.paths.state);
+        archive->see_foreign(found);
+        co_return found;
     };
     server.emplace(std::move(settings), server_context(hooks));
     archive.emplace(services.cluster, *services.server, services.events, services.host);

@@ -149,13 +149,27 @@ task<bool> archive_keeper::complete(duration limit) {
     co_return !lacks_some();
 }
 
+archive_observation archive_keeper::observation() const {
+    constexpr std::size_t segment_name_length = 24;
+    archive_observation seen{.foreign = foreign_.highest()};
+    if (local_.last().archive_mode == "off") return seen;
+    // Not every tool hands out the other kinds of files. A backup label is named after a segment.
+    if (reign_ == local_.last().timeline && !facts_.archived.ends_with(".partial"))
+        seen.newest = facts_.archived.substr(0, segment_name_length);
+    if (const auto& written = cluster_.durable().written; seen.newest.empty() && written)
+        seen.newest = written->archived;
+    return seen;
+}
+
 void archive_keeper::learn(timeline_id known) {
     forget_other_data();
     known_ = std::max(known_, known);
 }
 
 void archive_keeper::forget_other_data() {
-    if (std::exchange(known_of_, cluster_.durable().system_identifier) != known_of_) known_ = 0;
+    if (std::exchange(known_of_, cluster_.durable().system_identifier) == known_of_) return;
+    known_ = 0;
+    foreign_ = {};
 }
 
 // After all daemons were down, only the last primary's status files tell what is archived. Those of

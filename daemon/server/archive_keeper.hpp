@@ -46,6 +46,8 @@ public:
     [[nodiscard]] timeline_id foreign() const {
         return serves_writes() ? foreign_.above(local_.last().timeline) : 0;
     }
+    [[nodiscard]] archive_observation observation() const;
+    void see_foreign(timeline_id timeline) { foreign_.see(timeline); }
     // Takes the number that another member has told.
     void learn(timeline_id known);
 

@@ -60,6 +60,19 @@ task<void> drop_copy(postgres::local_server& server, fs::path got) {
     static_cast<void>(removed.has_value());  // the next comparison tries again
 }
 
+// A failover may be waiting, so a segment is not downloaded to its end. No error page is this
+// large.
+task<void> await_first_pages(postgres::local_server& server, fs::path got, duration limit) {
+    constexpr std::uintmax_t enough = 65536;
+    asio::steady_timer pause(co_await asio::this_coro::executor);
+    for (std::uintmax_t size = 0; size < enough;) {
+        pause.expires_after(std::chrono::milliseconds(3));
+        co_await pause.async_wait(as_result);
+        const auto found = co_await server.read_disk(async::job(size_of_file, got), limit);
+        size = found.value_or(0);
+    }
+}
+
 constexpr duration shortest_pause = std::chrono::seconds(10);
 constexpr duration longest_pause = std::chrono::minutes(5);
 
@@ -122,21 +135,39 @@ task<archived_copy> examine_archived(postgres::local_server& server, std::string
 }
 
 task<std::optional<bool>> archive_has(postgres::local_server& server, std::string restore_command,
-                                      std::string name, fs::path scratch, duration limit) {
-    const fs::path got = scratch / "asked-for";
+                                      std::string name, fs::path got, duration limit) {
+    using asio::experimental::awaitable_operators::operator||;
     if (restore_command.empty() || needs_quotes(got.string())) co_return false;
     const auto prepared = co_await server.on_disk(async::job(remove_copy, got), limit);
     if (!prepared) co_return std::nullopt;
-    const auto given = co_await postgres::fetch_archived(
-        std::move(restore_command), server.settings().data_directory, std::move(name), got, limit);
-    std::function<result<bool>()> look = [got] {
+    auto either =
+        postgres::fetch_archived(std::move(restore_command), server.settings().data_directory,
+                                 std::move(name), got, limit) ||
+        await_first_pages(server, got, limit);
+    const auto first = co_await std::move(either);
+    const std::optional<bool> given = first.index() == 0 ? std::get<0>(first) : true;
+    std::function<result<bool>()> remove = [got] {
         std::error_code failed;
-        return result<bool>(fs::exists(got, failed));
+        return result<bool>(fs::remove(got, failed));
     };
-    const auto there = co_await server.read_disk(std::move(look), limit);
-    co_await drop_copy(server, got);
+    const auto there = co_await server.read_disk(std::move(remove), limit);
     if (!given || !there) co_return std::nullopt;
-    co_return *given&&* there;
+    co_return given.value() && there.value();
+}
+
+task<std::optional<bool>> archive_answers(postgres::local_server& server,
+                                          std::string restore_command,
+                                          std::vector<std::string> known, fs::path got,
+                                          duration limit) {
+    // The names come from other members, and end up in a shell command.
+    std::erase_if(known,
+                  [](const std::string& name) { return name.empty() || needs_quotes(name); });
+    if (known.empty() || restore_command.empty() || needs_quotes(got.string())) co_return true;
+    std::optional<bool> there = false;
+    for (const std::string& name : known)
+        if (there && !*there)
+            there = co_await archive_has(server, restore_command, name, got, limit);
+    co_return there;
 }
 
 bool copy_inquiry::due(const std::string& name, boot_time now) const {

@@ -8,6 +8,7 @@
 #include "postgres/server/server_archive.hpp"
 #include "postgres/server/server_files.hpp"
 #include "server/archived_copy.hpp"
+#include "services/gather.hpp"
 
 namespace repld {
 
@@ -20,6 +21,7 @@ constexpr duration primary_ask_limit = std::chrono::seconds(10);
 // A server that starts waits for it, and asks the archive itself.
 constexpr duration start_ask_limit = std::chrono::seconds(2);
 constexpr duration start_search_limit = std::chrono::seconds(4);
+constexpr timeline_id foreign_timelines_max = 16;
 
 }  // namespace
 
@@ -30,11 +32,14 @@ bool foreign_timeline::is_due(timeline_id living) const {
 task<void> foreign_timeline::look(postgres::local_server& server, std::string restore_command,
                                   timeline_id living, std::filesystem::path scratch) {
     asked_for_ = living;
-    const timeline_id next = living + 1;
-    const auto there =
-        co_await archive_has(server, std::move(restore_command), postgres::history_name(next),
-                             std::move(scratch), primary_ask_limit);
-    if (there) found_ = *there ? next : 0;
+    std::optional<bool> there = true;
+    for (timeline_id next = living + 1;
+         there.value_or(false) && next <= living + foreign_timelines_max; ++next) {
+        there = co_await archive_has(server, restore_command, postgres::history_name(next),
+                                     scratch / "asked-for-later", primary_ask_limit);
+        if (there && next == living + 1) found_ = *there ? next : 0;
+        if (there.value_or(false)) see(next);
+    }
     pause_ = there ? duration::zero() : std::clamp(2 * pause_, no_answer_pause, look_interval);
     next_ = platform::boot_now() + (there ? look_interval : pause_);
 }
@@ -45,8 +50,9 @@ task<timeline_id> dead_end_in_archive(postgres::local_server& server, std::strin
     const boot_time end = platform::boot_now() + start_search_limit;
     // Beyond that the cluster has gone on while this node was away.
     for (timeline_id newest = own; newest <= known.last_timeline() + 1; ++newest) {
-        const auto more = co_await archive_has(
-            server, restore_command, postgres::history_name(newest + 1), scratch, start_ask_limit);
+        const auto more =
+            co_await archive_has(server, restore_command, postgres::history_name(newest + 1),
+                                 scratch / "asked-for", start_ask_limit);
         if (more && !*more) co_return newest > own&& is_dead_end(known, newest) ? newest : 0;
         if (!more || platform::boot_now() >= end) break;
     }
@@ -55,6 +61,7 @@ task<timeline_id> dead_end_in_archive(postgres::local_server& server, std::strin
 
 task<std::optional<server_task_done>> why_skip_timeline(postgres::local_server& server,
                                                         promote_server wanted,
+                                                        postgres::observation seen,
                                                         std::filesystem::path scratch) {
     using newest_and_command = std::pair<timeline_id, std::string>;
     std::function<result<newest_and_command>()> read = [data = server.settings().data_directory] {
@@ -70,13 +77,30 @@ task<std::optional<server_task_done>> why_skip_timeline(postgres::local_server& 
     skip.text = "pg_wal has another server's history file for it";
     if (local->first >= wanted.timeline) co_return skip;
     if (!wanted.asks_archive) co_return std::nullopt;
-    const auto there =
-        co_await archive_has(server, local->second, postgres::history_name(wanted.timeline),
-                             std::move(scratch), start_ask_limit);
-    if (there && !*there) co_return std::nullopt;
-    skip.untouched = there.has_value();
-    skip.text = there ? "the archive has another server's history file for it"
-                      : "restore_command did not tell in time whether the archive has that number";
+    const std::string& command = local->second;
+    std::vector<std::string> known{wanted.archived};
+    if (const timeline_id history = server.settings().archived_history();
+        history > 1 && seen.archive_mode != "off")
+        known.insert(known.begin(), postgres::history_name(history));
+    std::vector<task<std::optional<bool>>> probes;
+    probes.push_back(archive_answers(server, command, std::move(known), scratch / "asked-for-known",
+                                     start_ask_limit));
+    probes.push_back(archive_has(server, command, postgres::history_name(wanted.timeline),
+                                 scratch / "asked-for", start_ask_limit));
+    // Its history file may have been removed. A timeline that forked earlier and overlaps the new
+    // one includes this segment.
+    if (const std::uint64_t size = seen.wal_segment_size; size != 0)
+        probes.push_back(archive_has(
+            server, command,
+            postgres::segment_name(postgres::segment_of(wanted.timeline, seen.wal_end, size), size),
+            scratch / "asked-for-segment", start_ask_limit));
+    const auto answers = co_await all_of(std::move(probes));
+    const bool taken = answers[1].value_or(false) || answers.back().value_or(false);
+    if (!taken && answers[0].value_or(false) && answers[1] && answers.back())
+        co_return std::nullopt;
+    skip.untouched = taken;
+    skip.text = taken ? "the archive has another server's files for it"
+                      : "the archive does not answer, so another server may have used that number";
     co_return skip;
 }
 

@@ -4,6 +4,7 @@
 // number.
 #pragma once
 
+#include <algorithm>
 #include <filesystem>
 #include <string>
 
@@ -27,8 +28,12 @@ public:
     [[nodiscard]] timeline_id above(timeline_id living) const {
         return found_ > living ? found_ : 0;
     }
+    // Its segments may outlive its history file, so the number stays reserved.
+    void see(timeline_id timeline) { highest_ = std::max(highest_, timeline); }
+    [[nodiscard]] timeline_id highest() const { return highest_; }
 
 private:
+    timeline_id highest_ = 0;
     timeline_id found_ = 0;
     timeline_id asked_for_ = 0;
     boot_time next_{};
@@ -42,9 +47,10 @@ private:
                                                     cluster_state known,
                                                     std::filesystem::path scratch);
 
-// R26, before a promotion: its result if the number is taken, or the archive does not answer in
-// time. Without a restore_command there is no archive to ask.
+// R26, before a promotion: its result if the number is taken, or the archive does not answer.
+// Without a restore_command there is no archive to ask.
 [[nodiscard]] task<std::optional<server_task_done>> why_skip_timeline(
-    postgres::local_server& server, promote_server wanted, std::filesystem::path scratch);
+    postgres::local_server& server, promote_server wanted, postgres::observation seen,
+    std::filesystem::path scratch);
 
 }  // namespace repld

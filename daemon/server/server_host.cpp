@@ -466,7 +466,7 @@ task<server_task_done> server_host::one(promote_server t) {
     if (last_.has_recovery_target)
         co_return failed(error{errc::refused, "a recovery target would cut off received WAL"});
     tasks_.progress().doing = server_activity::promoting;
-    auto taken = co_await why_skip_timeline(server_, t, context_.host.config.paths.state);
+    auto taken = co_await why_skip_timeline(server_, t, last_, context_.host.config.paths.state);
     if (taken) co_return std::move(*taken);
     const timeline_id parent = last_.core.position ? last_.core.position->timeline : last_.timeline;
     const boot_time begun = platform::boot_now();

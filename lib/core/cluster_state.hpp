@@ -69,7 +69,7 @@ struct wal_origin {
     // Its WAL up to this timeline is the cluster's. 0: no record, as in data from older releases.
     timeline_id proven = 0;
     node_id source = 0;     // the upstream that repld gave it last
-    timeline_id shown = 0;  // the highest number that it has had before the register assigned it
+    timeline_id shown = 0;  // the highest number that it has seen before the register assigned it
     // It joined with diverged data. None of that counts until it is compared, rewound or cloned.
     bool diverged = false;
     bool operator==(const wal_origin&) const = default;
@@ -207,6 +207,8 @@ struct cluster_state {
     [[nodiscard]] timeline_id last_timeline() const {
         return timelines.empty() ? 0 : timelines.back().timeline;
     }
+    // R26: a new timeline needs a number above this one.
+    [[nodiscard]] timeline_id highest_reserved() const { return std::max(last_timeline(), shown); }
 };
 
 // Values are ordered by (ballot, version) (R3): one ballot has many of them.

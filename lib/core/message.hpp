@@ -86,8 +86,9 @@ struct leader_report {
     wal_position end{};     // its WAL end at sending
     // R27: it has too few direct standbys to confirm its commits.
     bool lacks_standbys = false;
-    bool verified = false;  // as in last_written
-    node_set may_stop{};    // R28: it is prepared for the announced stop of these voters
+    bool verified = false;   // as in last_written
+    node_set may_stop{};     // R28: it is prepared for the announced stop of these voters
+    std::string archived{};  // as in last_written
 };
 
 struct accept {

@@ -94,6 +94,8 @@ enum class rule {
     primary_start_checked,         // R32 Boot as a standby: also at a feature's request
     dissolve_agreed,               // R51 Dissolving elects nobody
     join_remembered,               // R26 Timelines: data that joined diverged does not count
+    archive_must_answer,           // R26 Timelines: an archive that withholds a known file is down
+    foreign_reserved,              // R26 Timelines: no number that a member has seen in the archive
     count_
 };
 

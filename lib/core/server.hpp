@@ -42,6 +42,12 @@ struct commit_rule {
     bool operator==(const commit_rule&) const = default;
 };
 
+// R26: what this node knows of the WAL archive.
+struct archive_observation {
+    std::string newest{};  // on a primary: the last file that the cluster is known to have archived
+    timeline_id foreign = 0;  // the highest timeline of another server that it has seen there
+};
+
 struct server_observation {
     server_state state = server_state::unknown;
     // R15: timeline and end of the last valid record on disk; nothing when that is not certain.
@@ -116,6 +122,7 @@ struct server_observation {
     bool operation_runs = false;  // an operator's command is at work on this host
     // An operation stops, replaces or starts it, or runs other programs in its data directory.
     bool borrowed = false;
+    archive_observation archive{};
 };
 
 // As messages carry it.
@@ -161,6 +168,9 @@ struct promote_server {
     timeline_id timeline = 0;
     boot_time deadline{};
     bool asks_archive = true;  // first, whether it holds that number
+    // A file that the archive is known to have. restore_command fails alike for a missing file and
+    // for an outage, so its failure counts as an answer only if it fetches this one.
+    std::string archived{};
 };
 // Points at `upstream` by reload; it was checked that the position is on its branch (R18).
 struct follow_upstream {

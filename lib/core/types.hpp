@@ -49,6 +49,7 @@ struct last_written {
     bool verified = false;
     // R36: it was still running when the keeper of this record went away in order.
     bool outlived = false;
+    std::string archived{};  // R26: a file that it has reported as archived; may be empty
     bool operator==(const last_written&) const = default;
     [[nodiscard]] bool newer_than(const last_written& other) const {
         if (under != other.under) return under > other.under;

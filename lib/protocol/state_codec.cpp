@@ -133,6 +133,7 @@ void fields(Codec c, typename Codec::template of<last_written>& w) {
     c("end", w.end);
     c.if_set("verified", w.verified);
     c.if_set("outlived", w.outlived);
+    c.if_set("archived", w.archived);
 }
 
 template <class Codec>

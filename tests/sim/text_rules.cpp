@@ -99,6 +99,8 @@ constexpr std::array<rule_name, static_cast<std::size_t>(rule::count_)> rule_nam
     {rule::primary_start_checked, "primary_start_checked"},
     {rule::dissolve_agreed, "dissolve_agreed"},
     {rule::join_remembered, "join_remembered"},
+    {rule::archive_must_answer, "archive_must_answer"},
+    {rule::foreign_reserved, "foreign_reserved"},
 }};
 
 constexpr bool rules_in_order() {

@@ -419,7 +419,7 @@ task<result<timeline_id>> restore_stager::highest_timeline() {
     };
     const auto newest = co_await on_disk(read, restore_disk_limit);
     if (!newest) co_return newest.error();
-    timeline_id highest = std::max(node_.cluster.state()->last_timeline(), *newest);
+    timeline_id highest = std::max(node_.cluster.state()->highest_reserved(), *newest);
     for (const member& m : node_.cluster.state()->members)
         if (const node_status* seen = node_.peers.status(m.id))
             highest = std::max(highest, seen->timeline);

@@ -508,7 +508,7 @@ task<result<void>> upgrade_operation::restore_subscriptions() {
 task<result<void>> upgrade_operation::finalize_new_data() {
     status_.progress = "finalizing the new data directory";
     // Above the cluster's timelines, and above one that a manual promotion may have taken (R26).
-    journal_.timeline = node_.cluster.state()->last_timeline() + 2;
+    journal_.timeline = node_.cluster.state()->highest_reserved() + 2;
     const auto identifier = co_await postgres::put_on_timeline(journal_.programs, journal_.staged,
                                                                journal_.timeline, initdb_limit);
     if (!identifier) co_return identifier.error();

@@ -369,7 +369,7 @@ void election::note_unsent(const ballot& of, const wal_position& end) {
     // that of the next leader. So the ballot of the primary's own report counts, if there is one.
     last_written told{of, end};
     if (const auto& known = durable_.written; known && known->under.node == of.node)
-        told = {known->under, end, known->verified};
+        told = {known->under, end, known->verified, false, known->archived};
     out_.change().hear_written(told);
     // The offer of an earlier primary stays if only that one is of use.
     if (can_take(server_, unsent_wal{of.node, end}) || !can_take(server_, others_.unsent()))

@@ -89,7 +89,8 @@ void own_server::note_shown() {
     const cluster_state& known = *durable_.state();
     const timeline_id own = seen_.position ? seen_.position->timeline : 0;
     const timeline_id highest =
-        std::max({own, seen_.strayed, seen_.heard_of.empty() ? 0 : seen_.heard_of.back()});
+        std::max({own, seen_.strayed, seen_.heard_of.empty() ? 0 : seen_.heard_of.back(),
+                  in_force(rule::foreign_reserved) ? seen_.archive.foreign : 0});
     wal_origin origin = durable_.origin;
     if (highest > known.last_timeline()) origin.shown = std::max(origin.shown, highest);
     // Nodes that know a newer value must not take this server's own writes for its source's.

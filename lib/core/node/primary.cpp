@@ -76,8 +76,11 @@ void primary::promote_when_safe() {
     const timeline_id timeline = rounds_.committed()->last_timeline();
     out_.say(severity::notice, "promote",
              fmt::format("promoting PostgreSQL to timeline {}", timeline));
+    const std::optional<last_written>& written = out_.durable().written;
+    const bool knows_file = written && in_force(rule::archive_must_answer);
     postgres_.run(promote_server{in_force(rule::timelines_from_register) ? timeline : 0,
-                                 now_ + promote_limit, asks_archive_});
+                                 now_ + promote_limit, asks_archive_,
+                                 knows_file ? written->archived : ""});
 }
 
 bool primary::promoted(const server_task_done& e) {

@@ -288,6 +288,7 @@ leader_report rounds::report() const {
     r.lacks_standbys = lacks_standbys();
     r.verified = verified_;
     r.may_stop = may_stop_;
+    r.archived = server_.archive.newest;
     return r;
 }
 

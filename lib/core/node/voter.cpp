@@ -576,7 +576,7 @@ void voter::note_contact(const envelope& from, const ballot& under, const leader
                          version_number version) {
     const bool news = others_.follow({under, from.from, report, version, now_});
     behind_since_.reset();  // the wait of R16 restarts with every loss of a leader
-    if (report.writable) note_written({under, report.end, report.verified});
+    if (report.writable) note_written({under, report.end, report.verified, false, report.archived});
     if (from.from == config_.id) return;
     standing_.settle();
     if (news)

@@ -20,6 +20,9 @@ task<std::optional<bool>> fetch_archived(std::string restore_command,
     process::command what =
         process::shell_command(restore_command_for(restore_command, name, to.string()));
     what.working_dir = std::move(data_directory);
+    // No prefetching: it would download segments for nothing, and clear the queue that recovery
+    // uses.
+    what.extra_env = {{"PGBACKREST_ARCHIVE_ASYNC", "n"}, {"WALG_DOWNLOAD_CONCURRENCY", "1"}};
     const auto outcome = co_await process::run_command(std::move(what), limit);
     if (!outcome || outcome->timed_out) co_return std::nullopt;
     co_return outcome->succeeded();
