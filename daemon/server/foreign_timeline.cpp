@@ -59,6 +59,18 @@ task<timeline_id> dead_end_in_archive(postgres::local_server& server, std::strin
     co_return 0;
 }
 
+result<timeline_id> foreign_target(const std::filesystem::path& data, const wal_position& own,
+                                   const cluster_state& known) {
+    const timeline_id newest = postgres::newest_history(data);
+    if (newest <= own.timeline || known.gave_out(newest)) return timeline_id{0};
+    const auto history = postgres::timeline_history(data, newest);
+    if (!history) return history.error();
+    const bool reachable = std::ranges::any_of(*history, [&](const auto& left) {
+        return left.timeline == own.timeline && left.end >= own.end;
+    });
+    return reachable ? newest : 0;
+}
+
 task<std::optional<server_task_done>> why_skip_timeline(postgres::local_server& server,
                                                         promote_server wanted,
                                                         postgres::observation seen,

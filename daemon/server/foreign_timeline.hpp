@@ -47,6 +47,12 @@ private:
                                                     cluster_state known,
                                                     std::filesystem::path scratch);
 
+// The timeline of another server that recovery at `own` is heading for; 0: none. A promotion would
+// name it as the parent, and every later recovery would read its segments. Blocks on the disk.
+[[nodiscard]] result<timeline_id> foreign_target(const std::filesystem::path& data,
+                                                 const wal_position& own,
+                                                 const cluster_state& known);
+
 // R26, before a promotion: its result if the number is taken, or the archive does not answer.
 // Without a restore_command there is no archive to ask.
 [[nodiscard]] task<std::optional<server_task_done>> why_skip_timeline(

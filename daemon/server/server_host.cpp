@@ -469,6 +469,14 @@ task<server_task_done> server_host::one(promote_server t) {
     auto taken = co_await why_skip_timeline(server_, t, last_, context_.host.config.paths.state);
     if (taken) co_return std::move(*taken);
     const timeline_id parent = last_.core.position ? last_.core.position->timeline : last_.timeline;
+    // The start that follows drops that target. If it cannot, somebody has to be promoted anyway.
+    auto find_target = async::job(foreign_target, server_.settings().data_directory,
+                                  wal_position{parent, last_.wal_end}, *context_.cluster.state());
+    const auto target = co_await server_.read_disk(std::move(find_target), look_limit);
+    if (target.value_or(0) != 0 && std::exchange(refused_target_, *target) != *target)
+        co_return failed(
+            error{errc::refused,
+                  fmt::format("recovery is heading for timeline {} of another server", *target)});
     const boot_time begun = platform::boot_now();
     auto preparing = std::make_shared<bool>();
     preparing_promotion_ = preparing;

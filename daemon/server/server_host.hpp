@@ -133,6 +133,7 @@ private:
     std::uint64_t last_loan_ = 0;
     boot_time quick_until_{};
     node_id wal_gone_at_ = 0;
+    timeline_id refused_target_ = 0;
     timeline_id wrote_on_ = 0;  // when it last led
     bool called_ = false;       // for a look, since the last one began
     bool stopped_ = false;
