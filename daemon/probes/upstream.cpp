@@ -30,8 +30,10 @@ void upstream_probe::forget_failure() {
 // A standby that does not stream may need WAL that is gone. An archive may still have it.
 task<void> upstream_probe::check_needed_wal(postgres::connection& upstream, node_id id) {
     const postgres::observation seen = server_->last();
-    if (seen.core.streaming || !seen.wal_end.valid() || !seen.restore_command.empty() ||
-        seen.wal_segment_size == 0)
+    const bool reads_archive =
+        !seen.restore_command.empty() &&
+        server_->instance().settings().tainted() < std::max<timeline_id>(seen.timeline, 1);
+    if (seen.core.streaming || !seen.wal_end.valid() || reads_archive || seen.wal_segment_size == 0)
         co_return on_missing_wal_(0);
     const auto lacks =
         co_await postgres::lacks_wal(upstream, seen.wal_end, seen.wal_segment_size, upstream_limit);

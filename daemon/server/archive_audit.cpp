@@ -94,12 +94,30 @@ public:
             search_pause_ = suspect_interval;
         }
         co_await check_kept();
+        foreign_ = false;
         if (now_.timeline != 0 && segment_size_ != 0) {
             co_await check_rejected();
             co_await check_timeline();
             co_await check_ancestors();
         }
         co_return std::exchange(found_, {});
+    }
+
+    // Of the last run. An archive that is down has not been cleaned up.
+    task<audit_verdict> verdict() {
+        audit_verdict found{now_.timeline};
+        if (foreign_) found.tainted = true;
+        const bool answered_before = std::exchange(answered_, false);
+        if (foreign_ || !now_.tainted) co_return found;
+        std::vector<std::string> known{now_.archived};
+        if (now_.timeline > 1) known.push_back(postgres::history_name(now_.timeline));
+        const auto answers =
+            co_await archive_answers(server_.instance(), now_.restore_command, std::move(known),
+                                     state_ / "audited-copy", search_limit);
+        // Before and after a run, or it may have come back in between.
+        if (answered_before && answers.value_or(false)) found.tainted = false;
+        answered_ = answers.value_or(false);
+        co_return found;
     }
 
 private:
@@ -125,7 +143,8 @@ private:
         answer& last = answers_[own];
         last.used = true;
         if (is_damaged(last.there)) interval = last.repeated ? suspect_interval : repeat_interval;
-        if (last.at && platform::boot_now() < *last.at + interval) co_return last;
+        const bool may_clear = now_.tainted && last.there == archived_copy::unknown;
+        if (last.at && platform::boot_now() < *last.at + interval && !may_clear) co_return last;
         if (!judge) judge = std::bind_front(compare_copies, own);
         const archived_copy there = co_await fetch(own.filename().string(), std::move(judge));
         last.repeated = std::exchange(last.there, there) == there;
@@ -174,6 +193,7 @@ private:
         const auto name = co_await server_.instance().read_disk(std::move(find), audit_disk_limit);
         if (!name || name->empty()) co_return;
         const answer said = co_await ask(in_wal(*name), suspect_interval, nullptr);
+        foreign_ = foreign_ || said.there == archived_copy::other;
         if (said.damaged() && *name != history)
             found_.push_back(unsafe_restore(
                 *name, said.there,
@@ -196,31 +216,45 @@ private:
                 "Set restore_command so that repld can compare them."));
     }
 
-    // Another server was promoted to the same number. Its history file may be identical, but this
-    // server cannot have archived the segment that it is still writing.
+    // Another server was promoted to the same number, or is a copy of this one. Its history file
+    // may be identical, but this server cannot have archived the segment that it is still writing.
     task<void> check_timeline() {
-        if (now_.timeline == 1) co_return;
         const std::string history = postgres::history_name(now_.timeline);
-        if (platform::boot_now() >= next_unfinished_) {
+        const boot_time begun = platform::boot_now();
+        const bool due = begun >= next_unfinished_ && (!now_.tainted || unfinished_.empty());
+        if (due) {
             unfinished_ = postgres::segment_name(
                 postgres::segment_of(now_.timeline, server_.last().wal_end, segment_size_),
                 segment_size_);
-            next_unfinished_ = platform::boot_now() + sound_interval;
+            answers_.erase(in_wal(unfinished_));
         }
-        for (const std::string& name : std::vector{history, unfinished_}) {
+        for (const std::string& name : std::vector{unfinished_, history}) {
+            if (name == history && now_.timeline == 1) continue;
             copy_judge judge;
             if (name != history) judge = std::bind_front(judge_unfinished, in_wal(name));
             const answer said = co_await ask(in_wal(name), sound_interval, std::move(judge));
-            if (name != history && is_damaged(said.there))
-                next_unfinished_ = platform::boot_now() + sound_interval;
+            foreign_ = foreign_ || said.there == archived_copy::other;
+            if (name != history && (due || is_damaged(said.there)))
+                next_unfinished_ = begun + unfinished_pause(said, platform::boot_now() - begun);
             if (!said.damaged() || is_reported(name)) continue;
             found_.push_back(unsafe_restore(
                 name, said.there,
-                fmt::format("Stop any other server that archives timeline {} there, remove its "
-                            "files, make sure that the archive has \"{}\" of that node, and take a "
-                            "new base backup.",
-                            now_.timeline, in_wal(history).string())));
+                now_.timeline == 1
+                    ? "Stop the copy of this server that archives there, remove its files, and "
+                      "take a new base backup. Until then, standbys do not read the archive."
+                    : fmt::format(
+                          "Stop any other server that archives timeline {} there, remove its "
+                          "files, make sure that the archive has \"{}\" of that node, and take a "
+                          "new base backup. Until then, standbys do not read the archive.",
+                          now_.timeline, in_wal(history).string())));
         }
+    }
+
+    // Until such a segment is found, it can replace confirmed WAL on a standby. So synchronous mode
+    // asks more often, for up to 1 % of the time.
+    [[nodiscard]] duration unfinished_pause(const answer& said, duration took) const {
+        const bool often = now_.synchronous && said.there == archived_copy::unknown;
+        return often ? std::min(100 * took, sound_interval) : sound_interval;
     }
 
     // A primary whose host is lost cannot report the file that it was archiving.
@@ -284,6 +318,8 @@ private:
     std::uint64_t segment_size_ = 0;
     std::vector<host_trouble> found_{};
     std::map<fs::path, answer> answers_{};
+    bool foreign_ = false;   // this run has found another server's file of the current timeline
+    bool answered_ = false;  // after the last run
 
     timeline_id reign_ = 0;  // the members below are for this timeline
     std::string unfinished_{};
@@ -296,7 +332,7 @@ private:
 }  // namespace
 
 task<void> audit_archive(server_service& server, event_service& events, host_service& host,
-                         std::function<task<audit_subject>()> subject) {
+                         std::function<task<audit_subject>()> subject, audit_verdict& verdict) {
     archive_audit audit(server, host.config.paths.state);
     asio::steady_timer timer(co_await asio::this_coro::executor);
     for (;;) {
@@ -306,6 +342,7 @@ task<void> audit_archive(server_service& server, event_service& events, host_ser
         audit_subject now = co_await subject();
         auto found = co_await audit.run(std::move(now));
         events.health.set("archive audit", std::move(found));
+        verdict = co_await audit.verdict();
     }
 }
 

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "async/asio.hpp"
@@ -18,11 +19,21 @@ struct audit_subject {
     timeline_id timeline = 0;  // 0: the server is no primary that archives
     std::string failed_on{};   // its archiver's last attempt failed, on this file
     std::string restore_command{};
+    std::string archived{};  // a file that the archive is known to have
+    bool synchronous = false;
+    bool tainted = false;  // according to the register
+};
+
+// R26: whether the archive has another server's files of that timeline. Nothing: unknown.
+struct audit_verdict {
+    timeline_id timeline = 0;
+    std::optional<bool> tainted{};
 };
 
 // Runs until the daemon stops.
 [[nodiscard]] task<void> audit_archive(server_service& server, event_service& events,
                                        host_service& host,
-                                       std::function<task<audit_subject>()> subject);
+                                       std::function<task<audit_subject>()> subject,
+                                       audit_verdict& verdict);
 
 }  // namespace repld

@@ -19,7 +19,6 @@
 #include "postgres/server/server_archive.hpp"
 #include "postgres/server/server_files.hpp"
 #include "process/runner.hpp"
-#include "server/archive_audit.hpp"
 
 namespace repld {
 namespace {
@@ -122,9 +121,13 @@ void archive_keeper::start() {
         if (serves_writes() && local_.last().archive_mode != "off")
             now.timeline = local_.last().timeline;
         now.failed_on = facts_.failed_on;
+        if (now.timeline == 0) co_return now;
+        now.archived = observation().newest;
+        now.synchronous = cluster_.state()->sync.has_value();
+        now.tainted = cluster_.state()->tainted == now.timeline;
         co_return now;
     };
-    async::spawn(executor_, audit_archive(local_, events_, host_, subject));
+    async::spawn(executor_, audit_archive(local_, events_, host_, subject, audited_));
 }
 
 void archive_keeper::stop() {
@@ -152,6 +155,8 @@ task<bool> archive_keeper::complete(duration limit) {
 archive_observation archive_keeper::observation() const {
     constexpr std::size_t segment_name_length = 24;
     archive_observation seen{.foreign = foreign_.highest()};
+    if (audited_.tainted && serves_writes() && audited_.timeline == local_.last().timeline)
+        seen.tainted = audited_.tainted;
     if (local_.last().archive_mode == "off") return seen;
     // Not every tool hands out the other kinds of files. A backup label is named after a segment.
     if (reign_ == local_.last().timeline && !facts_.archived.ends_with(".partial"))

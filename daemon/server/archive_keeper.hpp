@@ -17,6 +17,7 @@
 #include "core/types.hpp"
 #include "postgres/archive/archive_order.hpp"
 #include "postgres/server/server.hpp"
+#include "server/archive_audit.hpp"
 #include "server/archive_marks.hpp"
 #include "server/archive_round.hpp"
 #include "server/archived_copy.hpp"
@@ -128,6 +129,7 @@ private:
     std::uint64_t known_of_ = 0;  // its data
     copy_inquiry inquiry_{};
     foreign_timeline foreign_{};
+    audit_verdict audited_{};
     duration patience_ = at_once;
     std::string offered_{};
     bool led_ = false;  // before the present pause

@@ -197,6 +197,7 @@ task<postgres::observation> server_host::look() {
         server_.know_members(names_in(context_.cluster.state()));
         seen = co_await server_.observe(look_limit);
         co_await server_.maintain(seen, look_limit);
+        if (!tasks_.has_effects()) co_await server_.avoid_tainted_archive(seen, look_limit);
         co_await server_.gate().update(seen.postmaster);
         if (seen.core.state == server_state::stopped && !context_.cluster.leads() &&
             !tasks_.changes_server()) {

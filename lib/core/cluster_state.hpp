@@ -181,6 +181,7 @@ struct cluster_state {
     node_set consecutive;       // R26: members whose release needs no gaps between timeline numbers
     timeline_id shown = 0;      // R26: the highest number in the origin of any member
     timeline_id contested = 0;  // R26: the highest timeline on which a member has strayed
+    timeline_id tainted = 0;    // R26: the archive has another server's files of this timeline
     std::map<node_id, node_id> lent;  // R22: who has the vote of each lender
 
     bool operator==(const cluster_state&) const = default;

@@ -96,6 +96,7 @@ enum class rule {
     join_remembered,               // R26 Timelines: data that joined diverged does not count
     archive_must_answer,           // R26 Timelines: an archive that withholds a known file is down
     foreign_reserved,              // R26 Timelines: no number that a member has seen in the archive
+    tainted_archive_unread,        // R26 Timelines: no archive with foreign files of its timeline
     count_
 };
 

@@ -46,6 +46,8 @@ struct commit_rule {
 struct archive_observation {
     std::string newest{};  // on a primary: the last file that the cluster is known to have archived
     timeline_id foreign = 0;  // the highest timeline of another server that it has seen there
+    // On a primary: whether it has another server's files of this timeline. Nothing: unknown.
+    std::optional<bool> tainted{};
 };
 
 struct server_observation {

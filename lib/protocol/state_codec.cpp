@@ -192,6 +192,7 @@ void fields(Codec c, typename Codec::template of<cluster_state>& s) {
     c.if_set("consecutive", s.consecutive);
     c.if_set("shown", s.shown);
     c.if_set("contested", s.contested);
+    c.if_set("tainted", s.tainted);
     if (c.has("lent", !s.lent.empty()))
         c.by_id("lent", s.lent, members_max, [](auto entry, auto& to) { entry("to", to); });
     newer_settings(c, s.settings);

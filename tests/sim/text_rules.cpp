@@ -101,6 +101,7 @@ constexpr std::array<rule_name, static_cast<std::size_t>(rule::count_)> rule_nam
     {rule::join_remembered, "join_remembered"},
     {rule::archive_must_answer, "archive_must_answer"},
     {rule::foreign_reserved, "foreign_reserved"},
+    {rule::tainted_archive_unread, "tainted_archive_unread"},
 }};
 
 constexpr bool rules_in_order() {

@@ -218,13 +218,22 @@ bool changes::note_timelines() {
         if (told > agreed.last_timeline()) shown = std::max(shown, *told);
         contested = std::max(contested, rounds_.report_of(m.id).strayed);
     }
+    timeline_id tainted = agreed.tainted;
+    if (const auto found = server_.archive.tainted;
+        found && in_force(rule::tainted_archive_unread)) {
+        if (*found)
+            tainted = agreed.last_timeline();
+        else if (tainted == agreed.last_timeline())
+            tainted = 0;
+    }
     if (agreed.switchover || (consecutive == agreed.consecutive && shown == agreed.shown &&
-                              contested == agreed.contested))
+                              contested == agreed.contested && tainted == agreed.tainted))
         return false;
     cluster_state next = agreed;
     next.consecutive = std::move(consecutive);
     next.shown = shown;
     next.contested = contested;
+    next.tainted = tainted;
     rounds_.propose(std::move(next), {});
     return true;
 }

@@ -31,14 +31,17 @@ constexpr std::size_t kept_bytes_max = 64 * 1024;
 constexpr duration archive_file_limit = 5s;
 constexpr duration rest_time = 1min;
 
-result<void> take_away(const fs::path& data) {
+result<void> save_command(const fs::path& data) {
     const auto set = read_auto_setting(data, restore_command);
     if (!set) return set.error();
     std::error_code failed;
     if (*set == no_archive && fs::exists(data / kept_name, failed)) return {};  // it is away
     const std::string text = *set ? "=" + **set : "";
-    auto kept = platform::write_file_durably(data / kept_name, text, file_mode_in(data));
-    if (!kept) return kept;
+    return platform::write_file_durably(data / kept_name, text, file_mode_in(data));
+}
+
+result<void> take_away(const fs::path& data) {
+    if (auto saved = save_command(data); !saved) return saved;
     return write_auto_settings(data, {{restore_command, no_archive}});
 }
 
@@ -141,6 +144,34 @@ result<void> give_archive_back(const fs::path& data_directory) {
 
 void archive_bypass::cut_short() {
     if (lasts()) since_ = platform::boot_now() - rest_time;
+}
+
+task<bool> archive_bypass::is_tainted(duration limit) {
+    const timeline_id tainted = server_.settings.tainted();
+    if (tainted == 0) co_return false;
+    // A backup has confirmed nothing, and may not open without the archive.
+    std::function<result<bool>()> look = [data = server_.settings.data_directory, tainted] {
+        std::error_code failed;
+        const auto control = stored_control_of(data);
+        return result<bool>(!fs::exists(data / "backup_label", failed) &&
+                            (!control || control->timeline <= tainted));
+    };
+    const auto found = co_await server_.looking.run(std::move(look), limit);
+    co_return found.value_or(true);
+}
+
+task<result<void>> archive_bypass::take(boot_time deadline) {
+    const auto stored = co_await server_.stored_setting(restore_command, until(deadline));
+    if (!stored) co_return stored.error();
+    if (*stored == no_archive) co_return co_await running_.reload(deadline);
+    const auto saved = co_await server_.disk.run(
+        async::job(save_command, server_.settings.data_directory), until(deadline));
+    if (!saved) co_return saved;
+    server_.note(
+        note_level::warning,
+        "disabling restore_command: the archive has another server's files of this timeline");
+    setting_changes none{{restore_command, no_archive}};
+    co_return co_await running_.change(std::move(none), deadline);
 }
 
 task<result<void>> archive_bypass::give_back(boot_time deadline) {

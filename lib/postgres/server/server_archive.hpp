@@ -1,5 +1,5 @@
-// Takes restore_command away from a server for a while, because it hangs or leads to a wrong
-// timeline.
+// Takes restore_command away from a server for a while, because it hangs or leads to another
+// server's WAL.
 #pragma once
 
 #include "postgres/server/server_inside.hpp"
@@ -32,6 +32,10 @@ public:
     // Restores the command once the server streams, or after a while. Errors: those of a statement,
     // io.
     task<result<void>> give_back(boot_time deadline);
+    // R26: recovery from the last checkpoint would find another server's files in the archive.
+    task<bool> is_tainted(duration limit);
+    // Takes the command away from a running standby. Errors: those of a statement, io.
+    task<result<void>> take(boot_time deadline);
 
 private:
     server_base& server_;

@@ -29,6 +29,8 @@ public:
     // After an observation: corrects the mark of membership, keeps a spare file for standby.signal,
     // and wakes recovery that rests between two timelines.
     [[nodiscard]] task<void> maintain(const observation& seen, duration limit);
+    // R26: disables the restore_command of a standby. Version 13 needs core.start_again for that.
+    [[nodiscard]] task<void> avoid_tainted_archive(observation& seen, duration limit);
 
     // R14: empties primary_conninfo durably, waits until the walreceiver is gone (checked twice),
     // then returns the position. Errors: refused (not in recovery), timed_out (also if the position

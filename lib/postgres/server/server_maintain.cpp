@@ -7,6 +7,20 @@
 
 namespace repld::postgres {
 
+task<void> server_controller::avoid_tainted_archive(observation& seen, duration limit) {
+    constexpr int reloads_command_since = 140000;
+    const auto held = state_;
+    if (seen.core.state != server_state::standby || seen.restore_command.empty() ||
+        seen.restore_command == no_archive)
+        co_return;
+    const bool tainted = co_await held->archive_away.is_tainted(limit);
+    if (!tainted) co_return;
+    const auto taken = co_await held->archive_away.take(platform::boot_now() + limit);
+    if (!taken) held->note(note_level::warning, words_of(taken.error()));
+    if (taken && seen.server_version < reloads_command_since && seen.core.streaming)
+        seen.core.start_again = "it must stop reading the archive, which has another server's WAL";
+}
+
 task<void> server_controller::maintain(const observation& seen, duration limit) {
     const auto held = state_;
     held->mark.write_changes();

@@ -376,6 +376,7 @@ task<result<start_facts>> server_starter::gather_facts(run& current) {
     auto command =
         co_await server_.looking.run(async::job(restore_command_at_start, data), limits_limit);
     facts.has_archive = command && !command->empty();
+    facts.archive_tainted = co_await archive_.is_tainted(limits_limit);
     if (!facts.has_archive || !server_.settings.dead_end) co_return facts;
     const auto own = co_await server_.looking.run(async::job(newest_with_wal, data), limits_limit);
     if (own) facts.dead_end = co_await server_.settings.dead_end(std::move(*command), *own);
@@ -448,7 +449,8 @@ task<result<void>> server_starter::attempt(run& current, const start_plan& plan)
                                                   describe_bypass(plan)));
     auto started = co_await launch(current, file_edits(current, plan));
     archive_.begin();
-    if (started) co_return started;
+    const bool tainted = co_await archive_.is_tainted(limits_limit);
+    if (started || tainted) co_return started;
     // The server may need WAL that only the archive has before it accepts connections.
     const auto given =
         co_await server_.disk.run(async::job(give_archive_back, data), give_back_limit);

@@ -79,6 +79,8 @@ struct server_settings {
     // The timeline that recovery would find as the newest after `own` by this restore_command, if
     // the cluster does not go on with that one; 0: none. May be empty.
     std::function<task<timeline_id>(std::string restore_command, timeline_id own)> dead_end{};
+    // R26: the archive has another server's files of this timeline; 0: of none.
+    std::function<timeline_id()> tainted = [] { return timeline_id{0}; };
     // Logical slots to install before a start as a standby. May be empty.
     std::function<slots_to_load()> slots{};
     // Written to postgresql.auto.conf before each start as a standby; see also keep_settings().

@@ -274,7 +274,8 @@ task<result<void>> local_server::keep_settings() {
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + follow_limit;
     if (auto back = co_await held->return_kept_wal(deadline); !back) co_return back;
-    if (held->torn.pending()) co_return result<void>{};
+    const bool tainted = co_await held->archive_away.is_tainted(until(deadline));
+    if (tainted || held->torn.pending()) co_return result<void>{};
     if (auto back = co_await held->archive_away.give_back(deadline); !back) co_return back;
     if (held->archive_away.lasts()) co_return result<void>{};
     setting_changes changes;

@@ -10,6 +10,7 @@ namespace {
 archive_bypass_reason first_bypass(const start_facts& facts) {
     if (!facts.has_archive) return archive_bypass_reason::none;
     if (facts.dead_end != 0) return archive_bypass_reason::dead_end;
+    if (facts.archive_tainted) return archive_bypass_reason::tainted;
     if (facts.promotion_crashed) return archive_bypass_reason::promotion_crashed;
     return facts.torn_record ? archive_bypass_reason::torn_record : archive_bypass_reason::none;
 }
@@ -112,6 +113,8 @@ std::string describe_bypass(const start_plan& plan) {
                    "in the archive";
         case archive_bypass_reason::torn_record:
             return "the archive may have the incomplete WAL record too";
+        case archive_bypass_reason::tainted:
+            return "the archive has another server's files of this timeline";
         case archive_bypass_reason::hangs: return "restore_command hangs";
         case archive_bypass_reason::foreign:
         case archive_bypass_reason::none: break;

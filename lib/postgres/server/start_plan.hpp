@@ -34,6 +34,7 @@ struct start_facts {
     bool torn_record = false;        // replay was stuck at an incomplete record
     bool promotion_crashed = false;  // the server exited during its last promotion
     bool file_edits = true;          // the cluster setting
+    bool archive_tainted = false;    // recovery would find another server's files there
 };
 
 // What was found after a failed attempt.
@@ -46,7 +47,15 @@ struct start_failure {
 };
 
 // Why a standby starts without restore_command.
-enum class archive_bypass_reason { none, dead_end, promotion_crashed, torn_record, hangs, foreign };
+enum class archive_bypass_reason {
+    none,
+    dead_end,
+    promotion_crashed,
+    torn_record,
+    hangs,
+    foreign,
+    tainted
+};
 
 struct start_plan {
     std::optional<error> refusal{};  // nothing may be changed
