@@ -101,6 +101,7 @@ private:
     result<start_finding> left_alone(const std::string& why) {
         const auto mark = postgres::read_mark(found_.data_directory);
         if (mark && !*mark) return not_ours(why);
+        has_daemon_ = false;
         const std::string whose =
             mark ? fmt::format("belongs to {}", postgres::describe((*mark)->owner))
                  : fmt::format("has an unreadable membership file ({})", words_of(mark.error()));
@@ -110,6 +111,15 @@ private:
                         why, whose, (found_.data_directory / postgres::mark_name).string()));
     }
 
+    // R26: a former primary recovers without the archive. The daemon restores the setting.
+    [[nodiscard]] result<void> keep_own_wal() const {
+        const fs::path& data = found_.data_directory;
+        if (!has_daemon_ || !is_there(look_at(data / postgres::mark_name)) ||
+            is_there(look_at(data / "recovery.signal")))
+            return {};
+        return postgres::keep_primary_from_archive(data);
+    }
+
     // The control file shows this only until the next start.
     result<void> record_straying() {
         const auto runs = postgres::find_postmaster(found_.data_directory);
@@ -117,6 +127,7 @@ private:
         const auto strayed = postgres::mark_as_standby(found_.data_directory, std::nullopt);
         if (!strayed) return strayed.error();
         if (auto gone = postgres::drop_unborn_timelines(found_.data_directory); !gone) return gone;
+        static_cast<void>(keep_own_wal().has_value());  // no reason to keep the server down
         if (!*strayed) return {};
         found_.reason +=
             "; it was started as a primary without being elected and must be re-cloned";
@@ -267,6 +278,7 @@ private:
 
     const session& s_;
     const start_question& question_;
+    bool has_daemon_ = true;  // a member of a cluster manages this server
     start_finding found_;
     std::optional<config::host_config> config_;  // nothing: it cannot be used
     fs::path configured_;                        // the one that it names; empty: none
