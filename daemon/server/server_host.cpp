@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "async/delay.hpp"
 #include "async/disk_worker.hpp"
 #include "async/spawn.hpp"
 #include "core/assert.hpp"
@@ -15,8 +16,8 @@
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/client/conninfo.hpp"
-#include "postgres/client/silence.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/server/server_rule.hpp"
 #include "postgres/server/start_gate.hpp"
 #include "postgres/server/wal_salvage.hpp"
 #include "server/foreign_timeline.hpp"
@@ -205,9 +206,11 @@ task<postgres::observation> server_host::look() {
             if (checkpoint) seen.core.position = checkpoint;
         }
         for (const auto& wait : seen.cancelled_waits) context_.events.record(cancelled(wait));
+        seen.core.upstream = context_.whose_server(seen.primary_conninfo);
+        if (gaps_.concerns(seen))
+            seen.core.confirmed_past_gap = co_await gaps_.has_confirmed_past_gap(seen);
         fresh = before == tasks_.changes();
     }
-    seen.core.upstream = context_.whose_server(seen.primary_conninfo);
     // A base backup made by hand has the slot and the name of the server that it was taken from.
     if (seen.core.upstream != 0 && !streams_as_itself(seen)) seen.core.upstream = UINT32_MAX;
     seen.core.wal_gone = wal_gone_at_ != 0 && wal_gone_at_ == seen.core.upstream &&
@@ -263,6 +266,18 @@ task<void> server_host::check_origin() {
     if (!same) observe_soon();
 }
 
+task<void> server_host::check_stream_name() {
+    const std::uint64_t before = tasks_.changes();
+    const change_server again{.what = change_server::kind::reconnect,
+                              .upstream = last_.core.upstream};
+    const bool misnamed = co_await gaps_.is_misnamed(last_);
+    if (misnamed && before == tasks_.changes() && !stopped_) {
+        const auto done = co_await change(again);
+        if (!done) co_await async::delay(std::chrono::seconds(1));
+    }
+    checks_stream_name_ = false;
+}
+
 bool server_host::streams_as_itself(const postgres::observation& seen) {
     // A task or a join may point it elsewhere for a while.
     if (tasks_.is_busy() || context_.operation_owns_server()) return true;
@@ -270,7 +285,7 @@ bool server_host::streams_as_itself(const postgres::observation& seen) {
     const auto has = known_.parse(seen.primary_conninfo);
     constexpr const char* name = "application_name";
     return !wanted || !has || !wanted->get(name) ||
-           (has->get(name) == wanted->get(name) &&
+           ((has->get(name) == wanted->get(name) || has->get(name) == postgres::catch_up_name) &&
             seen.primary_slot_name == postgres::slot_name(context_.cluster.id()));
 }
 
@@ -313,6 +328,8 @@ task<void> server_host::watch_loop() {
             co_await rejoin_.marks().server_is_up(has_task);
         if (seen.core.commits_wait) co_await sessions_.terminate_duplicate_walsenders(seen);
         if (!tasks_.is_busy() && origin_.is_due(seen)) async::spawn(executor_, check_origin());
+        if (!tasks_.is_busy() && gaps_.concerns(last_) && !std::exchange(checks_stream_name_, true))
+            async::spawn(executor_, check_stream_name());
         const bool changes = platform::boot_now() < quick_until_ ||
                              last_.core.state == server_state::starting ||
                              (last_.core.state == server_state::orphaned && !last_.core.borrowed);
@@ -536,8 +553,7 @@ task<void> server_host::after_promotion() {
 
 task<server_task_done> server_host::one(follow_upstream t) {
     REPLD_ASSERT(t.upstream != 0 && t.upstream != context_.cluster.id());
-    const std::string conninfo = context_.host.conninfo.upstream(t.upstream);
-    if (conninfo.empty()) co_return not_a_member(t.upstream);
+    if (context_.host.conninfo.upstream(t.upstream).empty()) co_return not_a_member(t.upstream);
     const bool restarts = co_await rejoin_.must_restart_to_stream();
     if (restarts && context_.cluster.durable().is_out_of_service())
         co_return failed({errc::refused,
@@ -557,9 +573,9 @@ task<server_task_done> server_host::one(follow_upstream t) {
     origin_.postpone();
     const postgres::observation before = last_;
     const node_id had = context_.whose_server(before.primary_conninfo);
-    std::string bounded = postgres::with_bounded_silence(conninfo);
+    std::string conninfo = co_await gaps_.conninfo(t.upstream, before);
     const auto done =
-        co_await server_.follow(std::move(bounded), postgres::slot_name(context_.cluster.id()));
+        co_await server_.follow(std::move(conninfo), postgres::slot_name(context_.cluster.id()));
     const bool is_member = had != 0 && had != UINT32_MAX;
     const bool own_slot = before.primary_slot_name == postgres::slot_name(context_.cluster.id());
     if (done && is_member && before.core.upstream == UINT32_MAX && !own_slot)
@@ -627,9 +643,9 @@ task<server_task_done> server_host::one(rejoin_server t) {
 
 task<result<void>> server_host::start_from(node_id upstream) {
     // Named: g++ 12 destroys an unnamed aggregate twice in a co_await expression.
-    postgres::upstream_target from{
-        postgres::with_bounded_silence(context_.host.conninfo.upstream(upstream)),
-        postgres::slot_name(context_.cluster.id())};
+    const postgres::observation stopped;
+    postgres::upstream_target from{.slot = postgres::slot_name(context_.cluster.id())};
+    from.conninfo = co_await gaps_.conninfo(upstream, stopped);
     missing_.forget();
     const auto started = co_await server_.start_as_standby(start_limit, std::move(from));
     if (!started) {

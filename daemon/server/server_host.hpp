@@ -13,6 +13,7 @@
 #include "core/event.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/server/server_controller.hpp"
+#include "server/gap_watch.hpp"
 #include "server/left_wal.hpp"
 #include "server/login_probe.hpp"
 #include "server/origin_check.hpp"
@@ -103,6 +104,7 @@ private:
     task<server_task_done> one(lend_server t);
     task<void> search_left_wal();
     task<void> check_origin();
+    task<void> check_stream_name();
     task<std::optional<wal_position>> shutdown_position();
     task<void> after_promotion();
     // After a rewind or a clone: streams from the start.
@@ -119,6 +121,7 @@ private:
     task_lane tasks_;
     server_rejoin rejoin_;
     origin_check origin_{server_, context_, tasks_};
+    gap_watch gaps_{server_, context_};
     left_wal left_wal_;
     timeline_checkpoint checkpoint_;
     server_sessions sessions_;
@@ -136,6 +139,7 @@ private:
     timeline_id refused_target_ = 0;
     timeline_id wrote_on_ = 0;  // when it last led
     bool called_ = false;       // for a look, since the last one began
+    bool checks_stream_name_ = false;
     bool stopped_ = false;
     std::weak_ptr<bool> preparing_promotion_;         // also expires when the task is cancelled
     std::weak_ptr<std::vector<std::string>> saving_;  // during save_lost_data()

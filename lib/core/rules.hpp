@@ -97,6 +97,7 @@ enum class rule {
     archive_must_answer,           // R26 Timelines: an archive that withholds a known file is down
     foreign_reserved,              // R26 Timelines: no number that a member has seen in the archive
     tainted_archive_unread,        // R26 Timelines: no archive with foreign files of its timeline
+    gap_voids_data,                // R25 Void data: it may have confirmed WAL beyond a gap
     count_
 };
 

@@ -125,6 +125,8 @@ struct server_observation {
     // An operation stops, replaces or starts it, or runs other programs in its data directory.
     bool borrowed = false;
     archive_observation archive{};
+    // R25: it has received WAL beyond a gap, under the name with which it confirms commits.
+    bool confirmed_past_gap = false;
 };
 
 // As messages carry it.

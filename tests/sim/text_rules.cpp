@@ -102,6 +102,7 @@ constexpr std::array<rule_name, static_cast<std::size_t>(rule::count_)> rule_nam
     {rule::archive_must_answer, "archive_must_answer"},
     {rule::foreign_reserved, "foreign_reserved"},
     {rule::tainted_archive_unread, "tainted_archive_unread"},
+    {rule::gap_voids_data, "gap_voids_data"},
 }};
 
 constexpr bool rules_in_order() {

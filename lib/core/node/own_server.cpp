@@ -54,6 +54,10 @@ void own_server::see(const server_observation& seen, bool leads) {
     // It was not shut down cleanly, so it has no position until it is started.
     if (seen_.state == server_state::stopped && !seen_.position && !is_busy()) votes_until_ = {};
     if (known != nullptr) note_shown();
+    if (seen_.confirmed_past_gap && durable_.voided == 0 && in_force(rule::gap_voids_data)) {
+        void_data();
+        out_.write();
+    }
     const bool by_itself = leads && seen_.state == server_state::primary;
     if (!by_itself) judge_timeline();
 }

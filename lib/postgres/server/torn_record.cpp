@@ -3,10 +3,13 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
+#include <cstring>
 #include <string>
 
 #include "async/disk_worker.hpp"
 #include "postgres/archive/archive_status.hpp"
+#include "postgres/datadir/layout.hpp"
+#include "postgres/format/controldata.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/format/wal_scan.hpp"
 #include "postgres/server/progress.hpp"
@@ -38,7 +41,51 @@ std::optional<wal_position> fork_at(const std::filesystem::path& data_directory,
     return wal_position{line->timeline, end};
 }
 
+// A recycled segment has older pages, whose address differs.
+result<bool> has_last_page(const std::filesystem::path& data_directory, const wal_segment& segment,
+                           std::uint64_t size) {
+    constexpr std::uint64_t address_offset = 8;  // xlp_pageaddr
+    const std::uint64_t page = (segment.number + 1) * size - wal_page_size;
+    std::uint64_t address = 0;
+    const lsn from{page + address_offset};
+    const auto bytes =
+        read_wal(data_directory, {segment.timeline, from}, lsn{from.value + sizeof address}, size);
+    if (!bytes && bytes.error().code != errc::refused) return bytes.error();
+    if (bytes) std::memcpy(&address, bytes->data(), bytes->size());
+    return address == page;
+}
+
 }  // namespace
+
+result<forks_ahead> examine_forks(const std::filesystem::path& data_directory,
+                                  const std::vector<timeline_entry>& branch, timeline_id reached) {
+    if (reached == 0) {
+        const auto control = stored_control_of(data_directory);
+        if (!control) return control.error();
+        reached = control->timeline;
+    }
+    forks_ahead found;
+    const std::uint64_t size = stored_segment_size(data_directory);
+    for (auto next = branch.begin(); size != 0 && next != branch.end() && next->parent >= reached;
+         ++next) {
+        const wal_segment old = segment_of(next->parent, next->fork, size);
+        const auto has_later = [&](segment_number number) {
+            return std::any_of(branch.begin(), next + 1, [&](const timeline_entry& each) {
+                return lies_there(data_directory / "pg_wal" /
+                                  segment_name({each.timeline, number}, size));
+            });
+        };
+        // In this order, because an ordinary stream may bring both meanwhile.
+        const bool has_next = has_later(old.number + 1);
+        if (has_later(old.number)) continue;
+        const auto full = has_last_page(data_directory, old, size);
+        if (!full) return full.error();
+        found.open.push_back({next->parent, next->fork});
+        found.may_skip = found.may_skip || *full;
+        found.has_skipped = found.has_skipped || (*full && has_next);
+    }
+    return found;
+}
 
 result<void> erase_torn_record(const std::filesystem::path& data_directory,
                                const wal_position& end) {

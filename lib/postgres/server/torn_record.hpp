@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <optional>
 #include <string_view>
+#include <vector>
 
 #include "postgres/server/server_base.hpp"
 
@@ -15,6 +16,19 @@ namespace repld::postgres {
 // segment has yet to be archived. Blocks on the disk. Precondition: no postmaster runs. Errors: io.
 [[nodiscard]] result<void> erase_torn_record(const std::filesystem::path& data_directory,
                                              const wal_position& end);
+
+// If the first part fills its segment, recovery requests the new timeline from the next segment on.
+// Its walreceiver then reports positions as flushed although it lacks the WAL after the fork.
+struct forks_ahead {
+    std::vector<wal_position> open{};  // it has no WAL of the next timeline there; oldest last
+    bool may_skip = false;             // the old timeline fills the segment of such a fork
+    bool has_skipped = false;          // pg_wal has the next timeline's segment after it
+};
+// `branch`: the cluster's timelines, newest first. `reached`: the timeline that recovery is on; 0:
+// that of the control file. Blocks on the disk. Errors: io, corrupt.
+[[nodiscard]] result<forks_ahead> examine_forks(const std::filesystem::path& data_directory,
+                                                const std::vector<timeline_entry>& branch,
+                                                timeline_id reached);
 
 class torn_record_watch {
 public:

@@ -1,0 +1,92 @@
+#include "server/gap_watch.hpp"
+
+#include "async/disk_worker.hpp"
+#include "platform/boottime.hpp"
+#include "postgres/client/silence.hpp"
+#include "postgres/format/wal_file.hpp"
+#include "postgres/server/server_rule.hpp"
+#include "server/archived_copy.hpp"
+#include "services/limits.hpp"
+
+namespace repld {
+namespace {
+
+constexpr duration fork_probe_limit = std::chrono::seconds(1);
+constexpr duration fork_probe_interval = std::chrono::seconds(1);
+
+bool withholds_confirmations(const postgres::observation& seen) {
+    return seen.primary_conninfo.find(postgres::catch_up_name) != std::string::npos;
+}
+
+}  // namespace
+
+bool gap_watch::has_fork_ahead(const postgres::observation& seen) const {
+    const cluster_state* const state = context_.cluster.state();
+    return state != nullptr && state->sync && seen.timeline < state->last_timeline();
+}
+
+bool gap_watch::concerns(const postgres::observation& seen) const {
+    return seen.core.state == server_state::standby && context_.cluster.is_member() &&
+           context_.cluster.find(seen.core.upstream) != nullptr &&
+           !context_.operation_owns_server() &&
+           (has_fork_ahead(seen) || withholds_confirmations(seen));
+}
+
+task<result<postgres::forks_ahead>> gap_watch::examine(timeline_id reached) {
+    return server_.read_disk(async::job(postgres::examine_forks, server_.settings().data_directory,
+                                        living_branch(*context_.cluster.state()), reached),
+                             look_limit);
+}
+
+task<bool> gap_watch::may_skip(postgres::observation seen, bool connecting) {
+    if (!has_fork_ahead(seen)) co_return false;
+    const auto forks = co_await examine(seen.timeline);
+    if (!forks || forks->may_skip) co_return true;
+    if (forks->open.empty()) co_return false;
+    // Recovery may yet restore such a segment from the archive.
+    if (seen.postmaster == 0) co_return true;
+    const std::uint64_t size = seen.wal_segment_size;
+    if (seen.restore_command.empty() || size == 0) co_return false;
+    if (forks->open.size() > 1) co_return true;
+    const wal_position fork = forks->open.back();
+    const postgres::wal_segment last = postgres::segment_of(fork.timeline, fork.end, size);
+    const std::string name = postgres::segment_name(last, size);
+    if (name == archived_) co_return true;
+    // Nothing can be skipped until the primary has left that segment, so an ordinary failover does
+    // not wait for the archive.
+    const auto& written = context_.cluster.durable().written;
+    const bool urgent = !written || (written->end.end.value + size / 16) / size > last.number;
+    const bool asks = connecting ? urgent : platform::boot_now() >= ask_again_;
+    if (asks) {
+        const auto there = co_await archive_has(
+            server_, seen.restore_command, name,
+            context_.host.config.paths.state / (connecting ? "asked-for" : "asked-for-fork"),
+            fork_probe_limit);
+        if (there.value_or(true)) archived_ = name;
+    }
+    if (asks || connecting) ask_again_ = platform::boot_now() + fork_probe_interval;
+    co_return name == archived_;
+}
+
+task<std::string> gap_watch::conninfo(node_id upstream, postgres::observation seen) {
+    std::string own = postgres::with_bounded_silence(context_.host.conninfo.upstream(upstream));
+    const bool withheld = co_await may_skip(std::move(seen), true);
+    if (!withheld) co_return own;
+    context_.events.log.info(
+        "this standby confirms no commits until it has the beginning of the new timeline");
+    co_return postgres::under_name(own, postgres::catch_up_name);
+}
+
+task<bool> gap_watch::is_misnamed(postgres::observation seen) {
+    const bool withheld = withholds_confirmations(seen);
+    const bool wanted = co_await may_skip(std::move(seen), false);
+    co_return wanted != withheld;
+}
+
+task<bool> gap_watch::has_confirmed_past_gap(postgres::observation seen) {
+    if (withholds_confirmations(seen)) co_return false;
+    const auto forks = co_await examine(seen.timeline);
+    co_return forks.has_value() && forks->has_skipped;
+}
+
+}  // namespace repld

@@ -1,0 +1,38 @@
+// R20: a confirmation counts only for WAL without a gap. A standby that may skip the beginning of a
+// new timeline (torn_record.hpp) streams under a name that no commit rule contains.
+#pragma once
+
+#include <string>
+
+#include "postgres/server/torn_record.hpp"
+#include "server/server_context.hpp"
+
+namespace repld {
+
+class gap_watch {
+public:
+    // The references outlive this object.
+    gap_watch(postgres::local_server& server, const server_host_context& context)
+        : server_(server), context_(context) {}
+
+    // primary_conninfo for that upstream. `seen`: empty if the server is about to be started.
+    task<std::string> conninfo(node_id upstream, postgres::observation seen);
+    // It has an upstream, and a fork to pass or its own name to get back.
+    [[nodiscard]] bool concerns(const postgres::observation& seen) const;
+    // These two require concerns(). It has to reconnect under the other name.
+    task<bool> is_misnamed(postgres::observation seen);
+    // It got past a gap under its own name, as while this daemon was down.
+    task<bool> has_confirmed_past_gap(postgres::observation seen);
+
+private:
+    [[nodiscard]] bool has_fork_ahead(const postgres::observation& seen) const;
+    task<result<postgres::forks_ahead>> examine(timeline_id reached);
+    task<bool> may_skip(postgres::observation seen, bool connecting);
+
+    postgres::local_server& server_;
+    const server_host_context& context_;
+    std::string archived_;  // the archive has, or may have, this last segment of an old timeline
+    boot_time ask_again_{};
+};
+
+}  // namespace repld
