@@ -17,6 +17,7 @@
 #include "platform/os_error.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/server/server_archive.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/start_gate.hpp"
 #include "postgres/server/wal_salvage.hpp"
@@ -215,6 +216,9 @@ task<postgres::observation> server_host::look() {
     if (seen.core.upstream != 0 && !streams_as_itself(seen)) seen.core.upstream = UINT32_MAX;
     seen.core.wal_gone = wal_gone_at_ != 0 && wal_gone_at_ == seen.core.upstream &&
                          seen.core.state == server_state::standby && !seen.core.streaming;
+    seen.core.may_have_restored = !seen.restore_command.empty() &&
+                                  seen.restore_command != postgres::no_archive &&
+                                  seen.replay > seen.receive;
     const std::string obstacle = server_.gate().obstacle();
     seen.core.start_deferred = !obstacle.empty();
     if (seen.core.start_deferred && seen.core.state == server_state::stopped)

@@ -13,6 +13,10 @@ bool is_failover(const election_record& won, node_id winner) {
 
 loss_estimate estimate_loss(const election_record& won, bool unsafe_commits) {
     const cluster_state& before = won.before;
+    // R26: positions prove nothing if the archive may have supplied another server's WAL.
+    const bool in_doubt = won.may_have_restored && won.last_wal != won.position;
+    if (in_doubt && (before.sync || won.last_wal.value_or(won.position) < won.position))
+        return {failover_loss::unknown};
     // R20. An earlier election that accepted a loss has left the last primary out of S.
     if (before.sync && won.rule_verified && !unsafe_commits && !won.accepted_loss &&
         before.sync->members.contains(won.last_primary))

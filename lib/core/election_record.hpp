@@ -24,6 +24,7 @@ struct election_record {
     bool accepted_loss = false;              // by that operator, or the quorum was forced
     std::vector<contender> ranking{};        // the eligible nodes that answered, the best first
     bool rule_verified = false;              // as in last_written
+    bool may_have_restored = false;          // as in server_observation
 };
 
 enum class failover_loss {

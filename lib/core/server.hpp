@@ -127,6 +127,8 @@ struct server_observation {
     archive_observation archive{};
     // R25: it has received WAL beyond a gap, under the name with which it confirms commits.
     bool confirmed_past_gap = false;
+    // It reads the archive, and has replayed WAL that it has not streamed since its start.
+    bool may_have_restored = false;
 };
 
 // As messages carry it.

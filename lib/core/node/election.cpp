@@ -818,10 +818,8 @@ void election::keep_as_member(cluster_state& value) {
 }
 
 void election::record_win(const candidacy& c, const cluster_state& before, timeline_id timeline) {
-    election_record& won = last_won_.emplace();
-    won.before = before;
-    won.timeline = timeline;
-    won.position = c.position;
+    election_record& won = last_won_.emplace(election_record{before, timeline, c.position});
+    won.may_have_restored = server_.may_have_restored;
     won.last_primary = before.leader;
     if (const auto& primary = others_.last_primary()) {
         won.last_primary = primary->leader;
