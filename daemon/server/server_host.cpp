@@ -640,9 +640,10 @@ task<server_task_done> server_host::one(rejoin_server t) {
         co_return refused;
     }
     tasks_.progress().doing = server_activity::starting;
-    const auto started = co_await start_from(t.upstream);
-    if (!started) co_return failed(started.error());
-    co_return server_task_done{0, true, *rejoined, std::nullopt};
+    server_task_done done = outcome(co_await start_from(t.upstream));
+    if (done.ok) done.text = *rejoined;
+    done.cloned = rejoin_.cloned();
+    co_return done;
 }
 
 task<result<void>> server_host::start_from(node_id upstream) {

@@ -129,6 +129,7 @@ task<result<std::string>> server_rejoin::clone_again(std::string source, std::st
         clone_wish wish;
         wish.command = context_.host.config.postgres->clone_command;
         if (const clone_wish* before = copies_.wish()) wish = *before;
+        if (t.avoids_backup) wish.command.clear();
         wish.source = source;
         wish.upstream.clear();
         wish.slot = postgres::slot_name(context_.cluster.id());
@@ -152,6 +153,7 @@ task<result<std::string>> server_rejoin::clone_again(std::string source, std::st
     co_await save_lost_rows(t);
     const auto used = co_await copies_.use();
     if (!used) co_return used.error();
+    if (!copies_.linked()) cloned_ = from.empty() ? clone_origin::member : clone_origin::backup;
     if (copies_.linked())
         co_return std::string("reused its data files after the PostgreSQL upgrade");
     co_return fmt::format("was re-cloned{} ({}){}", from, why, lost);
@@ -159,6 +161,7 @@ task<result<std::string>> server_rejoin::clone_again(std::string source, std::st
 
 // The task is passed by value: this coroutine may outlive the one that holds it.
 task<result<std::string>> server_rejoin::run(rejoin_server t) {
+    cloned_ = clone_origin::none;
     const std::string source = context_.host.conninfo.upstream(t.upstream);
     if (source.empty())
         co_return error{errc::refused, fmt::format("node {} is not a member", t.upstream)};

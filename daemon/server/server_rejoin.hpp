@@ -41,6 +41,8 @@ public:
         postgres::lost_wal what{};
     };
     [[nodiscard]] const std::optional<loss>& gave_up() const { return gave_up_; }
+    // By the last run().
+    [[nodiscard]] clone_origin cloned() const { return cloned_; }
 
 private:
     task<result<std::string>> clone_again(std::string source, std::string why, rejoin_server t);
@@ -55,6 +57,7 @@ private:
     task_progress& progress_;
     rewind_marks marks_;
     server_repair repair_;
+    clone_origin cloned_ = clone_origin::none;
     std::optional<loss> gave_up_;
 };
 

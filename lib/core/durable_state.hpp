@@ -38,6 +38,15 @@ struct start_record {
     bool operator==(const start_record&) const = default;
 };
 
+// R25: the rewinds and clones since this standby last streamed.
+struct repair_record {
+    timeline_id timeline = 0;  // the cluster's; a change of primary starts the count over
+    unsigned completed = 0;
+    bool from_backup = false;
+    bool from_member = false;
+    bool operator==(const repair_record&) const = default;
+};
+
 struct durable_state {
     // Identity of this installation (R24).
     node_id id = 0;
@@ -83,6 +92,7 @@ struct durable_state {
     // it. The set holds the timelines that only that era has given out.
     std::optional<std::set<timeline_id>> old_era_data{};
     wal_origin origin{};
+    std::optional<repair_record> repairs{};
 
     bool operator==(const durable_state&) const = default;
 

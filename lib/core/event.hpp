@@ -40,6 +40,8 @@ struct server_seen {
     server_observation seen;
 };
 
+enum class clone_origin { none, backup, member };
+
 struct server_task_done {
     std::uint64_t task = 0;
     bool ok = false;
@@ -54,6 +56,7 @@ struct server_task_done {
     // try instead; then `untouched` is set if the archive answered.
     timeline_id timeline = 0;
     std::optional<error> failure{};  // in full, for the feature that has asked for the task
+    clone_origin cloned = clone_origin::none;  // rejoin: a copy has replaced the data
 };
 
 // Requests of a person, all answered by a `reply` action with the same number.
@@ -155,7 +158,8 @@ struct force_quorum {
 struct rejoin_now {
     // For this one time, instead of the setting `rejoin`.
     std::optional<rejoin_policy> allow{};
-    bool afresh = false;  // cloned again, even if a rewind would do
+    bool afresh = false;     // cloned again, even if a rewind would do
+    bool automatic = false;  // no operator has seen the earlier attempts
 };
 // A feature needs this node's PostgreSQL changed. The reply comes when that has been done.
 struct change_server {

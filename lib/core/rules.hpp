@@ -98,6 +98,7 @@ enum class rule {
     foreign_reserved,              // R26 Timelines: no number that a member has seen in the archive
     tainted_archive_unread,        // R26 Timelines: no archive with foreign files of its timeline
     gap_voids_data,                // R25 Void data: it may have confirmed WAL beyond a gap
+    repairs_bounded,               // R25 Void data: a repair that has not helped is not repeated
     count_
 };
 

@@ -225,6 +225,12 @@ void fields(Codec c, typename Codec::template of<durable_state>& s) {
     c.object("other_era", s.other_era, notice_fields);
     c("old_era_data", s.old_era_data);
     if (c.has("origin", s.origin != wal_origin{})) c.object("origin", s.origin, origin_fields);
+    c.object("repairs", s.repairs, [](auto codec, auto& repairs) {
+        codec("timeline", repairs.timeline);
+        codec("completed", repairs.completed);
+        codec("from_backup", repairs.from_backup);
+        codec("from_member", repairs.from_member);
+    });
 }
 
 template <class Codec>

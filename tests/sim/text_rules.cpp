@@ -103,6 +103,7 @@ constexpr std::array<rule_name, static_cast<std::size_t>(rule::count_)> rule_nam
     {rule::foreign_reserved, "foreign_reserved"},
     {rule::tainted_archive_unread, "tainted_archive_unread"},
     {rule::gap_voids_data, "gap_voids_data"},
+    {rule::repairs_bounded, "repairs_bounded"},
 }};
 
 constexpr bool rules_in_order() {

@@ -334,6 +334,7 @@ task<rejoin_reply> execute_rejoin(const rejoin_context& ctx, api::rejoin_respons
             const rejoin_outlook found = cluster.core().outlook(order);
             if (found.next == rejoin_method::refused) co_return rejoin_refusal(command, found);
             begun = moved_at = now;
+            order.automatic = order.automatic || done.has_value();
             const auto more = co_await cluster.request(order, commit_limit);
             if (!more) co_return more.error();
             response.method = found.next;
@@ -462,10 +463,11 @@ task<rejoin_reply> run_rejoin(const rejoin_context& ctx, rejoin_command command,
                 "--allow clone\"");
         co_return reply;
     }
-    ctx.events.record({severity::notice,
-                       "",
-                       fmt::format("{} requested \"{}\" on this node", call.by, command.name),
-                       {}});
+    if (!order.automatic)
+        ctx.events.record({severity::notice,
+                           "",
+                           fmt::format("{} requested \"{}\" on this node", call.by, command.name),
+                           {}});
     if (order.afresh) {
         const auto copied = co_await copy_member(ctx, *ctx.copies, command.copy, call.progress);
         if (!copied) co_return copied.error();
@@ -475,7 +477,9 @@ task<rejoin_reply> run_rejoin(const rejoin_context& ctx, rejoin_command command,
 
 task<rejoin_reply> rejoin_node(const rejoin_context& ctx, const api::rejoin_request& request,
                                const request_context& call) {
-    return run_rejoin(ctx, {api::rejoin_request::command.name, "rejoin", {}}, request, call);
+    // Another member asks only after a restore, and repeats that until this node follows.
+    const rejoin_now order{.automatic = call.from != 0};
+    return run_rejoin(ctx, {api::rejoin_request::command.name, "rejoin", order}, request, call);
 }
 
 // `standby follow --upstream`. The members agree on the choice; the core decides when the standby

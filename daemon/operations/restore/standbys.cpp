@@ -5,6 +5,7 @@
 #include "api/rejoin.hpp"
 #include "async/delay.hpp"
 #include "core/restored.hpp"
+#include "operations/restore/in_place.hpp"
 #include "operations/restore/stager.hpp"
 
 namespace repld {
@@ -25,10 +26,10 @@ task<void> clone_standby(restore_context& context, node_id standby, std::string 
     request.allow = "clone";
     request.by = std::move(by);
     const auto done = co_await context.peers.call(standby, request, reclone_limit);
-    if (!done)
-        context.events.log.info(fmt::format("could not re-clone {} yet: {} {}",
-                                            context.cluster.quoted_name(standby),
-                                            done.error().message, done.error().detail));
+    if (!done)  // the standby reports its own failures
+        context.events.log.debug(fmt::format("could not re-clone {} yet: {} {}",
+                                             context.cluster.quoted_name(standby),
+                                             done.error().message, done.error().detail));
 }
 
 // True if every standby is settled.
@@ -74,6 +75,11 @@ bool standbys_are_done(const standby_progress& v) {
 task<void> reclone_standbys(restore_context& context, std::string by) {
     if (context.recloning_standbys) co_return;
     context.recloning_standbys = true;
+    // Without the new timeline's first segment, a clone from a backup replays past the fork.
+    if (!context.host.config.postgres->clone_command.empty()) {
+        const auto archived = co_await archive_current_wal(context);
+        if (!archived) context.events.log.info(archived.error().message);
+    }
     for (;;) {
         const bool settled = co_await reclone_each(context, by);
         if (context.host.stopped()) co_return;

@@ -64,6 +64,7 @@ void keeper::look() {
     if (server_.state == server_state::standby && !postgres_.is_busy() && !rejoin_.is_waiting())
         rejoin_.end();
     distrust_strayed();
+    rejoin_.look();
 }
 
 void keeper::wake(alarm& next) const {
@@ -159,7 +160,7 @@ void keeper::rejoined(const rejoin_server& task, const server_task_done& e) {
     } else {
         if (rejoin_failures_ == 0)
             out_.say(severity::error, "rejoin_failed", postgres_.explanation());
-        not_before_ = now_ + growing(std::chrono::seconds(2), rejoin_failures_++);
+        not_before_ = retry_at_ = now_ + growing(std::chrono::seconds(2), rejoin_failures_++);
     }
     postgres_.change();
     out_.put(observe_now{});
@@ -290,6 +291,7 @@ void keeper::fence_if_writable() {
         postgres_.void_data();
         out_.write();
     }
+    rejoin_.start_over();
     postgres_.explain("fenced: it was writable without a lease");
     out_.say(severity::warning, "fence",
              "fencing PostgreSQL because it is writable without a lease");
@@ -398,7 +400,9 @@ void keeper::follow_leader() {
 void keeper::rejoin_diverged(const cluster_state& known, const lineage& where) {
     if (left_by_restore(known, *server_.position))
         return clone_only(known, beyond_restore(*server_.position, where.counts));
-    if (keeps_old_era_data("replctl node rejoin")) return;
+    if (keeps_old_era_data("replctl node rejoin") ||
+        gives_up(diverged(*server_.position, where.counts)))
+        return;
     if (known.settings.rejoin == rejoin_policy::follow) {
         postgres_.explain(
             fmt::format("{}, and \"rejoin\" is follow; run \"replctl node rejoin --allow rewind\" "
@@ -447,7 +451,7 @@ void keeper::verify() {
 // Precondition: there is a leader to follow, and its newest value has been accepted.
 void keeper::clone_only(const cluster_state& known, const std::string& why) {
     REPLD_ASSERT(others_.leader_to_follow() != 0 && others_.knows_its_value());
-    if (keeps_old_era_data("replctl standby clone")) return;
+    if (keeps_old_era_data("replctl standby clone") || gives_up(why)) return;
     // A rewind has discarded this server's own WAL already, so the setting has nothing to protect.
     const bool nothing_to_lose = durable_.rejoining && lacks_for_good();
     if (known.settings.rejoin != rejoin_policy::clone && !nothing_to_lose) {
@@ -465,6 +469,19 @@ void keeper::clone_only(const cluster_state& known, const std::string& why) {
     task.allowed = rejoin_policy::clone;
     task.clone_only = true;
     rejoin_.begin(std::move(task));
+}
+
+// R25. `why`: the reason for another repair.
+bool keeper::gives_up(const std::string& why) {
+    if (!rejoin_.is_exhausted()) return false;
+    std::string text = fmt::format(
+        "{}; the last repair did not help, so it is not repeated: find the cause in PostgreSQL's "
+        "log, then run \"replctl standby clone --from {}\"",
+        why, durable_.state()->find(followed_->leader)->name);
+    if (text != postgres_.explanation()) out_.say(severity::error, "rejoin_failed", text);
+    postgres_.explain(std::move(text));
+    not_before_ = now_ + std::chrono::seconds(5);
+    return true;
 }
 
 // --- data that is not this cluster's ------------------------------------------------------------
@@ -686,10 +703,16 @@ void keeper::request(std::uint64_t id, const rejoin_now& r) {
     if (found.next == rung::refused)
         return out_.put(reply{
             id, error{errc::refused, fmt::format("cannot rejoin this node: {}", found.reason)}});
+    if (r.automatic && (rejoin_.is_exhausted() || now_ < retry_at_))
+        return out_.put(reply{id, error{errc::refused, "the last repair of this node did not help",
+                                        "", R"(See "replctl cluster show".)"}});
     // The operator has seen the earlier failures, so the next attempt begins at once, and its
     // failure is reported again.
-    start_failures_ = rejoin_failures_ = 0;
-    not_before_ = now_;
+    if (!r.automatic) {
+        start_failures_ = rejoin_failures_ = 0;
+        rejoin_.start_over();
+    }
+    not_before_ = retry_at_ = now_;
     switch (found.next) {
         case rung::none:
         case rung::refused: break;
@@ -698,7 +721,10 @@ void keeper::request(std::uint64_t id, const rejoin_now& r) {
         case rung::rewind:
         case rung::clone: {
             out_.say(severity::notice, "node_rejoin_started",
-                     fmt::format("rejoining this node at an operator's request: {}", found.reason));
+                     r.automatic
+                         ? fmt::format("rejoining this node automatically: {}", found.reason)
+                         : fmt::format("rejoining this node at an operator's request: {}",
+                                       found.reason));
             // The fork counts only if it lies on the server's own timeline.
             const bool own = found.branch.timeline == found.own.timeline;
             const lsn fork = own ? found.branch.end : lsn{};

@@ -56,6 +56,7 @@ private:
     bool leave_dead_end(const cluster_state& known);
     void clone_only(const cluster_state& known, const std::string& why);
     void end_waiting();
+    bool gives_up(const std::string& why);
     bool keeps_old_era_data(const std::string& command);
     [[nodiscard]] bool waits_in_vain() const;
     [[nodiscard]] std::optional<std::string> lacks_for_good() const;
@@ -90,6 +91,7 @@ private:
     std::optional<ballot> left_dead_end_;  // started again under this lead; has not streamed since
     boot_time not_before_{};               // of the next step under `led_under_`
     ballot led_under_{};
+    boot_time retry_at_{};     // after a failed rejoin
     boot_time fence_again_{};  // after a fence without a lease that failed
 };
 

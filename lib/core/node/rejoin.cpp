@@ -10,6 +10,7 @@ rejoin::rejoin(outbox& out, own_server& postgres)
 // R25: on disk before the data directory is touched.
 void rejoin::begin(rejoin_server what) {
     up_to_ = durable_.state()->last_timeline();
+    what.avoids_backup = attempts().from_backup;
     voided_before_ = durable_.voided;
     postgres_.void_data();
     out_.change().rejoining = true;
@@ -50,7 +51,45 @@ void rejoin::end() {
     out_.write();
 }
 
+repair_record rejoin::attempts() const {
+    const timeline_id now = durable_.state() != nullptr ? durable_.state()->last_timeline() : 0;
+    const bool counts =
+        durable_.repairs && durable_.repairs->timeline == now && in_force(rule::repairs_bounded);
+    return counts ? *durable_.repairs : repair_record{now};
+}
+
+bool rejoin::is_exhausted() const {
+    constexpr unsigned repairs_max = 3;
+    return attempts().from_member || attempts().completed >= repairs_max;
+}
+
+// Diverged data streams for a moment too, until recovery rejects the first record.
+void rejoin::look() {
+    if (!durable_.repairs) return;
+    const bool streams = server_.streaming && !postgres_.is_busy() && server_.position &&
+                         server_.position->timeline == attempts().timeline;
+    if (!streams) return streams_since_.reset();
+    if (!streams_since_) streams_since_ = out_.now();
+    if (out_.now() - *streams_since_ >= std::chrono::seconds(2)) start_over();
+}
+
+void rejoin::start_over() {
+    if (!durable_.repairs) return;
+    out_.change().repairs.reset();
+    out_.write();
+}
+
 bool rejoin::done(const rejoin_server& task, const server_task_done& e) {
+    if (e.ok || e.cloned != clone_origin::none) {
+        repair_record tried = attempts();
+        tried.timeline = up_to_;
+        ++tried.completed;
+        tried.from_backup = tried.from_backup || e.cloned == clone_origin::backup;
+        tried.from_member = e.cloned == clone_origin::member;
+        out_.change().repairs = tried;
+        streams_since_.reset();
+        if (!e.ok) out_.write();
+    }
     if (e.ok) {
         postgres_.note_source(task.upstream, up_to_);
         out_.change().rejoining = false;

@@ -25,11 +25,20 @@ public:
     void end();
     [[nodiscard]] bool is_waiting() const { return clone_next_.has_value(); }
 
+    // --- R25: no automatic repair repeats without bound
+    void look();
+    // Every means has been tried, and the server has not streamed since.
+    [[nodiscard]] bool is_exhausted() const;
+    // An operator has acted, or there is a new cause.
+    void start_over();
+
 private:
     struct clone_to_begin {
         std::uint64_t freeze_task = 0;
         rejoin_server what;
     };
+
+    [[nodiscard]] repair_record attempts() const;
 
     outbox& out_;
     const durable_state& durable_;
@@ -38,6 +47,7 @@ private:
     nonce voided_before_ = 0;  // the one under way
     timeline_id up_to_ = 0;    // its source's timeline
     std::optional<clone_to_begin> clone_next_;
+    std::optional<boot_time> streams_since_;
 };
 
 }  // namespace repld
