@@ -38,25 +38,6 @@ api::probe_result failed_probe(const error& e) {
     return failed;
 }
 
-struct server_identity {
-    std::string instance;  // the postmaster's start time in microseconds, and the system identifier
-    std::string address;   // as the server sees it
-};
-
-task<result<server_identity>> identify_server(std::string conninfo) {
-    const boot_time deadline = platform::boot_now() + probe_limit;
-    auto opened = co_await postgres::connection::open(std::move(conninfo), probe_limit);
-    if (!opened) co_return opened.error();
-    const auto rows = co_await (*opened)->query_simple(
-        "SELECT extract(epoch FROM pg_catalog.pg_postmaster_start_time())::text || ' ' || "
-        "(SELECT system_identifier FROM pg_catalog.pg_control_system())::text AS instance, "
-        "coalesce(pg_catalog.host(pg_catalog.inet_server_addr()), 'a local socket') || ', port ' "
-        "|| current_setting('port') AS address",
-        deadline - platform::boot_now());
-    if (!rows) co_return rows.error();
-    co_return server_identity{rows->text(0, "instance"), rows->text(0, "address")};
-}
-
 address_check leads_elsewhere(const server_identity& found, bool server_runs) {
     return {error{
         errc::refused, "postgres.conninfo does not point to this host's PostgreSQL",
@@ -69,6 +50,23 @@ address_check leads_elsewhere(const server_identity& found, bool server_runs) {
 }
 
 }  // namespace
+
+task<result<server_identity>> identify_server(std::string conninfo) {
+    const boot_time deadline = platform::boot_now() + probe_limit;
+    auto opened = co_await postgres::connection::open(std::move(conninfo), probe_limit);
+    if (!opened) co_return opened.error();
+    const auto rows = co_await (*opened)->query_simple(
+        "SELECT extract(epoch FROM pg_catalog.pg_postmaster_start_time())::text || ' ' || "
+        "system_identifier::text AS instance, system_identifier, current_setting('port') AS port, "
+        "NOT pg_catalog.pg_is_in_recovery() AS writable, "
+        "coalesce(pg_catalog.host(pg_catalog.inet_server_addr()), 'a local socket') || ', port ' "
+        "|| current_setting('port') AS address FROM pg_catalog.pg_control_system()",
+        deadline - platform::boot_now());
+    if (!rows) co_return rows.error();
+    co_return server_identity{rows->text(0, "instance"), rows->text(0, "address"),
+                              rows->text(0, "system_identifier"), rows->text(0, "port"),
+                              rows->flag(0, "writable")};
+}
 
 task<api::probe_result> probe_server(std::string conninfo, sql_kind kind,
                                      std::uint64_t system_identifier, duration limit) {

@@ -48,6 +48,16 @@ enum class sql_kind { query, replication };
 // The state of the link between the two daemons.
 [[nodiscard]] api::probe_result link_state(const peer_service& peers, node_id id);
 
+struct server_identity {
+    std::string instance;  // the postmaster's start time in microseconds, and the system identifier
+    std::string address;   // as the server sees it
+    std::string system_identifier;
+    std::string port;
+    bool writable = false;
+};
+
+[[nodiscard]] task<result<server_identity>> identify_server(std::string conninfo);
+
 struct address_check {
     std::optional<error> wrong{};        // it leads to another server
     std::optional<error> unreachable{};  // other hosts will not be able to connect either

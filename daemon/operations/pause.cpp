@@ -6,6 +6,7 @@
 
 #include "core/spans.hpp"
 #include "failover/remedies.hpp"
+#include "operations/other_servers.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
@@ -77,6 +78,9 @@ task<resume_reply> resume_normally(const pause_context& node, const api::resume_
     if (was_paused && cluster.state()->paused->work != 0 &&
         node.operations.find(operation::kind::restart) != nullptr)
         co_return node.operations.check(operation::kind::restart).error();
+    other_servers others;
+    if (was_paused) others = co_await find_other_servers(node);
+    if (others.refusal) co_return *others.refusal;
     const bool dry_run = request.dry_run;
     const bool manual = cluster.state()->settings.failover == failover_mode::manual;
     const char* const text = !was_paused ? "the cluster is not paused"
@@ -88,6 +92,7 @@ task<resume_reply> resume_normally(const pause_context& node, const api::resume_
         if (!done) co_return done.error();
     }
     resume_reply reply(api::resume_response{was_paused && dry_run, text, dry_run, was_paused});
+    reply.notices = std::move(others.warnings);
     if (was_paused && node.server != nullptr &&
         node.server->last().core.state == server_state::stopped)
         reply.notices.push_back(
@@ -136,6 +141,8 @@ task<resume_reply> resume_by_force(const pause_context& node, const api::resume_
             fmt::format("You confirmed \"{}\", but {} has become the primary in the meantime.",
                         *request.primary, primary),
             "See \"replctl cluster show\"."};
+    other_servers others = co_await find_other_servers(node);
+    if (others.refusal) co_return *others.refusal;
     const bool dry_run = request.dry_run;
     if (!dry_run) {
         const std::string text =
@@ -158,7 +165,7 @@ task<resume_reply> resume_by_force(const pause_context& node, const api::resume_
             "resumed the cluster without {}; a new primary is being elected, see \"replctl cluster "
             "show\"",
             primary);
-    co_return response;
+    co_return resume_reply(std::move(response), std::move(others.warnings));
 }
 
 task<resume_reply> handle_resume(const pause_context& node, api::resume_request request,

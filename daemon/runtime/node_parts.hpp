@@ -15,6 +15,7 @@
 #include "maintenance/maintenance.hpp"
 #include "membership/create.hpp"
 #include "membership/peers.hpp"
+#include "operations/other_servers.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/rejoin/rejoin.hpp"
 #include "operations/restore/stager.hpp"
@@ -99,6 +100,7 @@ public:
     standby_upgrade after_upgrade;
     upgrade_trials trial;
     work_pause_watch late_pauses;
+    timed_pause_watch timed_pauses{services};
 
 private:
     void add_cluster_commands();

@@ -129,6 +129,7 @@ struct server_observation {
     bool confirmed_past_gap = false;
     // It reads the archive, and has replayed WAL that it has not streamed since its start.
     bool may_have_restored = false;
+    bool holds_pause = false;  // R34: another database has taken a member's address
 };
 
 // As messages carry it.

@@ -163,7 +163,7 @@ void leader::time_passes() {
         rounds_.proposal() || pause_.is_ending())
         return;
     const duration most = rounds_.committed()->paused->for_at_most;
-    if (most > duration::zero() && now_ - pause_.since() >= most) {
+    if (most > duration::zero() && now_ - pause_.since() >= most && !server_.holds_pause) {
         pause_.count();  // tried again after the same time when the voters do not answer
         end_pause(0);
     }
