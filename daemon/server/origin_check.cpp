@@ -48,7 +48,9 @@ bool origin_check::can_compare(const postgres::observation& seen) const {
 }
 
 bool origin_check::is_due(const postgres::observation& seen) const {
-    const bool stalled = !seen.core.streaming && seen.core.upstream != 0;
+    // One that has replayed exactly what it streamed is sound, whatever its files contain by now.
+    const bool stalled =
+        !seen.core.streaming && seen.core.upstream != 0 && seen.replay != seen.receive;
     return (!has_checked(seen) || stalled) && platform::boot_now() >= not_before_ &&
            can_compare(seen);
 }
