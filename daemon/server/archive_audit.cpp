@@ -111,9 +111,8 @@ public:
         if (foreign_ || !now_.tainted) co_return found;
         std::vector<std::string> known{now_.archived};
         if (now_.timeline > 1) known.push_back(postgres::history_name(now_.timeline));
-        const auto answers =
-            co_await archive_answers(server_.instance(), now_.restore_command, std::move(known),
-                                     state_ / "audited-copy", search_limit);
+        const auto answers = co_await archive_answers(server_.instance(), now_.restore_command,
+                                                      std::move(known), state_, search_limit);
         // Before and after a run, or it may have come back in between.
         if (answered_before && answers.value_or(false)) found.tainted = false;
         answered_ = answers.value_or(false);

@@ -10,6 +10,8 @@
 #include <system_error>
 
 #include "async/disk_worker.hpp"
+#include "async/spawn.hpp"
+#include "platform/boottime.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/archive/archive_fetch.hpp"
 
@@ -60,17 +62,25 @@ task<void> drop_copy(postgres::local_server& server, fs::path got) {
     static_cast<void>(removed.has_value());  // the next comparison tries again
 }
 
-// A failover may be waiting, so a segment is not downloaded to its end. No error page is this
-// large.
-task<void> await_first_pages(postgres::local_server& server, fs::path got, duration limit) {
-    constexpr std::uintmax_t enough = 65536;
-    asio::steady_timer pause(co_await asio::this_coro::executor);
-    for (std::uintmax_t size = 0; size < enough;) {
-        pause.expires_after(std::chrono::milliseconds(3));
-        co_await pause.async_wait(as_result);
-        const auto found = co_await server.read_disk(async::job(size_of_file, got), limit);
-        size = found.value_or(0);
-    }
+struct archive_probe {
+    asio::steady_timer wake;
+    bool ended = false;
+    std::optional<bool> there{};
+};
+
+task<void> run_probe(postgres::local_server& server, std::string restore_command, std::string name,
+                     fs::path got, std::shared_ptr<archive_probe> probe) {
+    const auto given = co_await postgres::fetch_archived(std::move(restore_command),
+                                                         server.settings().data_directory,
+                                                         std::move(name), got, fetch_limit);
+    std::function<result<bool>()> remove = [got] {
+        std::error_code failed;
+        return result<bool>(fs::remove(got, failed));
+    };
+    const auto there = co_await server.read_disk(std::move(remove), compare_limit);
+    if (given && there) probe->there = given.value() && there.value();
+    probe->ended = true;
+    probe->wake.cancel();
 }
 
 constexpr duration shortest_pause = std::chrono::seconds(10);
@@ -134,39 +144,44 @@ task<archived_copy> examine_archived(postgres::local_server& server, std::string
     co_return found;
 }
 
+// A failover may be waiting, so the beginning of a segment is enough. The command is left to
+// finish: a killed barman-wal-restore leaves truncated files in its spool.
 task<std::optional<bool>> archive_has(postgres::local_server& server, std::string restore_command,
-                                      std::string name, fs::path got, duration limit) {
-    using asio::experimental::awaitable_operators::operator||;
+                                      std::string name, fs::path scratch, duration limit) {
+    constexpr std::uintmax_t more_than_an_error_page = 65536;
+    constexpr unsigned scratch_files = 64;
+    static unsigned calls = 0;
+    const fs::path got = scratch / fmt::format("asked-for-{}", calls++ % scratch_files);
     if (restore_command.empty() || needs_quotes(got.string())) co_return false;
     const auto prepared = co_await server.on_disk(async::job(remove_copy, got), limit);
     if (!prepared) co_return std::nullopt;
-    auto either =
-        postgres::fetch_archived(std::move(restore_command), server.settings().data_directory,
-                                 std::move(name), got, limit) ||
-        await_first_pages(server, got, limit);
-    const auto first = co_await std::move(either);
-    const std::optional<bool> given = first.index() == 0 ? std::get<0>(first) : true;
-    std::function<result<bool>()> remove = [got] {
-        std::error_code failed;
-        return result<bool>(fs::remove(got, failed));
-    };
-    const auto there = co_await server.read_disk(std::move(remove), limit);
-    if (!given || !there) co_return std::nullopt;
-    co_return given.value() && there.value();
+    const boot_time deadline = platform::boot_now() + limit;
+    const auto executor = co_await asio::this_coro::executor;
+    const auto probe = std::make_shared<archive_probe>(archive_probe{asio::steady_timer(executor)});
+    async::spawn(executor,
+                 run_probe(server, std::move(restore_command), std::move(name), got, probe));
+    while (!probe->ended && platform::boot_now() < deadline) {
+        probe->wake.expires_after(std::chrono::milliseconds(5));
+        co_await probe->wake.async_wait(as_result);
+        if (probe->ended) break;
+        const auto size = co_await server.read_disk(async::job(size_of_file, got), limit);
+        if (size.value_or(0) >= more_than_an_error_page) co_return true;
+    }
+    co_return probe->there;
 }
 
 task<std::optional<bool>> archive_answers(postgres::local_server& server,
                                           std::string restore_command,
-                                          std::vector<std::string> known, fs::path got,
+                                          std::vector<std::string> known, fs::path scratch,
                                           duration limit) {
     // The names come from other members, and end up in a shell command.
     std::erase_if(known,
                   [](const std::string& name) { return name.empty() || needs_quotes(name); });
-    if (known.empty() || restore_command.empty() || needs_quotes(got.string())) co_return true;
+    if (known.empty() || restore_command.empty() || needs_quotes(scratch.string())) co_return true;
     std::optional<bool> there = false;
     for (const std::string& name : known)
         if (there && !*there)
-            there = co_await archive_has(server, restore_command, name, got, limit);
+            there = co_await archive_has(server, restore_command, name, scratch, limit);
     co_return there;
 }
 

@@ -42,16 +42,16 @@ using copy_judge = std::function<result<archived_copy>(const std::filesystem::pa
                                                    std::uintmax_t size, std::filesystem::path got,
                                                    copy_judge judge);
 
-// Whether the archive gives out a file of that name; nothing: it does not answer in time. `got`: a
-// scratch file that no other call is using.
+// Whether the archive gives out a file of that name; nothing: it does not answer in time.
 [[nodiscard]] task<std::optional<bool>> archive_has(postgres::local_server& server,
                                                     std::string restore_command, std::string name,
-                                                    std::filesystem::path got, duration limit);
+                                                    std::filesystem::path scratch, duration limit);
 // The same for any of the files that it is `known` to have. True if there is nothing to ask for.
 [[nodiscard]] task<std::optional<bool>> archive_answers(postgres::local_server& server,
                                                         std::string restore_command,
                                                         std::vector<std::string> known,
-                                                        std::filesystem::path got, duration limit);
+                                                        std::filesystem::path scratch,
+                                                        duration limit);
 
 // Decides when the archive's copies of refused files are fetched, and the messages about them.
 // Pure.

@@ -35,8 +35,8 @@ task<void> foreign_timeline::look(postgres::local_server& server, std::string re
     std::optional<bool> there = true;
     for (timeline_id next = living + 1;
          there.value_or(false) && next <= living + foreign_timelines_max; ++next) {
-        there = co_await archive_has(server, restore_command, postgres::history_name(next),
-                                     scratch / "asked-for-later", primary_ask_limit);
+        there = co_await archive_has(server, restore_command, postgres::history_name(next), scratch,
+                                     primary_ask_limit);
         if (there && next == living + 1) found_ = *there ? next : 0;
         if (there.value_or(false)) see(next);
     }
@@ -50,9 +50,8 @@ task<timeline_id> dead_end_in_archive(postgres::local_server& server, std::strin
     const boot_time end = platform::boot_now() + start_search_limit;
     // Beyond that the cluster has gone on while this node was away.
     for (timeline_id newest = own; newest <= known.last_timeline() + 1; ++newest) {
-        const auto more =
-            co_await archive_has(server, restore_command, postgres::history_name(newest + 1),
-                                 scratch / "asked-for", start_ask_limit);
+        const auto more = co_await archive_has(
+            server, restore_command, postgres::history_name(newest + 1), scratch, start_ask_limit);
         if (more && !*more) co_return newest > own&& is_dead_end(known, newest) ? newest : 0;
         if (!more || platform::boot_now() >= end) break;
     }
@@ -95,17 +94,16 @@ task<std::optional<server_task_done>> why_skip_timeline(postgres::local_server& 
         history > 1 && seen.archive_mode != "off")
         known.insert(known.begin(), postgres::history_name(history));
     std::vector<task<std::optional<bool>>> probes;
-    probes.push_back(archive_answers(server, command, std::move(known), scratch / "asked-for-known",
-                                     start_ask_limit));
-    probes.push_back(archive_has(server, command, postgres::history_name(wanted.timeline),
-                                 scratch / "asked-for", start_ask_limit));
+    probes.push_back(archive_answers(server, command, std::move(known), scratch, start_ask_limit));
+    probes.push_back(archive_has(server, command, postgres::history_name(wanted.timeline), scratch,
+                                 start_ask_limit));
     // Its history file may have been removed. A timeline that forked earlier and overlaps the new
     // one includes this segment.
     if (const std::uint64_t size = seen.wal_segment_size; size != 0)
         probes.push_back(archive_has(
             server, command,
             postgres::segment_name(postgres::segment_of(wanted.timeline, seen.wal_end, size), size),
-            scratch / "asked-for-segment", start_ask_limit));
+            scratch, start_ask_limit));
     const auto answers = co_await all_of(std::move(probes));
     const bool taken = answers[1].value_or(false) || answers.back().value_or(false);
     if (!taken && answers[0].value_or(false) && answers[1] && answers.back())

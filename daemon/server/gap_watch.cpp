@@ -58,10 +58,8 @@ task<bool> gap_watch::may_skip(postgres::observation seen, bool connecting) {
     const bool urgent = !written || (written->end.end.value + size / 16) / size > last.number;
     const bool asks = connecting ? urgent : platform::boot_now() >= ask_again_;
     if (asks) {
-        const auto there = co_await archive_has(
-            server_, seen.restore_command, name,
-            context_.host.config.paths.state / (connecting ? "asked-for" : "asked-for-fork"),
-            fork_probe_limit);
+        const auto there = co_await archive_has(server_, seen.restore_command, name,
+                                                context_.host.config.paths.state, fork_probe_limit);
         if (there.value_or(true)) archived_ = name;
     }
     if (asks || connecting) ask_again_ = platform::boot_now() + fork_probe_interval;

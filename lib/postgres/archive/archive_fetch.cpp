@@ -22,7 +22,10 @@ task<std::optional<bool>> fetch_archived(std::string restore_command,
     what.working_dir = std::move(data_directory);
     // No prefetching: it would download segments for nothing, and clear the queue that recovery
     // uses.
-    what.extra_env = {{"PGBACKREST_ARCHIVE_ASYNC", "n"}, {"WALG_DOWNLOAD_CONCURRENCY", "1"}};
+    what.extra_env = {{"WALG_DOWNLOAD_CONCURRENCY", "1"}};
+    // pgBackRest rejects this option in synchronous mode.
+    if (restore_command.find("--spool-path") == std::string::npos)
+        what.extra_env["PGBACKREST_ARCHIVE_ASYNC"] = "n";
     const auto outcome = co_await process::run_command(std::move(what), limit);
     if (!outcome || outcome->timed_out) co_return std::nullopt;
     co_return outcome->succeeded();
