@@ -71,6 +71,12 @@ bool ended_by_itself(const process::command_outcome& outcome) {
     return !outcome.timed_out && outcome.signal == 0 && outcome.exit_code <= 128;
 }
 
+// Not every tool hands out the other kinds of files. A backup label is named after a segment.
+std::string fetchable_name(const std::string& archived) {
+    constexpr std::size_t segment_name_length = 24;
+    return archived.ends_with(".partial") ? "" : archived.substr(0, segment_name_length);
+}
+
 std::string in_list(const std::vector<std::string>& names) {
     if (names.size() == 1) return fmt::format("{} (1 file)", names.front());
     return fmt::format("{} to {} ({} files)", names.front(), names.back(), names.size());
@@ -153,14 +159,12 @@ task<bool> archive_keeper::complete(duration limit) {
 }
 
 archive_observation archive_keeper::observation() const {
-    constexpr std::size_t segment_name_length = 24;
     archive_observation seen{.foreign = foreign_.highest()};
     if (audited_.tainted && serves_writes() && audited_.timeline == local_.last().timeline)
         seen.tainted = audited_.tainted;
     if (local_.last().archive_mode == "off") return seen;
-    // Not every tool hands out the other kinds of files. A backup label is named after a segment.
-    if (reign_ == local_.last().timeline && !facts_.archived.ends_with(".partial"))
-        seen.newest = facts_.archived.substr(0, segment_name_length);
+    if (reign_ == local_.last().timeline && fetchable_with_ == facts_.command)
+        seen.newest = fetchable_name(facts_.archived);
     if (const auto& written = cluster_.durable().written; seen.newest.empty() && written)
         seen.newest = written->archived;
     return seen;
@@ -278,6 +282,7 @@ task<duration> archive_keeper::serve_primary() {
     archive_step step = order_.next(*seen);
     if (step.what == archive_step::act::nothing) {
         known_ = living;
+        co_await prove_fetchable();
         if (!foreign_.is_due(living)) co_return seldom;
         std::string command = co_await restore_command();
         co_await foreign_.look(server_, std::move(command), living, host_.config.paths.state);
@@ -296,6 +301,20 @@ task<duration> archive_keeper::serve_primary() {
     }
     if (step.what != archive_step::act::wait) co_await carry_out(std::move(step), living);
     co_return pause;
+}
+
+// archive_command may discard its files, or store them where restore_command does not look.
+task<void> archive_keeper::prove_fetchable() {
+    std::string name = fetchable_name(facts_.archived);
+    if (fetchable_with_ == facts_.command || name.empty() || platform::boot_now() < fetch_again_)
+        co_return;
+    std::string command = co_await restore_command();
+    const auto there = co_await archive_has(server_, std::move(command), std::move(name),
+                                            host_.config.paths.state, look_limit);
+    if (there.value_or(false))
+        fetchable_with_ = facts_.command;
+    else
+        fetch_again_ = platform::boot_now() + 30s;
 }
 
 // An archive that works takes a history file within milliseconds. A refusal shows later.

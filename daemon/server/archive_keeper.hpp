@@ -93,6 +93,7 @@ private:
     task<void> loop();
     task<bool> ask();
     task<duration> serve_primary();
+    task<void> prove_fetchable();
     duration patience_for(const postgres::archive_step& step);
     void forget_other_data();
     task<void> carry_out(postgres::archive_step step, timeline_id living);
@@ -130,6 +131,9 @@ private:
     copy_inquiry inquiry_{};
     foreign_timeline foreign_{};
     audit_verdict audited_{};
+    std::optional<std::string>
+        fetchable_with_{};  // a file of this archive_command was fetched back
+    boot_time fetch_again_{};
     duration patience_ = at_once;
     std::string offered_{};
     bool led_ = false;  // before the present pause

@@ -91,7 +91,7 @@ task<std::optional<server_task_done>> why_skip_timeline(postgres::local_server& 
     const std::string& command = local->second;
     std::vector<std::string> known{wanted.archived};
     if (const timeline_id history = server.settings().archived_history();
-        history > 1 && seen.archive_mode != "off")
+        history > 1 && !wanted.archived.empty())
         known.insert(known.begin(), postgres::history_name(history));
     std::vector<task<std::optional<bool>>> probes;
     probes.push_back(archive_answers(server, command, std::move(known), scratch, start_ask_limit));
