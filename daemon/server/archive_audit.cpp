@@ -220,11 +220,13 @@ private:
     task<void> check_timeline() {
         const std::string history = postgres::history_name(now_.timeline);
         const boot_time begun = platform::boot_now();
-        const bool due = begun >= next_unfinished_ && (!now_.tainted || unfinished_.empty());
+        const auto last = answers_.find(in_wal(unfinished_));
+        const bool stands = last != answers_.end() && is_damaged(last->second.there);
+        const bool due = !stands && (now_.tainted || begun >= next_unfinished_);
+        // Its removal says nothing about the segments after it.
+        foreign_ = foreign_ || stands;
         if (due) {
-            unfinished_ = postgres::segment_name(
-                postgres::segment_of(now_.timeline, server_.last().wal_end, segment_size_),
-                segment_size_);
+            unfinished_ = segment_ahead(0);
             answers_.erase(in_wal(unfinished_));
         }
         for (const std::string& name : std::vector{unfinished_, history}) {
@@ -233,20 +235,35 @@ private:
             if (name != history) judge = std::bind_front(judge_unfinished, in_wal(name));
             const answer said = co_await ask(in_wal(name), sound_interval, std::move(judge));
             foreign_ = foreign_ || said.there == archived_copy::other;
-            if (name != history && (due || is_damaged(said.there)))
+            if (name != history && due)
                 next_unfinished_ = begun + unfinished_pause(said, platform::boot_now() - begun);
             if (!said.damaged() || is_reported(name)) continue;
-            found_.push_back(unsafe_restore(
-                name, said.there,
-                now_.timeline == 1
-                    ? "Stop the copy of this server that archives there, remove its files, and "
-                      "take a new base backup. Until then, standbys do not read the archive."
-                    : fmt::format(
-                          "Stop any other server that archives timeline {} there, remove its "
-                          "files, make sure that the archive has \"{}\" of that node, and take a "
-                          "new base backup. Until then, standbys do not read the archive.",
-                          now_.timeline, in_wal(history).string())));
+            report_twin(name, said.there);
         }
+        if (!now_.tainted || foreign_) co_return;
+        const std::string next = segment_ahead(1);
+        const auto there = co_await archive_has(server_.instance(), now_.restore_command, next,
+                                                state_, search_limit);
+        co_await server_.observe();
+        foreign_ = there.value_or(true);
+        if (there.value_or(false) && next == segment_ahead(1))
+            report_twin(next, archived_copy::other);
+    }
+
+    [[nodiscard]] std::string segment_ahead(postgres::segment_number by) const {
+        return postgres::segment_name(
+            {now_.timeline, server_.last().wal_end.value / segment_size_ + by}, segment_size_);
+    }
+
+    void report_twin(const std::string& name, archived_copy there) {
+        std::string hint = fmt::format(
+            "Stop any other server that archives timeline {} there, remove all its files, and take "
+            "a new base backup. Until they are gone, standbys do not read the archive.",
+            now_.timeline);
+        if (now_.timeline > 1)
+            hint += fmt::format(R"( Make sure that the archive has "{}" of that node.)",
+                                in_wal(postgres::history_name(now_.timeline)).string());
+        found_.push_back(unsafe_restore(name, there, std::move(hint)));
     }
 
     // Until such a segment is found, it can replace confirmed WAL on a standby. So synchronous mode
