@@ -81,10 +81,14 @@ task<bool> gap_watch::is_misnamed(postgres::observation seen) {
     co_return wanted != withheld;
 }
 
-task<bool> gap_watch::has_confirmed_past_gap(postgres::observation seen) {
-    if (withholds_confirmations(seen)) co_return false;
+task<void> gap_watch::describe(postgres::observation& seen) {
+    if (withholds_confirmations(seen)) {
+        // A standby that is stuck for good is given up like any other.
+        seen.core.withholds = seen.core.streaming && !seen.replay_paused;
+        co_return;
+    }
     const auto forks = co_await examine(seen.timeline);
-    co_return forks.has_value() && forks->has_skipped;
+    seen.core.confirmed_past_gap = forks.has_value() && forks->has_skipped;
 }
 
 }  // namespace repld

@@ -21,8 +21,8 @@ public:
     [[nodiscard]] bool concerns(const postgres::observation& seen) const;
     // These two require concerns(). It has to reconnect under the other name.
     task<bool> is_misnamed(postgres::observation seen);
-    // It got past a gap under its own name, as while this daemon was down.
-    task<bool> has_confirmed_past_gap(postgres::observation seen);
+    // Sets core.withholds and core.confirmed_past_gap.
+    task<void> describe(postgres::observation& seen);
 
 private:
     [[nodiscard]] bool has_fork_ahead(const postgres::observation& seen) const;

@@ -133,6 +133,7 @@ struct grant_answer {
     bool cannot_promise = false;         // R15: its WAL position is unknown
     bool operation_runs = false;         // as in server_observation
     fitness fit = fitness::unknown;      // as in server_observation
+    bool withholds = false;              // as in server_observation
 };
 
 // R10: the sender's PostgreSQL is certainly dead under this ballot, and never again writes under

@@ -127,6 +127,7 @@ struct server_observation {
     archive_observation archive{};
     // R25: it has received WAL beyond a gap, under the name with which it confirms commits.
     bool confirmed_past_gap = false;
+    bool withholds = false;  // R20: it streams under another name until that gap is ruled out
     // It reads the archive, and has replayed WAL that it has not streamed since its start.
     bool may_have_restored = false;
     bool holds_pause = false;  // R34: another database has taken a member's address

@@ -162,6 +162,7 @@ void fields(Codec c, typename Codec::template of<grant_answer>& m) {
     c.if_set("strayed", m.strayed);
     c.if_set("cannot_promise", m.cannot_promise);
     c.if_set("operation_runs", m.operation_runs);
+    c.if_set("withholds", m.withholds);
 }
 
 template <class Codec>

@@ -229,6 +229,8 @@ std::vector<standby_choice> commit_rules::standby_choices() {
             away_since_.erase(m.id);
             if (progress != progress_.end() && progress->second.is_stalled())
                 look_at(*progress->second.owes_since() + agreed.settings.degrade_delay);
+        } else if (rounds_.report_of(m.id).withholds && rounds_.answered_lately(m.id)) {
+            away_since_[m.id] = now_;  // R20: that is no reason to weaken the rule
         } else {
             const auto [it, first] = away_since_.emplace(m.id, absent_since(m.id));
             c.gone = now_ - it->second >= agreed.settings.degrade_delay;

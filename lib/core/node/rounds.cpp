@@ -138,7 +138,8 @@ bool rounds::hear(node_id from, const grant_answer& m) {
                       m.stops,
                       m.strayed,
                       m.cannot_promise,
-                      m.operation_runs};
+                      m.operation_runs,
+                      m.withholds};
     if (!m.stops) may_stop_.erase(from);
     if (!left_out_.empty() && majority_answered_at() >= lease_.sent_at()) left_out_.clear();
     // A node that refuses gets the value again with the next round, not at once: it would refuse

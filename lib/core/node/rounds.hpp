@@ -96,6 +96,7 @@ public:
         timeline_id strayed = 0;
         bool cannot_promise = false;
         bool operation_runs = false;
+        bool withholds = false;
     };
     [[nodiscard]] standby_report report_of(node_id id) const;
     [[nodiscard]] bool has_answered(node_id id) const { return reports_.contains(id); }
