@@ -1,5 +1,7 @@
 #include "core/election_record.hpp"
 
+#include <algorithm>
+
 namespace repld {
 
 bool is_failover(const election_record& won, node_id winner) {
@@ -14,7 +16,12 @@ bool is_failover(const election_record& won, node_id winner) {
 loss_estimate estimate_loss(const election_record& won, bool unsafe_commits) {
     const cluster_state& before = won.before;
     // R26: positions prove nothing if the archive may have supplied another server's WAL.
-    const bool in_doubt = won.may_have_restored && won.last_wal != won.position;
+    const bool same_end =
+        won.last_wal == won.position || std::ranges::any_of(won.ranking, [&](const contender& c) {
+            return c.id == won.last_primary && c.position == won.position;
+        });
+    const bool tainted = before.tainted != 0 && before.tainted == won.position.timeline;
+    const bool in_doubt = (won.may_have_restored || tainted) && !same_end;
     if (in_doubt && (before.sync || won.last_wal.value_or(won.position) < won.position))
         return {failover_loss::unknown};
     // R20. An earlier election that accepted a loss has left the last primary out of S.
