@@ -17,23 +17,21 @@ struct address_facts {
     std::string node{};
     std::string port{};
     bool of_primary = false;
-    std::string system_identifier{};  // the cluster's
-    // Known only for this host's own address.
-    std::optional<server_identity> own{};
+    std::string system_identifier{};       // the cluster's
+    std::optional<server_identity> own{};  // the member's server; known only on its host
     bool own_is_stopped = false;
 };
 
 void judge_address(const address_facts& at, const result<server_identity>& found,
                    other_servers& into) {
-    if (!found &&
-        (postgres::sqlstate_of(found.error()).empty() || postgres::is_not_up(found.error())))
-        return;
-    // A new database usually rejects repld's login.
+    // A new database usually rejects repld's role or lacks its database. A pooler has other errors.
+    const std::string sqlstate(found ? "" : postgres::sqlstate_of(found.error()));
+    if (!found && !sqlstate.starts_with("28") && !sqlstate.starts_with("3D")) return;
     const bool is_other =
         at.own_is_stopped || (found ? found->system_identifier != at.system_identifier ||
                                           (at.own && at.own->instance != found->instance)
                                     : at.own && at.own->port != at.port);
-    const bool writable = found && found->writable;
+    const bool writable = !found || found->writable;  // if in doubt
     const std::string which =
         found ? fmt::format("{}, system identifier {}", found->address, found->system_identifier)
               : fmt::format("port {}: {}", at.port, found.error().message);
@@ -76,6 +74,8 @@ task<other_servers> find_other_servers(const node_services& node) {
                 continue;
             if (own) at.own = *own;
             at.own_is_stopped = seen.core.state == server_state::stopped;
+        } else if (const node_status* status = node.peers.status(m.id)) {
+            at.own_is_stopped = node.peers.is_linked(m.id) && status->state == node_status::stopped;
         }
         addresses.push_back(std::move(at));
         probes.push_back(identify_server(conninfo->to_string()));
