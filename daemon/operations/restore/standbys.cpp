@@ -73,13 +73,13 @@ bool standbys_are_done(const standby_progress& v) {
 }
 
 task<void> reclone_standbys(restore_context& context, std::string by) {
-    if (context.recloning_standbys) co_return;
-    context.recloning_standbys = true;
     // Without the new timeline's first segment, a clone from a backup replays past the fork.
     if (!context.host.config.postgres->clone_command.empty()) {
         const auto archived = co_await archive_current_wal(context);
         if (!archived) context.events.log.info(archived.error().message);
     }
+    if (context.recloning_standbys) co_return;
+    context.recloning_standbys = true;
     for (;;) {
         const bool settled = co_await reclone_each(context, by);
         if (context.host.stopped()) co_return;
