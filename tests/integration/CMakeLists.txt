@@ -94,6 +94,9 @@ foreach(topic
     dead_ends
     stuck_starts
     twin_timelines
+    origin
+    foreign_archive
+    torn_record
     streamed_backup
     archive_tools
     restore

@@ -1,4 +1,5 @@
 """The common part of the tests of the archive: a cluster that archives, and restores from it."""
+import contextlib
 import os
 import shutil
 
@@ -39,11 +40,12 @@ def trio_shelf():
     shelf.drop()
 
 
-def start_restored(host, target, settings="", archives=False):
-    """Starts a restored data directory; the rows when its recovery has ended."""
+@contextlib.contextmanager
+def outside_server(host, target, settings="", archives=False):
+    """Runs a restored data directory, and removes it afterwards. Yields a function that runs a statement there."""
     with open(os.path.join(target, "postgresql.auto.conf"), "a", encoding="utf-8") as file:
         file.write(f"{settings}\nprimary_conninfo = ''\narchive_mode = {archives}\nport = {PORT}\nlisten_addresses = ''\n"
-                   f"unix_socket_directories = '{target}'\nlogging_collector = off\n")
+                   f"unix_socket_directories = '{target}'\nlogging_collector = off\nsynchronous_standby_names = ''\n")
     log = target + ".log"
 
     def ask(statement):
@@ -51,15 +53,21 @@ def start_restored(host, target, settings="", archives=False):
     try:
         host.pg("pg_ctl", "start", "-D", target, "-w", "-s", "-t", "120", "-l", log, limit=130)
         wait_for(lambda: ask("select pg_is_in_recovery()") == ["f"], 60, "the restore has ended")
-        if archives:
-            wait_for(lambda: ask("select archived_count > 0 from pg_stat_archiver") == ["t"], 60, "it has archived its history")
-        return [int(n) for n in ask("select n from kept order by n")]
+        yield ask
     finally:
         host.pg("pg_ctl", "stop", "-D", target, "-m", "immediate", "-w", "-s", check=False)
         with open(log, encoding="utf-8", errors="replace") as file:
             print(file.read()[-2500:])
         shutil.rmtree(target)
         os.unlink(log)
+
+
+def start_restored(host, target, settings="", archives=False):
+    """The rows of a restored data directory when its recovery has ended."""
+    with outside_server(host, target, settings, archives) as ask:
+        if archives:
+            wait_for(lambda: ask("select archived_count > 0 from pg_stat_archiver") == ["t"], 60, "it has archived its history")
+        return [int(n) for n in ask("select n from kept order by n")]
 
 
 class Archive:

@@ -24,3 +24,7 @@ def lose_and_return(lab, old, meanwhile=lambda: None):
     meanwhile()
     lab.start_daemon(old)
     return lab.wait_healthy(90)
+
+
+def events(host, name):
+    return host.replctl("cluster", "event", "--event", name, form="json").json["events"]

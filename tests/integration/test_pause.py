@@ -1,6 +1,9 @@
 """A pause: its effects, and its end."""
 import os
+import shutil
 import time
+
+import pytest
 
 from compat.answers import ask
 from conftest import LEASE, with_all
@@ -123,3 +126,29 @@ def test_resume_by_force(trio):
 def test_acknowledge(trio):
     told = trio["w"].replctl("cluster", "resume", "--acknowledge", form="json").json
     assert {row["node"] for row in told["acknowledged"] if row["acknowledged"]} == {"n1", "n2", "n3", "w"}
+
+
+@pytest.mark.parametrize("on_primary, knows_repld", [(True, True), (False, False)])
+def test_no_pause_ends_while_another_database_has_a_members_address(trio, on_primary, knows_repld):
+    primary = trio.primary()
+    host = primary if on_primary else others(trio, primary)[0]
+    other = os.path.join(host.dir, "other")
+    host.pg("initdb", "-D", other, "-U", "postgres", "-A", "trust", "--no-sync")
+    shutil.copy(os.path.join(host.data, "pg_hba.conf"), other)
+    primary.replctl("cluster", "pause")
+    host.replctl("node", "service", "--action", "stop")
+    host.pg("pg_ctl", "start", "-D", other, "-w", "-l", other + ".log", "-o", f"-h {host.address} -p {host.port} -k {other}")
+    try:
+        if knows_repld:
+            host.pg("psql", host.dsn, "-c", "create user repld", "-c", "create database repld")
+        wait_for(lambda: trio["w"].replctl("cluster", "resume", "--dry-run", check=False).code == 2, 10, "the dry run fails")
+        refused = trio["w"].replctl("cluster", "resume", check=False)
+        assert refused.code == 2 and host.name in refused.err
+        primary.replctl("cluster", "pause", "--for", "4s")
+        holds_for(6, lambda: paused(primary), "a timed pause waits too")
+        primary.replctl("cluster", "pause")
+    finally:
+        host.pg("pg_ctl", "stop", "-D", other, "-m", "immediate")   # fails if repld has stopped it
+        shutil.rmtree(other)
+    host.replctl("node", "service", "--action", "start")
+    resume(primary)

@@ -1,0 +1,138 @@
+"""Another server writes to the archive of a synchronous cluster. No acknowledged commit may be lost to its files (R26)."""
+import json
+import os
+import pathlib
+
+import pytest
+
+import archived
+from archived import Archive, timeline_of
+from conftest import with_all
+from hosts import events, lose_and_return, others
+from lab.lab import holds_for, wait_for
+
+
+@pytest.fixture
+def lab(new_lab):
+    made = new_lab()
+    archived.build(made, data=2)
+    made["n1"].replctl("cluster", "settings", "synchronous", "1")
+    wait_for(lambda: events(made["n1"], "synchronous"), 30, "synchronous mode")
+    Archive(made).add_row()
+    return made
+
+
+def archive_foreign_wal(lab, recovers=True):
+    """A test restore, or else a plain copy of the primary, archives three segments. Returns their paths."""
+    host, target, archive = lab.primary(), os.path.join(lab.dir, "outside"), Archive(lab)
+    host.pg("pg_basebackup", "-d", host.local_dsn, "-D", target, "-c", "fast")
+    if recovers:
+        host.run("touch", os.path.join(target, "recovery.signal"))
+    names = []
+    with archived.outside_server(host, target, f"archive_command = 'cp -n %p {archive.path}/%f; true'", archives=True) as ask:
+        for _ in range(3):
+            ask("insert into kept values (-1)")
+            names += ask("select pg_walfile_name(pg_switch_wal())")
+        wait_for(lambda: archived.has_segment(archive.path, names[-1]), 60, "they are archived")
+    return [pathlib.Path(archive.path, name) for name in names]
+
+
+def register_has(host, key):
+    return json.dumps(key) in pathlib.Path(host.dir, "state", "register.json").read_text(encoding="utf-8")
+
+
+def survives_a_power_cut(lab):
+    lab.primary().sql("insert into kept values (2)")
+    lab.each(lambda host: host.power_off(), lab.hosts.values())
+    lab.each(lab.start_daemon, lab.hosts.values())
+    lab.wait_healthy(90)
+    for host in lab.data_hosts():
+        wait_for(lambda host=host: host.sql("select n from kept order by n") == [(1,), (2,)], 30, f"{host.name} has the rows")
+
+
+def reads_archive(host):
+    return host.value("show restore_command") != "false"
+
+
+def test_the_archive_is_unreachable_during_a_failover(lab):
+    path = Archive(lab).path
+    wait_for(lambda: register_has(lab["n2"], "archived"), 60, "the standby knows of an archived file")
+    archive_foreign_wal(lab)
+    os.rename(path, path + ".away")
+    new = lose_and_return(lab, lab["n1"], lambda: os.rename(path + ".away", path))
+    assert timeline_of(new) == 3
+    survives_a_power_cut(lab)
+
+
+@with_all
+def test_segments_outlive_their_history_file(lab):
+    archive_foreign_wal(lab)
+    os.unlink(os.path.join(Archive(lab).path, "00000002.history"))
+    assert timeline_of(lose_and_return(lab, lab["n1"])) == 3
+    survives_a_power_cut(lab)
+
+
+@with_all
+def test_a_number_that_a_member_has_seen_stays_reserved(lab):
+    files = archive_foreign_wal(lab)
+    lab["n2"].replctl("node", "service", "--action", "restart", "--force")
+    lab.wait_healthy(60)
+    for file in (*files, files[0].with_name("00000002.history")):
+        file.unlink()
+    archived.switch_over(lab, lab["n2"])
+    assert timeline_of(lab["n2"]) == 3
+
+
+@with_all
+def test_a_standby_that_is_heading_for_a_foreign_timeline_is_restarted_first(lab):
+    history = pathlib.Path(Archive(lab).path, "00000002.history")
+    history.write_text("1\t1/0\tno recovery target specified\n", encoding="utf-8")
+    lab["n1"].kill_postmaster()
+    lab["n1"].power_off()
+    new, = wait_for(lambda: lab.primaries([lab["n2"]]), 90, "a new primary")
+    lines = pathlib.Path(new.data, "pg_wal", f"{timeline_of(new):08X}.history").read_text(encoding="utf-8").splitlines()
+    assert [line.split()[0] for line in lines if line] == ["1"]
+    lab.start_daemon(lab["n1"])
+    lab.wait_healthy(90)
+
+
+def test_a_copy_of_the_primary_archives(lab):
+    archive_foreign_wal(lab, recovers=False)
+    wait_for(lambda: not reads_archive(lab["n2"]), 60, "the standby has stopped reading the archive")
+    survives_a_power_cut(lab)
+
+
+@with_all
+def test_standbys_read_the_archive_again_once_it_is_clean(lab):
+    first, *rest = archive_foreign_wal(lab, recovers=False)
+    wait_for(lambda: archived.unsafe(lab, first.name), 60, "a warning")
+    first.unlink()
+    wait_for(lambda: archived.unsafe(lab, rest[0].name), 60, "a warning of the next file")
+    assert not reads_archive(lab["n2"])
+    for file in rest:
+        file.unlink()
+    wait_for(lambda: reads_archive(lab["n2"]), 90, "the standby reads the archive")
+    Archive(lab).add_row()
+    assert Archive(lab).restored_rows() == [1, 2]
+
+
+@with_all
+def test_a_former_primary_boots_without_the_archive(lab):
+    old = lab["n1"]
+    archive_foreign_wal(lab, recovers=False)
+    old.sql("insert into kept values (2)")
+    lab.each(lambda host: host.power_off(), lab.hosts.values())
+    old.replctl("node", "start-check", "-D", old.data)
+    old.start_server()
+    assert old.sql("select n from kept order by n") == [(1,), (2,)]
+
+
+@with_all
+def test_an_archive_command_that_stores_nothing_costs_no_number(new_lab):
+    lab = new_lab()
+    lab.build(data=2, options={"postgres": {"archive_mode": "on", "archive_command": "'true'", "restore_command": "'cp /none/%f %p'"}})
+    for timeline in (2, 3):
+        target, = others(lab, lab.primary())
+        holds_for(7, lambda target=target: not register_has(target, "archived"), "no file is known to be archived")
+        archived.switch_over(lab, target)
+        assert timeline_of(target) == timeline

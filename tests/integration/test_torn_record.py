@@ -1,0 +1,56 @@
+"""The primary fails inside a record that crosses a segment boundary. A standby with its first part requests the new timeline one
+segment too late, and must confirm nothing until it has closed that gap (R20)."""
+import os
+import signal
+
+import pytest
+
+from conftest import SETTINGS, with_all
+from hosts import events, folder
+from lab.lab import wait_for
+
+FILL_SEGMENT = "set synchronous_commit = local; select pg_logical_emit_message(true, 'lab', repeat('x', 1 << 20))"
+
+
+@pytest.mark.parametrize("from_archive", [False, pytest.param(True, marks=with_all)])
+def test_a_standby_confirms_nothing_across_the_gap(new_lab, from_archive):
+    lab = new_lab()
+    archive = folder(lab, "archive")
+    server = {"log_replication_commands": "on", "log_line_prefix": "'%m [%p] <%a> '", "autovacuum": "off"}
+    if from_archive:
+        server["restore_command"] = f"'cp {archive}/%f %p'"
+    lab.build(data=3, settings_={**SETTINGS, "synchronous": "1", "strict": "on"}, options={"initdb": ["--wal-segsize=1"], "postgres": server})
+    old, new, other = lab.data_hosts()
+    old.replctl("node", "set", "n3", "priority=0")
+    old.sql("select pg_switch_wal()")
+    old.sql("create table kept (n int)")
+    wait_for(lambda: new.sql("select * from kept") == other.sql("select * from kept"), 30, "both are in the new segment")
+    first = old.value("select pg_walfile_name(pg_current_wal_insert_lsn())")
+    for pid, in old.sql("select pid from pg_stat_replication"):
+        os.kill(pid, signal.SIGSTOP)
+    rest = old.value("select pg_walfile_name(%s)", [old.value(FILL_SEGMENT)])
+    lab.network.cut_port("n3", "n2", new.port)
+    old.power_off()
+    os.unlink(os.path.join(old.data, "pg_wal", rest))
+    wait_for(lambda: lab.primaries([new]), 60, "a new primary")
+    new.sql("set synchronous_commit = local; insert into kept values (1)")
+    new.sql(FILL_SEGMENT)
+    victim = other if from_archive else old
+    if from_archive:   # as late as a former primary's archiver may deliver it
+        old.run("cp", os.path.join(old.data, "pg_wal", first), archive)
+        wait_for(lambda: "application_name=n3" not in other.value("show primary_conninfo").replace("'", "")
+                 and f'"{first}" from archive' in other.server_log_text(), 60, "it has the torn record")
+        lab.network.heal()
+    else:
+        lab.start_daemon(old)
+    new.sql("insert into kept values (2)", deadline=90)
+
+    def request(line):
+        high, low = line.split()[-3].split("/")
+        return f"<{victim.name}>" in line, ((int(high, 16) << 32) + int(low, 16)) >> 20
+    requests = [request(line) for line in new.server_log_text().splitlines() if "command: START_REPL" in line and line.endswith("TIMELINE 2")]
+    fork = int(first[16:], 16)
+    before_the_fork = requests[:[segment for _, segment in requests].index(fork)]
+    assert set(before_the_fork) == {(False, fork + 1)}
+    wait_for(lambda: victim.sql("select n from kept order by n") == [(1,), (2,)], 30, "it has both rows")
+    assert not events(new, "synchronous_degraded")
