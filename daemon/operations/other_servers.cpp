@@ -49,9 +49,10 @@ void judge_address(const address_facts& at, const result<server_identity>& found
         into.warnings.push_back(fmt::format(
             R"(could not identify the server at the address of "{}" ({}))", at.node, which));
     else if (writable && !at.of_primary)
-        into.warnings.push_back(fmt::format(
-            R"(PostgreSQL on "{}" accepts writes although it is not the primary; start repld there to fence it)",
-            at.node));
+        into.warnings.push_back(
+            fmt::format("PostgreSQL on \"{}\" accepts writes although it is not the primary; start "
+                        "repld there to fence it",
+                        at.node));
 }
 
 }  // namespace

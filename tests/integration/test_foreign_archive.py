@@ -119,11 +119,14 @@ def test_standbys_read_the_archive_again_once_it_is_clean(lab):
 @with_all
 def test_a_former_primary_boots_without_the_archive(lab):
     old = lab["n1"]
-    archive_foreign_wal(lab, recovers=False)
+    foreign = archive_foreign_wal(lab, recovers=False)[0]
     old.sql("insert into kept values (2)")
     lab.each(lambda host: host.power_off(), lab.hosts.values())
+    segment = pathlib.Path(old.data, "pg_wal", foreign.name)
+    written = segment.read_bytes()
     old.replctl("node", "start-check", "-D", old.data)
     old.start_server()
+    holds_for(2, lambda: segment.read_bytes() == written, "its WAL is untouched")
     assert old.sql("select n from kept order by n") == [(1,), (2,)]
 
 
