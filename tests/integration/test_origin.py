@@ -56,7 +56,7 @@ def test_a_drill_on_the_timeline_number_of_production_is_refused(new_lab):
     lab["n1"].replctl("standby", "switchover", "--to", "n2")
     assert archived.timeline_of(lab["n2"]) == 2
     assert lab.join(host, lab["n2"], check=False).code == 2
-    lab.join(host, lab["n2"], replace=True)
+    host.replctl("node", "join", lab["n2"].peer, "--replace", "--from", "n2", limit=120)
     serves_production(lab, host)
 
 

@@ -146,7 +146,7 @@ task<result<api::admission>> begin_join(const admission_context& ctx,
     api::admission admitted = co_await describe_cluster(ctx, joiner);
     admitted.upstream = upstream;
     if (!request.dry_run) admitted.key = ctx.proofs.secrets().key_hex();
-    if (!request.from.empty()) {
+    if (!request.from.empty() && request.from != admitted.leader) {
         const auto source = co_await conninfo_to_copy(ctx, request.from);
         if (!source) co_return source.error();
         admitted.source = request.from;

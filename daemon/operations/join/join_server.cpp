@@ -322,7 +322,8 @@ task<result<bool>> verify_wal_up_to(server_service& server, const api::admission
     run.needs_wal = false;
     co_return error{
         errc::failed_undone, left_history,
-        "Its WAL differs from the primary's, so it has run as a primary or followed another one.",
+        "Its WAL differs from the primary's: it has run as a primary, or has replayed another "
+        "server's WAL, for example from the archive.",
         fmt::format("Use --replace --from {} to move the data aside and clone.", admitted.leader)};
 }
 
