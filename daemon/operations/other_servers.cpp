@@ -87,15 +87,16 @@ task<other_servers> find_other_servers(const node_services& node) {
     co_return found;
 }
 
-task<void> timed_pause_watch::run() {
+task<void> other_server_watch::run() {
     return periodically(node_.host, std::chrono::seconds(2), [this] { return check(); });
 }
 
-task<void> timed_pause_watch::check() {
+task<void> other_server_watch::check() {
     const cluster_state* const state = node_.cluster.state();
     std::vector<host_trouble> troubles;
     if (node_.cluster.leads() && state != nullptr && state->paused && state->paused->work == 0 &&
-        state->paused->for_at_most > duration::zero()) {
+        (state->paused->for_at_most > duration::zero() ||
+         node_.server->last().core.state == server_state::stopped)) {
         const other_servers found = co_await find_other_servers(node_);
         if (found.refusal)
             troubles.push_back({found.refusal->message, found.refusal->hint, "data"});

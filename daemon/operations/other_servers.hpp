@@ -18,10 +18,10 @@ struct other_servers {
 // Connects to the address of every data node. Precondition: this node is one of them.
 [[nodiscard]] task<other_servers> find_other_servers(const node_services& node);
 
-// The same for a pause that would end by itself.
-class timed_pause_watch {
+// The same for a pause that would end by itself, or whose primary is stopped. Reports the refusal.
+class other_server_watch {
 public:
-    explicit timed_pause_watch(const node_services& node) : node_(node) {}
+    explicit other_server_watch(const node_services& node) : node_(node) {}
     task<void> run();
     [[nodiscard]] bool holds_pause() const { return holds_; }
 

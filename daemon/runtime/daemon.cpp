@@ -21,7 +21,7 @@ node_hooks node_daemon::hooks() {
     h.slot_readiness = [this] { return node_.slots.follower().readiness(); };
     h.complete_observation = [this](server_observation& seen) {
         seen.fit = node_.own_fitness.verdict();
-        seen.holds_pause = node_.timed_pauses.holds_pause();
+        seen.holds_pause = node_.other_server.holds_pause();
         seen.keeps_role = node_.maintenance && node_.maintenance->stops.keeps_role();
     };
     h.slots_to_load = [this] { return node_.slots.follower().slots_to_load(); };

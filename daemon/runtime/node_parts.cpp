@@ -171,7 +171,7 @@ void node_parts::start_loops() {
     run(resume_restore_at_start(restores));
     run(resume_rolling_restart(switching));
     run(late_pauses.run());
-    run(timed_pauses.run());
+    run(other_server.run());
     run(trial.sweep());
 }
 

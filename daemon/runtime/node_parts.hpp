@@ -100,7 +100,7 @@ public:
     standby_upgrade after_upgrade;
     upgrade_trials trial;
     work_pause_watch late_pauses;
-    timed_pause_watch timed_pauses{services};
+    other_server_watch other_server{services};
 
 private:
     void add_cluster_commands();

@@ -144,6 +144,8 @@ def test_no_pause_ends_while_another_database_has_a_members_address(trio, on_pri
         wait_for(lambda: trio["w"].replctl("cluster", "resume", "--dry-run", check=False).code == 2, 10, "the dry run fails")
         refused = trio["w"].replctl("cluster", "resume", check=False)
         assert refused.code == 2 and host.name in refused.err
+        if on_primary:
+            wait_for(lambda: "data" in [each["check"] for each in trio.show()["warnings"]], 20, "cluster show reports it")
         primary.replctl("cluster", "pause", "--for", "4s")
         holds_for(6, lambda: paused(primary), "a timed pause waits too")
         primary.replctl("cluster", "pause")
