@@ -28,6 +28,7 @@ void own_server::see(const server_observation& seen, bool leads) {
         left_to_person_until_ = out_.now() + restart_patience;
     if (seen.advances || (seen.left && !seen_.left)) advanced_at_ = out_.now();
     if (seen.advances || seen_.state != server_state::starting) start_advanced_at_ = out_.now();
+    const bool finds_gap = seen.confirmed_past_gap && !seen_.confirmed_past_gap;
     std::vector<standby_seen> streamed = std::exchange(seen_, seen).standbys;
     // The list is unknown, not empty: no synchronous standby is given up for it, and none is
     // counted as having caught up.
@@ -54,7 +55,7 @@ void own_server::see(const server_observation& seen, bool leads) {
     // It was not shut down cleanly, so it has no position until it is started.
     if (seen_.state == server_state::stopped && !seen_.position && !is_busy()) votes_until_ = {};
     if (known != nullptr) note_shown();
-    if (seen_.confirmed_past_gap && durable_.voided == 0 && in_force(rule::gap_voids_data)) {
+    if (finds_gap && in_force(rule::gap_voids_data)) {
         void_data();
         out_.write();
     }

@@ -558,7 +558,8 @@ void voter::fill_grant(grant_answer& answer, const ballot& under, round_number r
     if (server_.state == server_state::standby && server_.held_back.empty() &&
         server_.start_again.empty() && !standing_.steps_back() && !postgres_.unproven())
         answer.position = server_.position;
-    if (in_force(rule::void_in_s)) answer.voided = durable_.voided;
+    // R25: the leader would readmit it on a flush position beyond the gap. Its promises stay void.
+    if (in_force(rule::void_in_s) && !server_.confirmed_past_gap) answer.voided = durable_.voided;
     if (!durable_.accepted) return;
     answer.accepted_under = durable_.accepted->under;
     answer.version = durable_.accepted->value.version;
