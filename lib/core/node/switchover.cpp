@@ -244,7 +244,9 @@ void switchover::hear(const envelope& from, const handover_answer& m) {
     if (!m.ready) {
         work_.answered = m.reason;
         // The wait goes on while the target receives more, within an explicit limit of the stop.
-        if (m.position && m.position->end > work_.reached) {
+        // WAL beyond the checkpoint is its own: somebody has promoted it.
+        if (m.position && m.position->end > work_.reached &&
+            work_.reached <= work_.checkpoint.end) {
             work_.reached = m.position->end;
             const duration more =
                 std::min<duration>(receive_limit, rounds_.committed()->settings.lease_duration / 2);
