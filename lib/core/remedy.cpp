@@ -25,7 +25,7 @@ public:
         for (auto& [id, r] : reports_) {
             if (!in_era(r) || !is_of_another(value(), id, r.strayed)) continue;
             r.position.reset();
-            r.holds_nothing = true;
+            r.holds_nothing = r.unsure = true;
         }
     }
 
