@@ -20,8 +20,11 @@ add_library(repld_sim_engine STATIC
   decisions.cpp
   disasters.cpp
   disk.cpp
+  drills.cpp
   faults.cpp
   features.cpp
+  foreign_wal.cpp
+  gaps.cpp
   guard.cpp
   machines.cpp
   members.cpp
@@ -68,6 +71,7 @@ add_library(repld_sim_search STATIC
   generate_members.cpp
   generate_mixes.cpp
   generate_mixes_aimed.cpp
+  generate_origins.cpp
   fingerprints.cpp
   runner.cpp
   shrink.cpp

@@ -31,6 +31,8 @@ void world::begins_to_archive(host& h) {
     const timeline_id known = own.known <= wal_.at(branch.parent).number ? own.known : 0;
     own.order = {};
     own.seen = {};
+    own.audited.tainted.reset();
+    own.reported_at.reset();
     own.seen.timeline = branch.number;
     for (timeline_id number = branch.number; number > 1; --number)
         own.seen.history.push_back(
@@ -43,8 +45,8 @@ void world::archives(host& h, const entry& e) {
     if (e.serial != h.pg.serial || h.pg.is != condition::primary) return;
     const bool leads = h.daemon.core && now_ >= h.daemon.paused_until && h.daemon.leads;
     // A server that a person promoted is outside of the promises until it leads.
-    if (leads || !wal_.at(h.pg.place.branch).by_person) archiver_works(h);
-    if (leads && !ended_) keep_archive(h);
+    if (archive_is_up() && (leads || !wal_.at(h.pg.place.branch).by_person)) archiver_works(h);
+    if (archive_is_up() && leads && !ended_) keep_archive(h);
     push(happening::archives, now_ + archiver_interval, h.index, 0, h.pg.serial);
 }
 
@@ -108,14 +110,17 @@ void world::check_number(const host& h, timeline_id number) {
     bool had = false;
     for (branch_id b = 0; b < wal_.size(); ++b)
         had = had || (wal_.at(b).number == number && wal_.at(b).writer == h.index);
-    if ((had && !copied_ && !unnoticed_) || archive_.has(number))
+    const bool held = archive_.has(number) && (archive_is_up() || !archive_.is_foreign(number));
+    if ((had && !copied_ && !unnoticed_) || held ||
+        (h.archiver.could_know && number == h.pg.promotes_to) || number == archive_.reserved)
         find(checker::archive, h.name + " is promoted to timeline " + std::to_string(number) +
-                                   (had ? " again" : ", which the archive holds"));
+                                   (had ? " again" : ", which the archive holds or held"));
 }
 
 std::optional<std::string> world::why_not_restorable(const host& leader) const {
     const timeline_id living = wal_.at(leader.pg.place.branch).number;
-    if (archive_.newest() == living || (archive_.ends_on_foreign() && archive_.newest() > living))
+    if (archive_.newest() == living ||
+        (archive_.is_foreign(archive_.newest()) && archive_.newest() > living))
         return std::nullopt;
     return "a restore ends on timeline " + std::to_string(archive_.newest()) + ", not on " +
            std::to_string(living);

@@ -1,10 +1,11 @@
-// The WAL archive that all servers share, as far as timeline history files go, and the part of
+// The WAL archive that all servers share, with history files and foreign segments, and the part of
 // one server and its daemon in it (docs/decisions/0011).
 #pragma once
 
 #include <map>
+#include <set>
 
-#include "core/types.hpp"
+#include "core/server.hpp"
 #include "postgres/archive/archive_order.hpp"
 
 namespace repld::sim {
@@ -18,8 +19,16 @@ public:
     }
     [[nodiscard]] bool has(timeline_id number) const { return history_.contains(number); }
     // A server outside the cluster is promoted, and archives its history file.
-    void take_foreign() { history_.emplace(foreign_ = newest() + 1, false); }
-    [[nodiscard]] bool ends_on_foreign() const { return newest() == foreign_; }
+    timeline_id take_foreign() {
+        const timeline_id number = newest() + 1;
+        take(number, false);
+        foreign_.insert(number);
+        return number;
+    }
+    void remove_foreign_above(timeline_id last) {
+        std::erase_if(foreign_, [&](timeline_id t) { return t > last && history_.erase(t) != 0; });
+    }
+    [[nodiscard]] bool is_foreign(timeline_id number) const { return foreign_.contains(number); }
     // Where a restore of the first base backup ends. PostgreSQL looks number by number, and stops
     // at the first that has no file (findNewestTimeLine in timeline.c).
     [[nodiscard]] timeline_id newest() const {
@@ -33,9 +42,19 @@ public:
         return last != history_.end() && last->second;
     }
 
+    // An outside server's segments. The fields are the checker's.
+    struct twin {
+        duration since{};
+        std::optional<version_number> published{};  // this value has to name them
+        node_set warned{};                          // standbys that have had that value
+    };
+    std::map<timeline_id, twin> twins;
+    timeline_id reserved = 0;  // a leader has seen it, and has had the time to record that
+    duration down_until{};
+
 private:
     std::map<timeline_id, bool> history_;
-    timeline_id foreign_ = 0;
+    std::set<timeline_id> foreign_;
 };
 
 struct archiver_room {
@@ -43,7 +62,12 @@ struct archiver_room {
     // The daemon's order, which is in memory only.
     postgres::archive_order order{};
     timeline_id known = 0;  // the history files up to this one are in the archive
+    archive_observation audited{};
+    duration audited_at{};
+    std::optional<boot_time> reported_at{};  // when the core was first shown that result
+    bool could_know = false;                 // that the number of its promotion is taken
     void forget() {
+        audited = {};
         order = {};
         known = 0;
     }

@@ -171,10 +171,13 @@ bool world::seems_paused() const {
 
 void world::look_at_health() {
     restore_attributes();
+    help_those_given_up();
     if (operator_acts_) return look_for_exit();
     auto why = why_not_healthy();
     if (const member* m = changed_member(); m != nullptr && !why)
         why = "the attributes of " + m->name + " are not restored";
+    for (const host& h : hosts_)
+        if (h.drill != nullptr && !why) why = h.name + " is not back from its drill";
     if (why && seems_paused()) resume_after_calm();
     if (result_.writes != writes_seen_) last_write_seen_ = now_;
     writes_seen_ = result_.writes;

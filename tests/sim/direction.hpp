@@ -48,6 +48,9 @@ struct arrangement {
     bool fails_to_start = false;
     duration slow_start{};
     bool archive_hangs = false;
+    bool backups_diverge = false;  // it has a clone_command, whose copies replay past the fork
+    bool repairs_diverge = false;  // so does every rewind and clone
+    bool holds_pause = false;
     std::uint64_t system_identifier = 0;  // of its data; 0: the cluster's
     bool remote_apply = false;            // commits wait for replay
     bool delayed = false;                 // recovery_min_apply_delay

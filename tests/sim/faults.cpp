@@ -50,7 +50,6 @@ void world::fault_begins(std::uint32_t index) {
         case fault_kind::suspend_machine:
         case fault_kind::reboot:
         case fault_kind::shut_down:
-        case fault_kind::restore_archives:
         case fault_kind::power_cut_all:
         case fault_kind::copy_host:
         case fault_kind::wall_jump: return begin_machine(f);
@@ -68,7 +67,14 @@ void world::fault_begins(std::uint32_t index) {
         case fault_kind::slow_stop:
         case fault_kind::promote_by_hand:
         case fault_kind::server_quirk:
+        case fault_kind::drill:
+        case fault_kind::torn_record:
+        case fault_kind::repairs_diverge:
         case fault_kind::start_by_hand: return begin_server(f);
+        case fault_kind::restore_archives:
+        case fault_kind::archive_down:
+        case fault_kind::twin_archives:
+        case fault_kind::archive_purged: return begin_archive(f);
         case fault_kind::features_ask:
             return each_machine(
                 f.a, [&](host& h) { push(happening::feature_asks, now_, h.index, index); });
@@ -319,6 +325,11 @@ void world::begin_server(const fault& f) {
         case fault_kind::slow_stop: pg.slow_stop = true; return;
         case fault_kind::promote_by_hand: return begin_promotion(*h, 0, true);
         case fault_kind::start_by_hand: return boot_server(*h);
+        case fault_kind::drill: return begin_drill(*h, f);
+        case fault_kind::torn_record: pg.torn = true; return;
+        case fault_kind::repairs_diverge:
+            (f.amount == 0 ? h->arranged.backups_diverge : h->arranged.repairs_diverge) = true;
+            return;
         case fault_kind::server_quirk: return begin_quirk(*h, static_cast<quirk>(f.amount), end);
         default: return;
     }

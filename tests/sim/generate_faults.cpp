@@ -98,6 +98,9 @@ std::vector<node_id> candidates_for(fault_kind kind, const schedule& s) {
         case fault_kind::start_by_hand:
         case fault_kind::features_ask:
         case fault_kind::server_quirk:
+        case fault_kind::drill:
+        case fault_kind::torn_record:
+        case fault_kind::repairs_diverge:
         case fault_kind::switchover:
         case fault_kind::cut_stream:
         case fault_kind::pause_guard:

@@ -66,6 +66,7 @@ struct running_task {
     duration since{};
     lsn mark{};
     std::uint32_t waits_for = 0;  // settings version
+    clone_origin cloned = clone_origin::none;
 };
 
 struct daemon_room {
@@ -115,6 +116,9 @@ struct host {
     daemon_room daemon;
     server_model pg;
     archiver_room archiver;
+    const fault* drill = nullptr;  // it has left for this one
+    // The end of what it has confirmed past a gap, as long as no look has shown that.
+    std::optional<wal_place> gap_unseen;
     bool has_fence_command = false;
     bool fence_works = false;
     bool put_back = false;  // an older state file lies there, and no daemon has started with it yet

@@ -18,7 +18,6 @@ void world::begin_machine(const fault& f) {
             machine_off(h, milliseconds(50) + h.chance.between({}, milliseconds(f.amount)));
         return;
     }
-    if (f.kind == fault_kind::restore_archives) return archive_.take_foreign();
     host* h = machine_of(f.a);
     if (h == nullptr) return;
     switch (f.kind) {
@@ -168,6 +167,7 @@ void world::calm_down() {
     calm_ = true;
     tell("world", "all faults end");
     network_.heal();
+    archive_.down_until = {};
     // Nobody repeats requests that would disturb the calm.
     for (operation& o : operations_)
         if (std::holds_alternative<pause_cluster>(o.what) ||

@@ -41,7 +41,15 @@ void world::has_seen(host& h, const entry& e) {
     const bool soon = now_ < h.daemon.quick_until || seen.state == server_state::starting ||
                       seen.state == server_state::orphaned;
     look_soon(h, soon ? quick_interval : h.observe_interval);
+    if (h.daemon.leads && seen.state == server_state::primary) audit_archive(h);
+    seen.archive = h.archiver.audited;
+    if (seen.state != server_state::primary) seen.archive.tainted.reset();
+    if (seen.confirmed_past_gap) h.gap_unseen.reset();
     feed(h, server_seen{std::move(seen)});
+    if (!h.daemon.core || h.daemon.task.active || h.pg.is != condition::standby || hung(h)) return;
+    avoid_archive(h);
+    compare_wal(h);
+    check_stream_name(h);
 }
 
 std::optional<wal_position> world::position_of(host& h) {
@@ -70,13 +78,15 @@ server_observation world::look_at(host& h) {
         return seen;
     }
     // A server that nobody lets go when its node is removed stays fenced, as the mark demands.
-    if (h.arranged.marked && h.daemon.core && h.daemon.core->durable().in_cluster())
+    if (h.arranged.marked && h.drill == nullptr && h.daemon.core &&
+        h.daemon.core->durable().in_cluster())
         seen.marked = "this cluster";
     if (pg.lacks_wal && !pg.half_rewound) seen.lacks = wal_.position(pg.place);
     seen.strayed = pg.strayed;
     seen.operation_runs = h.arranged.operation_runs;
     seen.system_identifier = h.arranged.system_identifier;
     seen.fit = h.arranged.fit;
+    seen.holds_pause = h.arranged.holds_pause;
     const cluster_state* known = h.daemon.core ? h.daemon.core->state() : nullptr;
     if ((pg.is == condition::stopped || pg.is == condition::starting) && !h.daemon.leads &&
         known != nullptr && known->leader == h.id && !pg.half_rewound && !pg.needs_source)
@@ -84,6 +94,7 @@ server_observation world::look_at(host& h) {
     if (pg.writes() || pg.receiver != nothing || pg.half_rewound) h.daemon.has_left_wal = false;
     if (h.daemon.has_left_wal && h.arranged.hands_out_wal) seen.left = wal_.position(pg.place);
     see_quirks(h, seen);
+    see_gap(h, seen);
     switch (pg.is) {
         case condition::stopped: seen.position = position_of(h); [[fallthrough]];
         case condition::absent: seen.state = server_state::stopped; return seen;

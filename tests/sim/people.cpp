@@ -39,8 +39,9 @@ void world::person_tries(std::uint32_t index) {
     }
     if (o.answered) return;
     if (o.clones != 0 && !enter_for_joining(o)) {
-        const duration again = o.cloned ? milliseconds(50) : milliseconds(400);
-        if (!calm_ || ++o.tries < o.tries_max)
+        const duration again =
+            o.cloned || o.drill != nullptr ? milliseconds(50) : milliseconds(400);
+        if (!calm_ || o.drill != nullptr || ++o.tries < o.tries_max)
             push(happening::person_tries, now_ + again, 0, index);
         return;
     }
@@ -73,37 +74,43 @@ bool world::enter_for_joining(operation& o) {
     if (!spare.on || !spare.daemon.core || now_ < spare.daemon.paused_until ||
         now_ < spare.paused_until || now_ < spare.suspended_until)
         return false;
+    if (!o.cloned && o.drill != nullptr && !drill_goes_on(o, spare)) return false;
     if (!o.cloned && !clone_for_joining(o, spare)) return false;
     spare.joined = true;
-    if (spare.disk.content.in_cluster()) return true;
+    // Entering drops the record of the last primary.
+    if (spare.disk.content.in_cluster() &&
+        (spare.drill == nullptr || !spare.disk.content.written)) {
+        spare.drill = nullptr;
+        return true;
+    }
     operations_.push_back({});
     operations_.back().answered = true;
-    feed(spare, operator_request{operations_.size(), enter_cluster{"main", 4711}});
+    feed(spare, operator_request{operations_.size(), enter_cluster{"main", 4711, o.origin}});
     return false;
 }
 
 // Its clone: a standby made out of the leader, not pointed at anybody yet.
 bool world::clone_for_joining(operation& o, host& spare) {
-    if (!spare.setup.data) {
-        o.cloned = true;
-    } else {
-        for (host& h : hosts_) {
-            if (h.is_copy || h.pg.is != condition::primary || !holds_lease(h) || hung(h) ||
-                !wal_linked(h, spare) || !h.joined)
-                continue;
-            server_model& pg = spare.pg;
-            pg.place = h.pg.place;
-            pg.names = {};
-            pg.upstream = 0;
-            pg.was_primary = false;
-            pg.standby_signal = true;
-            if (pg.is == condition::absent) pg.is = condition::stopped;
-            start_server(spare);
-            o.cloned = true;
-            break;
-        }
-    }
-    return o.cloned;
+    if (!spare.setup.data) return o.cloned = true;
+    const host* source = source_for_joining(spare);
+    if (source == nullptr) return false;
+    kill_server(spare);
+    server_model& pg = spare.pg;
+    static_cast<data_image&>(pg) = {};
+    pg.place = source->pg.place;
+    pg.standby_signal = true;
+    pg.is = condition::stopped;
+    start_server(spare);
+    o.origin = {.proven = wal_.at(pg.place.branch).number, .source = source->id};
+    return o.cloned = true;
+}
+
+const host* world::source_for_joining(const host& spare) const {
+    for (const host& h : hosts_)
+        if (!h.is_copy && h.pg.is == condition::primary && holds_lease(h) && !hung(h) &&
+            wal_linked(h, spare) && h.joined)
+            return &h;
+    return nullptr;
 }
 
 void world::begin_people(const fault& f) {

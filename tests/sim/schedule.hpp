@@ -90,6 +90,13 @@ enum class fault_kind {
     restore_archives,  // a test restore archives the history file of the next timeline
     features_ask,      // a's features request changes of its server, at random moments
     server_quirk,      // a's server gets the quirk `amount`
+    // WAL that is not the cluster's
+    archive_down,    // restore_command fails as for a missing file
+    twin_archives,   // an outside server archives segments; `amount` 0: next timeline, 1: current
+    archive_purged,  // of foreign history files; `amount` 1: of foreign segments too
+    drill,           // a leaves, is promoted, and joins after `lasts`; `amount` 1: with the archive
+    torn_record,     // a will skip the beginning of its next timeline
+    repairs_diverge,  // a's clones from a backup; `amount` 1: all repairs, until an operator acts
     count_
 };
 
@@ -147,6 +154,8 @@ enum class weakness {
     keeps_stop_position,       // the shutdown checkpoint counts after the next start, too (R15)
     rewind_marker_ignored,     // a start does not look for an interrupted rewind
     closed_server_waits,       // a consistent server that does not open counts as starting
+    name_not_withheld,         // a standby with a torn record streams under its own name (R20)
+    wal_not_compared,          // with the primary's, after a start or when the stream stalls (R26)
     count_
 };
 using weakness_set = std::bitset<static_cast<std::size_t>(weakness::count_)>;

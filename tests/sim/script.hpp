@@ -66,6 +66,9 @@ public:
     [[nodiscard]] const result<void>* answer(std::uint64_t request) const;
     bool set(const std::string& key, const std::string& value);  // through the leader, committed
 
+    // --- archive
+    void inflict(const fault& f);
+
     // --- network
     void cut(node_id a, node_id b);
     void cut(node_id a);  // from everybody

@@ -10,6 +10,10 @@ constexpr duration until_told = std::chrono::hours(100'000);
 
 }  // namespace
 
+void script::inflict(const fault& f) {
+    world_->begin_archive(f);
+}
+
 // --- network
 
 void script::cut_link(node_id from, node_id to) {

@@ -44,6 +44,7 @@ void world::start_server(host& h) {
     // A backend that is left holds the shared memory: no second postmaster starts.
     if (!h.on || pg.is != condition::stopped || !may_start(h) || now_ < pg.survivor_until) return;
     check_start(h);
+    if (h.daemon.task.active) avoid_archive(h);
     pg.stuck = pg.stopped_by_hand = false;
     pg.is = condition::starting;
     pg.shut_down = false;
@@ -106,6 +107,7 @@ void world::server_up(host& h, const entry& e) {
                  pg.serial);
         }
         pg.was_primary = false;
+        read_archive(h);
         if (pg.upstream != 0) connect_later(h, milliseconds(5));
     }
     pg.stop_checkpoint_written = false;
@@ -115,6 +117,7 @@ void world::server_up(host& h, const entry& e) {
 void world::becomes_writable(host& h) {
     server_model& pg = h.pg;
     pg.was_primary = true;
+    pg.reads_archive = false;  // until it streams again
     pg.writable_since = now_;
     pg.stop_checkpoint_written = false;
     pg.replayed = pg.place.end;
@@ -173,9 +176,13 @@ void world::promotion_done(host& h, const entry& e) {
     }
     const bool own_choice = pg.promotes_to == 0 || weak(weakness::postgres_picks_timelines);
     timeline_id number = own_choice ? wal_.at(pg.place.branch).number + 1 : pg.promotes_to;
-    while (!own_choice && archive_.has(number) && !weak(weakness::archive_not_asked)) ++number;
+    const bool asks =
+        archive_is_up() && (!own_choice || (h.drill != nullptr && h.drill->amount != 0));
+    while (asks && archive_.has(number) && !weak(weakness::archive_not_asked)) ++number;
     if (!pg.promoted_by_hand) check_number(h, number);
-    if (pg.promoted_by_hand) pg.strayed = number;
+    if (!pg.promoted_by_hand) excuse_unnoticed(h);
+    if (pg.promoted_by_hand && h.drill == nullptr) pg.strayed = number;
+    pg.close_gap();
     const branch_id fresh = wal_.fork(pg.place, number, h.index);
     wal_.at(fresh).by_person = pg.promoted_by_hand;
     pg.place = {fresh, lsn{pg.place.end.value + recovery_record}};

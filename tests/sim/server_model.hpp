@@ -60,7 +60,8 @@ struct wal_stream {
     std::uint32_t settings_seen = 0;  // which change of the upstream's settings the copy has read
     bool under_way = false;           // a piece of WAL
     wal_place piece;
-    lsn flushed{};  // as the walsender knows it
+    bool skips = false;  // its pieces lie beyond a gap
+    lsn flushed{};       // as the walsender knows it
     duration unreachable_since = never;
     duration last_reply{};
 };
@@ -68,20 +69,29 @@ struct wal_stream {
 // The content of the data directory.
 struct data_image {
     bool standby_signal = false;
-    node_id upstream = 0;        // primary_conninfo
-    bool under_own_name = true;  // application_name in it
-    names_setting names;         // synchronous_standby_names
-    wal_place place;             // all WAL on disk
-    bool was_primary = false;    // pg_control: its last run was not in recovery
-    bool half_rewound = false;   // a rewind or clone was interrupted
-    bool needs_source = false;   // was rewound, not consistent yet
-    bool lacks_wal = false;      // likewise, and a start has shown it
-    bool foreign = false;        // it holds WAL that does not belong together
-    timeline_id strayed = 0;     // as its mark says
-    node_id stranger = 0;        // the upstream that gave it the WAL of a promotion by hand
-    bool shut_down = false;      // pg_control: cleanly, as a primary
-    wal_place shutdown_end;      // of the last time that it was
-    bool overflowed = false;     // its WAL has no complete list of running transactions
+    node_id upstream = 0;         // primary_conninfo
+    bool under_own_name = true;   // application_name in it
+    names_setting names;          // synchronous_standby_names
+    wal_place place;              // all WAL on disk
+    bool was_primary = false;     // pg_control: its last run was not in recovery
+    bool half_rewound = false;    // a rewind or clone was interrupted
+    bool needs_source = false;    // was rewound, not consistent yet
+    bool lacks_wal = false;       // likewise, and a start has shown it
+    bool foreign = false;         // it holds WAL that does not belong together
+    timeline_id strayed = 0;      // as its mark says
+    node_id stranger = 0;         // the upstream that gave it the WAL of a promotion by hand
+    bool shut_down = false;       // pg_control: cleanly, as a primary
+    wal_place shutdown_end;       // of the last time that it was
+    bool overflowed = false;      // its WAL has no complete list of running transactions
+    bool reads_archive = true;    // restore_command
+    bool torn = false;            // recovery will request the next timeline one segment too late
+    bool pointed_torn = false;    // its daemon knew that when it chose its name
+    duration skipped_at = never;  // when it first received WAL beyond that gap
+
+    void close_gap() {
+        torn = pointed_torn = false;
+        skipped_at = never;
+    }
 };
 
 struct server_model : data_image {

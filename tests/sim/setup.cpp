@@ -66,6 +66,8 @@ void world::start_hosts() {
     first.joined = true;
     for (host& h : hosts_) start_daemon(h);
     push(happening::client_writes, milliseconds(5), 0, 0, first.pg.serial);
+    begins_to_archive(first);
+    push(happening::archives, milliseconds(10), 0, 0, first.pg.serial);
     loop(now_ + milliseconds(20));
 }
 

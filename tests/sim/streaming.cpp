@@ -38,6 +38,8 @@ bool world::can_follow(const host& up, host& down) {
     const wal_place& theirs = up.pg.place;
     wal_place& own = down.pg.place;
     if (wal_.contains(theirs, own)) return true;
+    // Recovery rejects the first record after an outside server's.
+    if (wal_.at(own.branch).from_archive || wal_.at(theirs.branch).from_archive) return false;
     branch_id same = 0;
     if (!wal_.find_number(theirs, wal_.at(own.branch).number, same)) return false;
     const lsn there = wal_.part_of(theirs, same);
@@ -63,6 +65,7 @@ void world::connects(host& h, const entry& e) {
     if (e.serial != pg.connect_serial || pg.is != condition::standby || pg.upstream == 0 ||
         pg.receiver != nothing)
         return;
+    read_archive(h);
     host* up = nullptr;
     each_machine(pg.upstream, [&](host& candidate) {
         if (up == nullptr && candidate.index != h.index && candidate.pg.serves() &&
@@ -121,8 +124,9 @@ void world::pump(std::uint32_t index) {
     if (hung(up)) return;  // it goes on when the server does
     const host& down = hosts_[s.down];
     if (!wal_.contains(up.pg.place, down.pg.place)) return;  // the upstream is behind
-    const wal_place next = wal_.next_piece(up.pg.place, down.pg.place);
-    if (next == down.pg.place) return;
+    const wal_place from = s.skips ? s.piece : down.pg.place;
+    const wal_place next = wal_.next_piece(up.pg.place, from);
+    if (next == from) return;
     s.piece = next;
     s.under_way = true;
     push(happening::stream_data, now_ + stream_delay(up, down), s.down, index, s.serial);
@@ -145,17 +149,25 @@ void world::stream_data(const entry& e) {
     if (now_ < down.pg.disk_full_until) return close_stream(e.slot);
     s.under_way = false;
     server_model& pg = down.pg;
-    pg.place = s.piece;
+    s.skips = pg.torn && s.piece.branch != pg.place.branch;
+    if (!s.skips) {
+        pg.place = s.piece;
+    } else if (pg.skipped_at == never) {
+        tell(down.name, "receives WAL beyond a gap");
+        pg.skipped_at = now_;
+        if (s.name != 0 && !pg.pointed_torn) down.gap_unseen = s.piece;
+    }
+    if (s.skips && s.name != 0 && down.gap_unseen) down.gap_unseen = s.piece;
     if (wal_.at(pg.place.branch).by_person) pg.stranger = up.id;
     pg.claims = std::max(pg.claims, wal_.at(pg.place.branch).number);
     if (now_ >= pg.replay_paused_until && pg.position_known) pg.replayed = pg.place.end;
     if (up.pg.commits_wait) {
         // Replies are read in the order in which they were sent.
         s.last_reply = std::max(s.last_reply, now_ + stream_delay(down, up));
-        push(happening::stream_reply, s.last_reply, s.up, replies_.put({e.slot, pg.place.end}),
+        push(happening::stream_reply, s.last_reply, s.up, replies_.put({e.slot, s.piece.end}),
              s.serial);
     } else {
-        s.flushed = pg.place.end;
+        s.flushed = s.piece.end;
     }
     pump(e.slot);
     pump_all(down);
@@ -225,6 +237,7 @@ void world::change_upstream(host& h, node_id upstream, bool under_own_name) {
     h.pg.upstream = upstream;
     h.pg.under_own_name = under_own_name;
     h.pg.stranger = 0;
+    h.pg.pointed_torn = may_skip(h);
     apply_upstream(h);
 }
 

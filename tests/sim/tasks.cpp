@@ -17,6 +17,7 @@ void world::begin_task(host& h, const run_server_task& t) {
     task.what = t.what;
     task.active = true;
     task.since = now_;
+    task.cloned = clone_origin::none;
     next_stage(h, 0, h.chance.between(microseconds(30), microseconds(300)));
 }
 
@@ -44,6 +45,7 @@ void world::finish_task(host& h, bool ok, std::string text, std::optional<wal_po
     server_task_done done{h.daemon.task.number, ok, std::move(text), position};
     done.untouched = untouched;
     done.salvaged = salvaged;
+    done.cloned = h.daemon.task.cloned;
     end_task(h);
     feed(h, done);
 }

@@ -37,10 +37,15 @@ void world::go_on(host& h, const rejoin_server& t) {
             pg.half_rewound = true;
             pg.standby_signal = true;
             return next_stage(h, 2, h.chance.between(milliseconds(150), milliseconds(700)));
-        case 2:
+        case 2: {
+            const host* source = running_primary(t.upstream, h);
+            const bool clones =
+                t.afresh || t.clone_only || (source != nullptr && needs_clone(h, *source));
             if (!copy_from(h, t.upstream))
                 return finish_task(h, false, "the source went away during the rewind");
+            note_repair(h, t, clones);
             return next_stage(h, 3, milliseconds(3));
+        }
         case 3: start_server(h); return next_stage(h, 4, milliseconds(10));
         default: break;
     }
@@ -49,6 +54,36 @@ void world::go_on(host& h, const rejoin_server& t) {
         return next_stage(h, 4, milliseconds(10));
     kill_server(h);
     finish_task(h, false, "the server did not come up after the rewind");
+}
+
+// A host with bad backups cannot be rewound, as after a restore, so it clones if it may.
+void world::note_repair(host& h, const rejoin_server& t, bool cloned) {
+    const bool has_backup = h.arranged.backups_diverge && t.allowed == rejoin_policy::clone;
+    const bool from_backup = has_backup && !t.avoids_backup;
+    if (cloned || has_backup)
+        h.daemon.task.cloned = from_backup ? clone_origin::backup : clone_origin::member;
+    if (h.pg.place.branch == 0 || (!from_backup && !h.arranged.repairs_diverge)) return;
+    const wal_branch& missed = wal_.at(h.pg.place.branch);
+    h.pg.place = {missed.parent, lsn{missed.fork.value + 1}};
+    h.pg.needs_source = false;
+    tell(h.name, "replays past the fork, to " + place_text(h.pg.place));
+}
+
+// The operator removes the cause and clones. A node that gives up without a cause gets no help.
+void world::help_those_given_up() {
+    for (host& h : hosts_) {
+        const bool has_cause =
+            h.arranged.repairs_diverge || wal_.at(h.pg.place.branch).from_archive;
+        if (!has_cause || !h.daemon.core ||
+            h.daemon.core->view().state.find("did not help") == std::string::npos)
+            continue;
+        const unsigned tries = std::exchange(h.arranged.repairs_diverge, false) ? 8 : 1;
+        ask({.what = rejoin_now{.afresh = true},
+             .at = h.id,
+             .text = "clone " + h.name,
+             .tries_max = tries,
+             .given_at = now_});
+    }
 }
 
 // pg_rewind goes by numbers alone, and would keep WAL of another branch of the same number. The
@@ -81,6 +116,8 @@ bool world::copy_from(host& h, node_id source) {
                      place_text(from->pg.place));
     pg.place = from->pg.place;
     pg.overflowed = false;
+    pg.close_gap();
+    h.gap_unseen.reset();
     pg.foreign = false;
     pg.strayed = 0;
     pg.shut_down = false;

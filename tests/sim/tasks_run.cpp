@@ -112,6 +112,7 @@ void world::go_on(host& h, const start_standby& t) {
         const server_state seen = h.daemon.core->server().state;
         if (seen == server_state::starting || seen == server_state::standby) kill_server(h);
         pg.pinned = false;
+        if (pg.skipped_at != never && !h.daemon.core->server().start_again.empty()) pg.close_gap();
         if (pg.is != condition::stopped) return next_stage(h, 2, milliseconds(1));
         if (pg.half_rewound || pg.needs_source) {
             if (t.upstream == 0)
@@ -165,10 +166,12 @@ void world::go_on(host& h, const promote_server& t) {
             h.arranged.archive_hangs || (direction_ == nullptr && what_.seed % 8 == 3);
         if (t.asks_archive && hangs && now_ < task.since + milliseconds(200))
             return next_stage(h, 0, milliseconds(200));
+        const std::optional<bool> there = is_taken(h, t);
         if (t.asks_archive && t.timeline != 0 && !weak(weakness::archive_not_asked) &&
-            (hangs || archive_.has(t.timeline))) {
-            const server_task_done taken{task.number, false, "the archive", {},
-                                         !hangs,      0,     t.timeline + 1};
+            (hangs || there.value_or(true))) {
+            const server_task_done taken{
+                task.number, false,         "the archive", {}, !hangs && there.has_value(),
+                0,           t.timeline + 1};
             end_task(h);
             return feed(h, taken);
         }
@@ -199,7 +202,9 @@ void world::go_on(host& h, const follow_upstream& t) {
         return finish_task(h, false, "the server is not a running standby");
     if (hung(h)) return next_stage(h, task.stage, milliseconds(50));
     if (task.stage == 0) {
-        send_statement(h, {.what = statement::kind::set_upstream, .upstream = t.upstream});
+        send_statement(h, {.what = statement::kind::set_upstream,
+                           .upstream = t.upstream,
+                           .under_own_name = !withholds_name(h)});
         return next_stage(h, 1, h.chance.between(milliseconds(20), milliseconds(35)));
     }
     finish_task(h, true, "");

@@ -18,7 +18,8 @@ constexpr std::array<const char*, static_cast<std::size_t>(weakness::count_)> we
     "fence_leaves_backends",    "catch_up_counts",
     "gaps_not_archived",        "gaps_archived_at_once",
     "archive_not_asked",        "keeps_stop_position",
-    "rewind_marker_ignored",    "closed_server_waits"};
+    "rewind_marker_ignored",    "closed_server_waits",
+    "name_not_withheld",        "wal_not_compared"};
 
 std::string node_text(node_id id) {
     return "n" + std::to_string(id);

@@ -76,6 +76,12 @@ constexpr std::array<fault_form, static_cast<std::size_t>(k::count_)> forms{{
     {k::restore_archives, "restore_archives", o::none, o::none, m::none, false},
     {k::features_ask, "features_ask", o::node, o::none, m::none, true},
     {k::server_quirk, "server_quirk", o::node, o::none, m::number, true},
+    {k::archive_down, "archive_down", o::none, o::none, m::none, true},
+    {k::twin_archives, "twin_archives", o::none, o::none, m::number, false},
+    {k::archive_purged, "archive_purged", o::none, o::none, m::number, false},
+    {k::drill, "drill", o::node, o::none, m::number, true},
+    {k::torn_record, "torn_record", o::node, o::none, m::none, false},
+    {k::repairs_diverge, "repairs_diverge", o::node, o::none, m::number, false},
 }};
 
 constexpr bool in_order() {

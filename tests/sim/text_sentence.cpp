@@ -121,6 +121,12 @@ std::string servers(const fault& f) {
             return "the processes of PostgreSQL on " + a + " read changed settings up to " +
                    ms_text(f.amount) + " late";
         case fault_kind::slow_stop: return "a fast stop of " + a + " would hang";
+        case fault_kind::archive_down: return "the archive is unreachable";
+        case fault_kind::twin_archives: return "an outside server archives segments";
+        case fault_kind::archive_purged: return "foreign files are removed from the archive";
+        case fault_kind::drill: return a + " leaves for a drill";
+        case fault_kind::torn_record: return "the timeline of " + a + " will end in a torn record";
+        case fault_kind::repairs_diverge: return "clones of " + a + " will end diverged";
         case fault_kind::promote_by_hand: return "a person promotes " + a + " by hand";
         case fault_kind::start_by_hand: return "a person starts PostgreSQL of " + a + " by hand";
         default: return "";

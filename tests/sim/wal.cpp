@@ -10,6 +10,7 @@ branch_id wal_tree::fork(const wal_place& from, timeline_id number, std::uint8_t
     next.parent = from.branch;
     next.fork = from.end;
     next.writer = writer;
+    next.from_archive = branches_[from.branch].from_archive;
     branches_.push_back(next);
     return static_cast<branch_id>(branches_.size() - 1);
 }

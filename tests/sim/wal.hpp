@@ -16,12 +16,13 @@ struct wal_branch {
     timeline_id number = 0;
     branch_id parent = 0;  // of the first one: itself
     lsn fork{};
-    std::uint8_t writer = 0;  // index of the host
-    bool by_person = false;   // a promotion by hand: outside of the promises
-    lsn acknowledged{};       // up to here a client was told
-    lsn protected_up_to{};    // likewise, under the promise P2
-    duration first_answer{};  // of a commit on it
-    duration last_answer{};   // likewise
+    std::uint8_t writer = 0;    // index of the host
+    bool by_person = false;     // a promotion by hand: outside of the promises
+    bool from_archive = false;  // it is, or descends from, an outside server's twin
+    lsn acknowledged{};         // up to here a client was told
+    lsn protected_up_to{};      // likewise, under the promise P2
+    duration first_answer{};    // of a commit on it
+    duration last_answer{};     // likewise
     std::uint64_t answers = 0;
     bool counts = false;  // one of them was not excused
 };

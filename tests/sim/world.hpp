@@ -34,6 +34,8 @@ struct operation {
     bool answered = false;
     std::uint8_t clones = 0;  // add_node: host index + 1 that is cloned first
     bool cloned = false;
+    wal_origin origin{};
+    const fault* drill = nullptr;  // comes before the join
     duration given_at{};
 };
 
@@ -183,6 +185,22 @@ private:
     void keep_archive(host& h);
     [[nodiscard]] std::optional<std::string> why_not_restorable(const host& leader) const;
 
+    // --- foreign_wal.cpp, drills.cpp, gaps.cpp
+    [[nodiscard]] bool archive_is_up() const { return now_ >= archive_.down_until; }
+    void begin_archive(const fault& f);
+    [[nodiscard]] std::optional<bool> is_taken(host& h, const promote_server& t);
+    void audit_archive(host& h);
+    void avoid_archive(host& h);
+    void read_archive(host& h);
+    void compare_wal(host& h);
+    void excuse_unnoticed(const host& promoted);
+    void begin_drill(host& h, const fault& f);
+    bool drill_goes_on(operation& o, host& h);
+    [[nodiscard]] bool may_skip(const host& h) const;
+    [[nodiscard]] bool withholds_name(const host& h) const;
+    void see_gap(const host& h, server_observation& seen) const;
+    void check_stream_name(host& h);
+
     // --- observe.cpp
     void look_soon(host& h, duration after);
     void looks(host& h, const entry& e);
@@ -232,6 +250,7 @@ private:
     void freeze(host& h, int then);
     [[nodiscard]] const host* salvage_source(const host& h, const salvage_wal& t);
     bool copy_from(host& h, node_id source);  // the end of a rewind or clone
+    void note_repair(host& h, const rejoin_server& t, bool cloned);
     [[nodiscard]] bool needs_clone(const host& h, const host& source) const;
     [[nodiscard]] host* running_primary(node_id id, const host& seen_from);
     [[nodiscard]] bool settings_in_effect(const host& h, std::uint32_t version) const;
@@ -262,6 +281,8 @@ private:
     void person_tries(std::uint32_t index);
     bool enter_for_joining(operation& o);
     bool clone_for_joining(operation& o, host& spare);
+    [[nodiscard]] const host* source_for_joining(const host& spare) const;
+    void help_those_given_up();
     void resume_after_calm();
     void force_resume(node_id at);
     void fence_by_person(node_id at);
