@@ -50,6 +50,7 @@ add_executable(unit_core
   ended_rejoin_test.cpp
   salvage_test.cpp
   strayed_test.cpp
+  foreign_wal_test.cpp
   restored_test.cpp
   database_test.cpp
   upgrade_test.cpp

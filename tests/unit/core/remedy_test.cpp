@@ -105,6 +105,7 @@ TEST_CASE("R36: after a cold start a standby that lacks WAL waits for the primar
     REQUIRE(w.leader() == 0);
     CHECK(advice_on(w, 2).what == remedy::step::promote);
     SECTION("which returns") {
+        w.at(1).arranged.hands_out_wal = false;  // or the standby may salvage it and win
         w.power_on(1);
         CHECK(w.run_until([&] { return w.leader() == 1; }, 20s));
     }

@@ -54,6 +54,11 @@ TEST_CASE("R20 a failover is known to have lost nothing only under a verified ru
     REQUIRE(w.run_until([&] { return w.leader() != 0; }));
     election_record won = *w.core(w.leader()).last_election();
     CHECK(estimate_loss(won, false).is == failover_loss::none);
+    election_record restored = won;
+    restored.may_have_restored = true;
+    CHECK(estimate_loss(restored, false).is == failover_loss::unknown);
+    restored.last_wal = restored.position;
+    CHECK(estimate_loss(restored, false).is == failover_loss::none);
     won.rule_verified = false;
     CHECK(estimate_loss(won, false).is == failover_loss::unknown);
 }
