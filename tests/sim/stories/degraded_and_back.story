@@ -17,31 +17,30 @@ expect lost 0
    2.833s  n1    no synchronous standby is available; commits are asynchronous and automatic failover is disabled until one returns
    2.833s  n1    commits wait for no standby
    3.299s  n2    not promoting this node yet: no majority (1 of 3 voters agree)
-   5.159s  n1    failover needs both n1 and n2 to respond
-   5.160s  n1    commits wait for n2
-   5.485s  n1    synchronous replication is active: commits wait for n2
+   5.485s  n1    failover needs both n1 and n2 to respond
+   5.487s  n1    commits wait for n2
+   5.813s  n1    synchronous replication is active: commits wait for n2
    8.000s  world n1 is cut off from everybody
-   8.686s  n1    failover needs both n1 and n2 to respond
-   8.769s  n1    fencing the primary: the lease could not be renewed; no response from "n2", "n3"
-   8.869s  n1    its guard fires: the deadline has passed
-   8.875s  n1    released the lease of term 1: the lease could not be renewed; no response from "n2", "n3"
-   8.875s  n1    PostgreSQL is not running; starting it as a standby
-   9.016s  n2    requesting votes for term 2 with WAL up to 0/30CDF5E on timeline 1
-   9.020s  n2    "n2" was elected primary for term 2 because the lease of "n1" ran out after it had been unreachable for 1.0 s
-   9.038s  n2    promoting PostgreSQL to timeline 2
-   9.141s  n2    PostgreSQL accepts writes on 0/30CDFAE on timeline 2
-   9.143s  n2    this node is now the primary on timeline 2, which begins at 0/30CDF5E
-   9.151s  n2    archives 00000002.history
-   9.555s  n1    not promoting this node yet: no majority (1 of 3 voters agree)
-   9.645s  n2    failover needs both n1 and n2 to respond
-   9.649s  n2    no synchronous standby is available; commits are asynchronous and automatic failover is disabled until one returns
-   9.649s  n2    commits wait for no standby
-  12.157s  n1    rejoining this node: its WAL (0/30D6528 on timeline 1) has diverged from the cluster at 0/30CDF5E on timeline 1
-  12.761s  n1    throws away its WAL from 0/30D6528 on timeline 1, is now at 0/3129AD0 on timeline 2
-  12.824s  n1    was rewound
+   8.596s  n1    fencing the primary: the lease could not be renewed; no response from "n2", "n3"
+   8.696s  n1    its guard fires: the deadline has passed
+   8.702s  n1    released the lease of term 1: the lease could not be renewed; no response from "n2", "n3"
+   8.702s  n1    PostgreSQL is not running; starting it as a standby
+   8.843s  n2    requesting votes for term 2 with WAL up to 0/30CDF5E on timeline 1
+   8.847s  n2    "n2" was elected primary for term 2 because the lease of "n1" ran out after it had been unreachable for 1.0 s
+   8.865s  n2    promoting PostgreSQL to timeline 2
+   8.948s  n2    PostgreSQL accepts writes on 0/30CDFAE on timeline 2
+   8.950s  n2    this node is now the primary on timeline 2, which begins at 0/30CDF5E
+   8.958s  n2    archives 00000002.history
+   9.381s  n1    not promoting this node yet: no majority (1 of 3 voters agree)
+   9.451s  n2    failover needs both n1 and n2 to respond
+   9.454s  n2    no synchronous standby is available; commits are asynchronous and automatic failover is disabled until one returns
+   9.454s  n2    commits wait for no standby
+  12.212s  n1    rejoining this node: its WAL (0/30D6528 on timeline 1) has diverged from the cluster at 0/30CDF5E on timeline 1
+  12.872s  n1    throws away its WAL from 0/30D6528 on timeline 1, is now at 0/313098B on timeline 2
+  12.955s  n1    was rewound
   13.000s  world all faults end
-  13.169s  n2    failover needs both n1 and n2 to respond
-  13.172s  n2    commits wait for n1
-  13.522s  n2    synchronous replication is active: commits wait for n1
-  15.100s  world healed
+  13.288s  n2    failover needs both n1 and n2 to respond
+  13.292s  n2    commits wait for n1
+  13.642s  n2    synchronous replication is active: commits wait for n1
+  15.200s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 0

@@ -9,7 +9,7 @@ at 2s storm 30% for 4s
 calm at 8s
 ----
    0.000s  world the schedule begins; n1 leads
-   0.008s  n5    now following "n1"
+   0.011s  n5    now following "n1"
    2.000s  world n1 reboots; it is back after 5s
    2.000s  world a storm on the network: 30% of the messages are lost, others late or twice
    3.178s  n2    not promoting this node yet: no majority (1 of 5 voters agree): "n3": the lease of "n1" is valid for another 70 ms; "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E405 on timeline 1)

@@ -20,7 +20,8 @@ at 3500ms shut_down n1 5500ms for 1500ms
 calm at 9400ms
 ----
    0.000s  world the schedule begins; n1 leads
-   0.019s  n3    now following "n1"
+   0.003s  n2    now following "n1"
+   0.011s  n3    now following "n1"
    1.900s  world n2 shuts down; it is back after 6500ms
    1.902s  n2    its host has shut down
    2.150s  world n4 shuts down; it is back after 3500ms

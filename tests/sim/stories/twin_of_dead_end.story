@@ -31,7 +31,7 @@ calm at 5s
    2.867s  n1    requesting votes for term 2 with WAL up to 0/300961C on timeline 1
    2.892s  n1    "n1" was elected primary for term 2 because this node released its lease: PostgreSQL is not responding: it does not answer
    2.897s  n1    promoting PostgreSQL to timeline 2
-   3.180s  n2    not promoting this node yet: no majority (1 of 3 voters agree)
+   3.181s  n2    not promoting this node yet: no majority (1 of 3 voters agree)
    4.000s  world a person promotes n4 by hand
    4.026s  n4    PostgreSQL accepts writes on 0/300966C on timeline 2
    4.027s  n4    this node must be re-cloned: its WAL on timeline 2 was not written by the node that the cluster promoted to that timeline
