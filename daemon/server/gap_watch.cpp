@@ -5,6 +5,7 @@
 #include "postgres/client/silence.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/server/server_rule.hpp"
+#include "postgres/server/torn_record.hpp"
 #include "server/archived_copy.hpp"
 #include "services/limits.hpp"
 
@@ -32,15 +33,12 @@ bool gap_watch::concerns(const postgres::observation& seen) const {
            (has_fork_ahead(seen) || withholds_confirmations(seen));
 }
 
-task<result<postgres::forks_ahead>> gap_watch::examine(timeline_id reached) {
-    return server_.read_disk(async::job(postgres::examine_forks, server_.settings().data_directory,
-                                        living_branch(*context_.cluster.state()), reached),
-                             look_limit);
-}
-
 task<bool> gap_watch::may_skip(postgres::observation seen, bool connecting) {
     if (!has_fork_ahead(seen)) co_return false;
-    const auto forks = co_await examine(seen.timeline);
+    const auto forks = co_await server_.read_disk(
+        async::job(postgres::examine_forks, server_.settings().data_directory,
+                   living_branch(*context_.cluster.state()), seen.timeline),
+        look_limit);
     if (!forks || forks->may_skip) co_return true;
     if (forks->open.empty()) co_return false;
     // Recovery may yet restore such a segment from the archive.
@@ -68,7 +66,9 @@ task<bool> gap_watch::may_skip(postgres::observation seen, bool connecting) {
 
 task<std::string> gap_watch::conninfo(node_id upstream, postgres::observation seen) {
     std::string own = postgres::with_bounded_silence(context_.host.conninfo.upstream(upstream));
-    const bool withheld = co_await may_skip(std::move(seen), true);
+    const bool withheld = co_await may_skip(seen, true);
+    // After a mere change of name, the next look still has to check the former stream.
+    if (!withheld || seen.core.upstream != upstream) withheld_ = withheld;
     if (!withheld) co_return own;
     context_.events.log.info(
         "this standby confirms no commits until it has the beginning of the new timeline");
@@ -82,13 +82,19 @@ task<bool> gap_watch::is_misnamed(postgres::observation seen) {
 }
 
 task<void> gap_watch::describe(postgres::observation& seen) {
-    if (withholds_confirmations(seen)) {
-        // A standby that is stuck for good is given up like any other.
-        seen.core.withholds = seen.core.streaming && !seen.replay_paused;
+    const cluster_state* const state = context_.cluster.state();
+    if (seen.core.state != server_state::standby || state == nullptr || !state->sync) co_return;
+    const bool withheld_before = withheld_;
+    if (!seen.primary_conninfo.empty()) withheld_ = withholds_confirmations(seen);
+    // A standby that is stuck for good is given up like any other.
+    seen.core.withholds = withheld_ && seen.core.streaming && !seen.replay_paused;
+    if ((withheld_ && withheld_before) ||
+        (seen.core.streaming && seen.received_timeline == seen.timeline))
         co_return;
-    }
-    const auto forks = co_await examine(seen.timeline);
-    seen.core.confirmed_past_gap = forks.has_value() && forks->has_skipped;
+    const auto skipped = co_await server_.read_disk(
+        async::job(postgres::has_skipped_fork, server_.settings().data_directory, seen.timeline),
+        look_limit);
+    seen.core.confirmed_past_gap = skipped.value_or(false);
 }
 
 }  // namespace repld

@@ -4,7 +4,6 @@
 
 #include <string>
 
-#include "postgres/server/torn_record.hpp"
 #include "server/server_context.hpp"
 
 namespace repld {
@@ -19,20 +18,20 @@ public:
     task<std::string> conninfo(node_id upstream, postgres::observation seen);
     // It has an upstream, and a fork to pass or its own name to get back.
     [[nodiscard]] bool concerns(const postgres::observation& seen) const;
-    // These two require concerns(). It has to reconnect under the other name.
+    // It has to reconnect under the other name. Precondition: concerns().
     task<bool> is_misnamed(postgres::observation seen);
     // Sets core.withholds and core.confirmed_past_gap.
     task<void> describe(postgres::observation& seen);
 
 private:
     [[nodiscard]] bool has_fork_ahead(const postgres::observation& seen) const;
-    task<result<postgres::forks_ahead>> examine(timeline_id reached);
     task<bool> may_skip(postgres::observation seen, bool connecting);
 
     postgres::local_server& server_;
     const server_host_context& context_;
     std::string archived_;  // the archive has, or may have, this last segment of an old timeline
     boot_time ask_again_{};
+    bool withheld_ = false;  // by its last known name, which a freeze or a start erases
 };
 
 }  // namespace repld

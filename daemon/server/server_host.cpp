@@ -208,7 +208,7 @@ task<postgres::observation> server_host::look() {
         }
         for (const auto& wait : seen.cancelled_waits) context_.events.record(cancelled(wait));
         seen.core.upstream = context_.whose_server(seen.primary_conninfo);
-        if (gaps_.concerns(seen)) co_await gaps_.describe(seen);
+        co_await gaps_.describe(seen);
         fresh = before == tasks_.changes();
     }
     // A base backup made by hand has the slot and the name of the server that it was taken from.

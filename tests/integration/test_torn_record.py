@@ -7,14 +7,13 @@ import pytest
 
 from conftest import SETTINGS, with_all
 from hosts import events, folder
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 
 FILL_SEGMENT = "set synchronous_commit = local; select pg_logical_emit_message(true, 'lab', repeat('x', 1 << 20))"
 
 
-@pytest.mark.parametrize("from_archive", [False, pytest.param(True, marks=with_all)])
-def test_a_standby_confirms_nothing_across_the_gap(new_lab, from_archive):
-    lab = new_lab()
+def fail_inside_a_record(lab, from_archive=False):
+    """n2 takes over from n1 and fills its first segment, and n3 cannot stream. Returns the name of the torn segment."""
     archive = folder(lab, "archive")
     server = {"log_replication_commands": "on", "log_line_prefix": "'%m [%p] <%a> '", "autovacuum": "off"}
     if from_archive:
@@ -35,9 +34,17 @@ def test_a_standby_confirms_nothing_across_the_gap(new_lab, from_archive):
     wait_for(lambda: lab.primaries([new]), 60, "a new primary")
     new.sql("set synchronous_commit = local; insert into kept values (1)")
     new.sql(FILL_SEGMENT)
+    return first
+
+
+@pytest.mark.parametrize("from_archive", [False, pytest.param(True, marks=with_all)])
+def test_a_standby_confirms_nothing_across_the_gap(new_lab, from_archive):
+    lab = new_lab()
+    first = fail_inside_a_record(lab, from_archive)
+    old, new, other = lab.data_hosts()
     victim = other if from_archive else old
     if from_archive:   # as late as a former primary's archiver may deliver it
-        old.run("cp", os.path.join(old.data, "pg_wal", first), archive)
+        old.run("cp", os.path.join(old.data, "pg_wal", first), os.path.join(lab.dir, "archive"))
         wait_for(lambda: "application_name=n3" not in other.value("show primary_conninfo").replace("'", "")
                  and f'"{first}" from archive' in other.server_log_text(), 60, "it has the torn record")
         lab.network.heal()
@@ -54,3 +61,23 @@ def test_a_standby_confirms_nothing_across_the_gap(new_lab, from_archive):
     assert set(before_the_fork) == {(False, fork + 1)}
     wait_for(lambda: victim.sql("select n from kept order by n") == [(1,), (2,)], 30, "it has both rows")
     assert not events(new, "synchronous_degraded")
+
+
+@with_all
+def test_a_gap_that_was_passed_without_the_daemon_prevents_the_election(new_lab):
+    lab = new_lab()
+    first = fail_inside_a_record(lab)
+    old, new, other = lab.data_hosts()
+    old.replctl("node", "start-check", "-D", old.data)
+    old.start_server()
+    old.sql(f"alter system set primary_conninfo = '{new.dsn} application_name=n1'")
+    old.sql("select pg_reload_conf()")
+    beyond = os.path.join(old.data, "pg_wal", f"00000002{int(first[8:], 16) + 1:016X}")
+    wait_for(lambda: os.path.exists(beyond), 60, "it has WAL beyond the gap")
+    lab.each(lambda host: host.power_off(), (old, new))
+    lab.network.heal()
+    if not os.path.exists(os.path.join(old.data, "pg_wal", "00000002" + first[8:])):   # unless PostgreSQL has closed it
+        lab.start_daemon(old)
+        holds_for(10, lambda: not lab.primaries([old, other]), "nobody is promoted without the row")
+    lab.each(lab.start_daemon, [host for host in (old, new) if not host.daemon_runs()])
+    assert lab.wait_healthy(120).sql("select n from kept") == [(1,)]

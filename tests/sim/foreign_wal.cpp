@@ -110,14 +110,9 @@ void world::compare_wal(host& h) {
 }
 
 // At a promotion: a member lacks WAL that it has confirmed, and its daemon could not tell yet.
-void world::excuse_unnoticed(const host& promoted) {
-    for (const host& h : hosts_) {
+void world::excuse_unnoticed() {
+    for (const host& h : hosts_)
         if (wal_.at(h.pg.place.branch).from_archive && h.pg.strayed == 0) loss_accepted_ = true;
-        for (branch_id b = 0; h.gap_unseen && b < wal_.size(); ++b)
-            if (lsn& owed = wal_.at(b).protected_up_to;
-                wal_.part_of(h.pg.place, b) < owed && owed <= wal_.part_of(*h.gap_unseen, b))
-                owed = std::min(owed, wal_.part_of(promoted.pg.place, b));
-    }
 }
 
 }  // namespace repld::sim

@@ -14,12 +14,17 @@ bool world::withholds_name(const host& h) const {
     return may_skip(h) && !weak(weakness::name_not_withheld);
 }
 
-void world::see_gap(const host& h, server_observation& seen) const {
+void world::see_gap(host& h, server_observation& seen) const {
     constexpr duration fork_patience = std::chrono::seconds(2);
     const server_model& pg = h.pg;
-    seen.withholds = pg.torn && !pg.under_own_name && pg.receiver != nothing;
-    if (pg.is != condition::standby || pg.skipped_at == never) return;
-    seen.confirmed_past_gap = may_skip(h) && pg.upstream != 0 && pg.under_own_name;
+    seen.withholds =
+        h.arranged.withholds || (pg.torn && !pg.under_own_name && pg.receiver != nothing);
+    if (pg.is != condition::standby) return;
+    const bool withheld_before = h.daemon.withheld_in == h.daemon.serial;
+    const bool withheld = pg.upstream != 0 ? !pg.under_own_name : withheld_before;
+    h.daemon.withheld_in = withheld ? h.daemon.serial : nothing;
+    if (pg.skipped_at == never) return;
+    seen.confirmed_past_gap = !withheld || !withheld_before;
     if (now_ - pg.skipped_at > fork_patience) seen.start_again = "it is stuck at a torn record";
 }
 

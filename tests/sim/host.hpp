@@ -88,9 +88,10 @@ struct daemon_room {
     duration back_after{};
     bool ends_with_host = false;
     bool led_then = false;
-    bool has_left_wal = false;  // of a former primary, to hand out
-    unsigned needed = 0;        // by the last commit rule that it set
-    bool is_degraded = false;   // as it has announced
+    std::uint32_t withheld_in = nothing;  // this run has seen its standby's name withheld
+    bool has_left_wal = false;            // of a former primary, to hand out
+    unsigned needed = 0;                  // by the last commit rule that it set
+    bool is_degraded = false;             // as it has announced
 };
 
 struct host {
@@ -117,8 +118,6 @@ struct host {
     server_model pg;
     archiver_room archiver;
     const fault* drill = nullptr;  // it has left for this one
-    // The end of what it has confirmed past a gap, as long as no look has shown that.
-    std::optional<wal_place> gap_unseen;
     bool has_fence_command = false;
     bool fence_works = false;
     bool put_back = false;  // an older state file lies there, and no daemon has started with it yet

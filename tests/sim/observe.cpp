@@ -44,7 +44,6 @@ void world::has_seen(host& h, const entry& e) {
     if (h.daemon.leads && seen.state == server_state::primary) audit_archive(h);
     seen.archive = h.archiver.audited;
     if (seen.state != server_state::primary) seen.archive.tainted.reset();
-    if (seen.confirmed_past_gap) h.gap_unseen.reset();
     feed(h, server_seen{std::move(seen)});
     if (!h.daemon.core || h.daemon.task.active || h.pg.is != condition::standby || hung(h)) return;
     avoid_archive(h);

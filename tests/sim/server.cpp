@@ -180,7 +180,7 @@ void world::promotion_done(host& h, const entry& e) {
         archive_is_up() && (!own_choice || (h.drill != nullptr && h.drill->amount != 0));
     while (asks && archive_.has(number) && !weak(weakness::archive_not_asked)) ++number;
     if (!pg.promoted_by_hand) check_number(h, number);
-    if (!pg.promoted_by_hand) excuse_unnoticed(h);
+    if (!pg.promoted_by_hand) excuse_unnoticed();
     if (pg.promoted_by_hand && h.drill == nullptr) pg.strayed = number;
     pg.close_gap();
     const branch_id fresh = wal_.fork(pg.place, number, h.index);

@@ -85,11 +85,10 @@ struct data_image {
     bool overflowed = false;      // its WAL has no complete list of running transactions
     bool reads_archive = true;    // restore_command
     bool torn = false;            // recovery will request the next timeline one segment too late
-    bool pointed_torn = false;    // its daemon knew that when it chose its name
     duration skipped_at = never;  // when it first received WAL beyond that gap
 
     void close_gap() {
-        torn = pointed_torn = false;
+        torn = false;
         skipped_at = never;
     }
 };

@@ -155,9 +155,7 @@ void world::stream_data(const entry& e) {
     } else if (pg.skipped_at == never) {
         tell(down.name, "receives WAL beyond a gap");
         pg.skipped_at = now_;
-        if (s.name != 0 && !pg.pointed_torn) down.gap_unseen = s.piece;
     }
-    if (s.skips && s.name != 0 && down.gap_unseen) down.gap_unseen = s.piece;
     if (wal_.at(pg.place.branch).by_person) pg.stranger = up.id;
     pg.claims = std::max(pg.claims, wal_.at(pg.place.branch).number);
     if (now_ >= pg.replay_paused_until && pg.position_known) pg.replayed = pg.place.end;
@@ -237,7 +235,6 @@ void world::change_upstream(host& h, node_id upstream, bool under_own_name) {
     h.pg.upstream = upstream;
     h.pg.under_own_name = under_own_name;
     h.pg.stranger = 0;
-    h.pg.pointed_torn = may_skip(h);
     apply_upstream(h);
 }
 

@@ -117,7 +117,6 @@ bool world::copy_from(host& h, node_id source) {
     pg.place = from->pg.place;
     pg.overflowed = false;
     pg.close_gap();
-    h.gap_unseen.reset();
     pg.foreign = false;
     pg.strayed = 0;
     pg.shut_down = false;

@@ -193,12 +193,12 @@ private:
     void avoid_archive(host& h);
     void read_archive(host& h);
     void compare_wal(host& h);
-    void excuse_unnoticed(const host& promoted);
+    void excuse_unnoticed();
     void begin_drill(host& h, const fault& f);
     bool drill_goes_on(operation& o, host& h);
     [[nodiscard]] bool may_skip(const host& h) const;
     [[nodiscard]] bool withholds_name(const host& h) const;
-    void see_gap(const host& h, server_observation& seen) const;
+    void see_gap(host& h, server_observation& seen) const;
     void check_stream_name(host& h);
 
     // --- observe.cpp

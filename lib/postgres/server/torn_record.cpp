@@ -87,6 +87,19 @@ result<forks_ahead> examine_forks(const std::filesystem::path& data_directory,
     return found;
 }
 
+result<bool> has_skipped_fork(const std::filesystem::path& data_directory, timeline_id reached) {
+    timeline_id child = newest_history(data_directory);
+    if (child <= reached) return false;
+    const auto history = timeline_history(data_directory, child);
+    if (!history) return history.error();
+    std::vector<timeline_entry> branch;
+    for (auto left = history->rbegin(); left != history->rend(); ++left)
+        branch.push_back({std::exchange(child, left->timeline), left->timeline, left->end});
+    const auto forks = examine_forks(data_directory, branch, reached);
+    if (!forks) return forks.error();
+    return forks->has_skipped;
+}
+
 result<void> erase_torn_record(const std::filesystem::path& data_directory,
                                const wal_position& end) {
     const std::uint64_t segment_size = stored_segment_size(data_directory);

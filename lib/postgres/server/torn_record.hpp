@@ -30,6 +30,10 @@ struct forks_ahead {
                                                 const std::vector<timeline_entry>& branch,
                                                 timeline_id reached);
 
+// has_skipped by the newest history file, since the register may not list that timeline yet.
+[[nodiscard]] result<bool> has_skipped_fork(const std::filesystem::path& data_directory,
+                                            timeline_id reached);
+
 class torn_record_watch {
 public:
     explicit torn_record_watch(server_base& server) : server_(server) {}

@@ -109,6 +109,21 @@ TEST_CASE("R25 a standby is not readmitted while it confirms past a gap") {
     }
 }
 
+TEST_CASE("R20 a standby that withholds its confirmations does not degrade the rule") {
+    script_options options{2, 1, {}, 1};
+    options.settings.synchronous = 1;
+    script w(options);
+    w.create_and_join_all();
+    REQUIRE(w.run_until([&] { return w.value(1).sync && w.value(1).sync->slack() == 1; }));
+    const auto before = w.count_said("synchronous_degraded");
+    w.at(2).arranged.withholds = true;
+    w.at(2).pg.disk_full_until = sim::never;  // so that the primary does not see it
+    w.run_for(30s);
+    CHECK(w.count_said("synchronous_degraded") == before);
+    w.at(2).arranged.withholds = false;
+    CHECK(w.run_until([&] { return w.count_said("synchronous_degraded") > before; }, 30s));
+}
+
 TEST_CASE("R25 a backup that ends diverged is followed by a clone of the primary") {
     const auto repeats = [] {
         script w;
