@@ -104,6 +104,14 @@ note was_copied(const postgres::observation& seen) {
     return n;
 }
 
+// Before anything has arrived, the received position is the start of a segment.
+bool replays_stream(const postgres::observation& before, const postgres::observation& now) {
+    if (!now.core.streaming || now.by_files || now.wal_segment_size == 0) return false;
+    return (now.replay == now.receive && now.replay.value % now.wal_segment_size != 0) ||
+           (!before.by_files && before.walreceiver == now.walreceiver &&
+            before.replay < now.replay);
+}
+
 server_task_done not_a_member(node_id node) {
     return failed({errc::refused, fmt::format("node {} is not a member", node)});
 }
@@ -218,6 +226,7 @@ task<postgres::observation> server_host::look() {
     seen.core.may_have_restored = !seen.restore_command.empty() &&
                                   seen.restore_command != postgres::no_archive &&
                                   seen.replay > seen.receive;
+    seen.core.replays_stream = replays_stream(last_, seen);
     const std::string obstacle = server_.gate().obstacle();
     seen.core.start_deferred = !obstacle.empty();
     if (seen.core.start_deferred && seen.core.state == server_state::stopped)

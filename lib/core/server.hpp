@@ -130,7 +130,8 @@ struct server_observation {
     bool withholds = false;  // R20: it streams under another name until that gap is ruled out
     // It reads the archive, and has replayed WAL that it has not streamed since its start.
     bool may_have_restored = false;
-    bool holds_pause = false;  // R34: another database has taken a member's address
+    bool holds_pause = false;     // R34: another database has taken a member's address
+    bool replays_stream = false;  // R25: recovery has accepted what its walreceiver received
 };
 
 // As messages carry it.
