@@ -189,7 +189,7 @@ task<void> inside_view::locate(observation& seen, boot_time deadline) {
     }
     seen.timeline = *timeline;
     const standby_facts now = facts_of(seen, memory_);
-    const bool look_for_history = now.receive > now.replay && memory_.received_timeline == 0;
+    const bool look_for_history = now.receive > now.replay && now.received_timeline == 0;
     timeline_id newest = 0;
     if (look_for_history) newest = co_await newest_local_history(until(deadline));
     auto verdict = judge_position(memory_, now, *timeline, newest);

@@ -70,8 +70,14 @@ position_verdict judge_position(const position_memory& memory, const standby_fac
     }
     if (now.receive > now.replay) {
         // The last record was received, so its timeline is the walreceiver's.
-        const bool other = memory.received_timeline != 0 ? memory.received_timeline != replayed
-                                                         : newest_history > replayed;
+        // A request for another timeline first sets the position to the start of a segment, which
+        // lies beyond the fork after a torn record.
+        constexpr std::uint64_t segment_size_min = 1U << 20U;
+        const bool unsure =
+            memory.received_timeline == 0 ||
+            (now.received_timeline == 0 && now.receive.value % segment_size_min == 0);
+        const bool other = (unsure && newest_history > replayed) ||
+                           (memory.received_timeline != 0 && memory.received_timeline != replayed);
         if (other) {
             verdict.unknown = fmt::format(
                 "WAL of a timeline after {} has been received but not replayed yet", replayed);

@@ -203,3 +203,13 @@ TEST_CASE("a server that has ended is left as a standby that nobody promotes") {
     CHECK_FALSE(put_promote(group.path() / "none"));
     CHECK_FALSE(leave_as_standby(group.path() / "none"));
 }
+
+TEST_CASE("position: the start of a requested stream is not WAL of the old timeline") {
+    position_memory memory;
+    memory.received_timeline = 1;
+    standby_facts now;
+    now.replay = lsn{0x1100990};
+    now.receive = lsn{0x1200000};
+    CHECK_FALSE(judge_position(memory, now, 1, 2).position);
+    CHECK(judge_position(memory, now, 1, 1).position == wal_position{1, now.receive});
+}
