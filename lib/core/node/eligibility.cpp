@@ -61,7 +61,8 @@ std::optional<std::string> eligibility::why_wait_for_primary(std::uint64_t lost)
     const std::optional<last_written>& written = durable_.written;
     const duration limit = others_.newest().value.settings.primary_wait;
     if (!written || written->under.node == config_.id || !others_.expects_primary() ||
-        others_.without_leader() >= limit || !in_force(rule::waits_for_primary))
+        others_.newest().value.settings.usable(others_.without_leader()) >= limit ||
+        !in_force(rule::waits_for_primary))
         return std::nullopt;
     const bool same_timeline = written->end.timeline == server_.position->timeline;
     const bool behind = lost > (same_timeline ? page_header : written_unasked);
