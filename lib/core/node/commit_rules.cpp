@@ -393,9 +393,12 @@ void commit_rules::keep() {
     if (agreed.sync && (undo_edit() || readmit_voided())) return;
     const synchronous_set alone{{config_.id}, 1, {}};
     const synchronous_set& set = agreed.sync ? *agreed.sync : alone;
-    if (!in_effect_ || has_outdated_names())
-        return begin_change(agreed.sync ? matching_rule(set, config_.id, least_needed(agreed))
-                                        : asynchronous_rule(false));
+    if (!in_effect_ || has_outdated_names()) {
+        if (!agreed.sync) return begin_change(asynchronous_rule(false));
+        const commit_rule rule = matching_rule(set, config_.id, least_needed(agreed));
+        if (server_.rule && rule.needed < server_.rule->needed) announce_degradation(rule);
+        return begin_change(rule);
+    }
     const sync_target target =
         choose_target(config_.id, wanted, agreed.settings.strict, standby_choices(), agreed.sync);
     const sync_step step = next_step(set, *in_effect_, target, config_.id);
