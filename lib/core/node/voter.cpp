@@ -158,7 +158,9 @@ std::optional<std::string> voter::refuse_position(const wal_position& theirs,
     // On a timeline that this node has never heard of, the position of the candidate counts as it
     // is.
     const wal_position mine = worth_as_shown(*postgres_.own_worth());
-    const wal_position other = postgres_.worth(theirs);
+    wal_position other = postgres_.worth(theirs);
+    // A value that was never committed may list that number with another fork.
+    if (!other.end.valid()) other = locate(others_.newest().value, theirs).counts;
     if (!(other < mine)) {
         behind_since_.reset();
         return std::nullopt;
