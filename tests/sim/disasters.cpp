@@ -27,6 +27,7 @@ bool world::has_usable_data(const host& h) const {
     const durable_state& state = h.daemon.core ? h.daemon.core->durable() : h.disk.content;
     if (register_.may_go(h.id)) return false;
     if (state.state() != nullptr && is_of_another(*state.state(), h.id, h.pg.strayed)) return false;
+    if (is_of_another(register_.committed()->value, h.id, h.pg.strayed)) return false;
     return h.setup.data && !h.is_copy && !h.lost && state.self() != nullptr &&
            h.disk.content.self() != nullptr && !state.self()->leaving && !state.rejoining &&
            h.pg.is != condition::absent && !h.pg.half_rewound && !h.pg.needs_source &&
