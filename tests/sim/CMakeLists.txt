@@ -106,6 +106,10 @@ add_test(NAME sim.disasters
 foreach(mix sites site_outage drained_outage)
   add_test(NAME sim.${mix} COMMAND repld_sim --from 1 --schedules 1000 --mix ${mix} --quiet)
 endforeach()
+foreach(name fast_clock_waits strict_off_in_a_restart two_winners_one_number)
+  add_test(NAME sim.${name} COMMAND repld_sim --schedule ${CMAKE_CURRENT_SOURCE_DIR}/schedules/${name}.txt)
+  set_tests_properties(sim.${name} PROPERTIES LABELS sim TIMEOUT 60)
+endforeach()
 add_test(NAME sim.fingerprints
   COMMAND repld_sim --fingerprints ${CMAKE_CURRENT_SOURCE_DIR}/fingerprints)
 add_test(NAME sim.selection COMMAND repld_sim --seconds 10 --quiet)

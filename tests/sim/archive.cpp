@@ -125,8 +125,7 @@ std::optional<std::string> world::why_not_restorable(const host& leader) const {
     // A machine that was paused during its promotion has taken a number of its own, like an outside
     // server.
     for (branch_id b = 0; b < wal_.size() && archive_.newest() > living; ++b)
-        if (wal_.at(b).number == archive_.newest() &&
-            hosts_[wal_.at(b).writer].paused_until > duration::zero())
+        if (wal_.at(b).number == archive_.newest() && hosts_[wal_.at(b).writer].woke_promoting)
             return std::nullopt;
     return "a restore ends on timeline " + std::to_string(archive_.newest()) + ", not on " +
            std::to_string(living);

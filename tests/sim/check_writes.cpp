@@ -106,6 +106,7 @@ void world::check_promotion(host& h) {
     if (is_excused(h)) {
         // It wakes in the middle of a promotion: harmless as long as it acknowledges nothing.
         h.pg.comes_back = true;
+        h.woke_promoting = true;
         return;
     }
     check_contained(h, "became writable");

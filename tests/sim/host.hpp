@@ -117,6 +117,7 @@ struct host {
     daemon_room daemon;
     server_model pg;
     archiver_room archiver;
+    bool woke_promoting = false;   // its machine was paused during a promotion
     const fault* drill = nullptr;  // it has left for this one
     bool has_fence_command = false;
     bool fence_works = false;
