@@ -48,6 +48,9 @@ add_library(repld_core STATIC
   node/eligibility.cpp
   node/successor.cpp
   node/mandate.cpp
+  node/vote_count.cpp
+  node/preference.cpp
+  node/wal_fetcher.cpp
   node/election.cpp
   node/upstream_link.cpp
   node/rejoin.cpp

@@ -1,4 +1,4 @@
-// A candidacy (R5, R19): its beginning, the pre-vote, and the count of the promises.
+// A candidacy (R5, R19): its phases, from the first look to the elected value.
 #include "core/node/election.hpp"
 
 #include <spdlog/fmt/fmt.h>
@@ -23,15 +23,13 @@ constexpr duration freeze_limit = std::chrono::seconds(3);
 constexpr duration promise_limit = std::chrono::milliseconds(800);
 // After a release the next promise comes within this time. A write before it would hold it up.
 constexpr duration promise_follows = std::chrono::milliseconds(100);
+// Older ones are forgotten: a directory that stands there is cloned, not rewound.
+constexpr std::ptrdiff_t timelines_max = 64;
 
 // Its last look came before the end of its stream, and the freeze under way tells a later position.
 // A question is put off until then, as during a candidate's look (R37).
 bool still_receives(const voter& votes, const server_observation& server) {
     return votes.freezes_early() && server.streaming;
-}
-
-bool can_take(const server_observation& server, const std::optional<unsent_wal>& offer) {
-    return offer && server.position && server.position->timeline == offer->end.timeline;
 }
 
 }  // namespace
@@ -58,7 +56,10 @@ election::election(const node_config& config, outbox& out, standing& role, own_s
       eligibility_(eligibility),
       successor_(successor),
       mandate_(mandate),
-      leaving_(leaving) {}
+      leaving_(leaving),
+      count_(config, out, role, postgres),
+      preference_(config, out, role, postgres, heard, eligibility, mandate),
+      missing_(out, role, postgres, heard, votes, eligibility) {}
 
 candidacy* election::candidate() {
     return standing_.stands() ? &candidate_ : nullptr;
@@ -171,8 +172,9 @@ std::vector<node_id> election::electorate() const {
 }
 
 void election::plan_to_ask_again(candidacy& c) {
-    const bool some_lack = std::any_of(c.opinions.begin(), c.opinions.end(),
-                                       [&](const auto& each) { return lacks_news(each.second); });
+    const bool some_lack = std::any_of(c.opinions.begin(), c.opinions.end(), [&](const auto& each) {
+        return count_.lacks_news(each.second);
+    });
     if (!some_lack || c.again_at) return;
     c.again_at = now_ + c.again_after;
     c.again_after *= 2;
@@ -182,7 +184,7 @@ void election::ask_again(candidacy& c) {
     if (!c.again_at || now_ < *c.again_at) return;
     c.again_at.reset();
     for (const auto& [id, opinion] : c.opinions)
-        if (lacks_news(opinion)) out_.post(id, question_of(c));
+        if (count_.lacks_news(opinion)) out_.post(id, question_of(c));
 }
 
 prevote_request election::question_of(const candidacy& c) const {
@@ -218,7 +220,7 @@ void election::frozen(const server_task& how, const server_task_done& e) {
     postgres_.cut_off(e.position);
     c->position = *e.position;
     if (const auto* salvage = std::get_if<salvage_wal>(&how)) {
-        tell_salvaged(*salvage, e);
+        missing_.tell_salvaged(*salvage, e);
         // More than max_lag may still be missing.
         if (const auto why = eligibility_.why_not_candidate())
             return standing_.fail(*why, std::chrono::milliseconds(200));
@@ -233,28 +235,6 @@ void election::prepare_frozen(candidacy& c) {
         c.refused = other.term;
     }
     if (standing_.stands()) send_prepare(c);
-}
-
-// Precondition: the server's position is the one after it.
-void election::tell_salvaged(const salvage_wal& task, const server_task_done& e) {
-    REPLD_ASSERT(server_.position.has_value());
-    const std::vector<std::pair<std::string, std::string>> evidence{
-        {"bytes", std::to_string(e.salvaged)},
-        {"position", to_string(*server_.position)},
-        {"written", to_string(task.target)}};
-    if (e.salvaged > 0)
-        out_.say(severity::notice, "salvaged",
-                 fmt::format("recovered {} of WAL that {} had not sent", format_size(e.salvaged),
-                             durable_.name_of(task.source)),
-                 evidence);
-    if (const std::uint64_t lost = eligibility_.known_loss(); lost > 0)
-        out_.say(severity::warning, "salvage_failed",
-                 fmt::format("could not recover {} of WAL that {} had not sent: {}",
-                             format_size(lost), durable_.name_of(task.source),
-                             e.text.empty() ? "no reason was reported" : e.text),
-                 evidence);
-    // Once: a source that did not give it in time would hold up the next attempt as well.
-    others_.ask_no_more_for_unsent();
 }
 
 void election::caught_up(const server_task_done& e) {
@@ -328,13 +308,7 @@ void election::hear(const envelope& from, const prevote_answer& m) {
         out_.change().hear_written(told);
     }
     if (m.newer) others_.hear_value(*m.newer);
-    // Its release may have been lost, or never sent.
-    if (const accepted_value& newest = others_.newest(); m.unsent) {
-        if (newest.value.leader == from.from && m.unsent->timeline == newest.value.last_timeline())
-            note_unsent(newest.under, *m.unsent);
-        else if (m.unsent->timeline == c->position.timeline && !can_take(server_, others_.unsent()))
-            others_.hear_unsent({from.from, *m.unsent});
-    }
+    missing_.hear_offer(*c, from.from, m);
     judge_opinions();
 }
 
@@ -358,41 +332,14 @@ void election::hear(const envelope& from, const release& m) {
         how = fmt::format("{} released its lease: {}", durable_.name_of(from.from), m.why);
     const bool covered = voter_.close(m.closed, how, promise_follows);
     // After a later leader the release changes nothing.
-    if (m.end && !others_.leader() && from.from != config_.id) note_unsent(m.closed, *m.end);
+    if (m.end && !others_.leader() && from.from != config_.id)
+        missing_.note_unsent(m.closed, *m.end);
     if (m.host_ends && !others_.leader()) others_.hear_shutdown();
     if (auto* c = candidate(); c && c->at == candidacy::phase::asking) plan_to_ask_again(*c);
     if (covered) successor_.hear(m);
 }
 
-void election::note_unsent(const ballot& of, const wal_position& end) {
-    // That ballot may be higher than the one under which the primary wrote, and even higher than
-    // that of the next leader. So the ballot of the primary's own report counts, if there is one.
-    last_written told{of, end};
-    if (const auto& known = durable_.written; known && known->under.node == of.node)
-        told = {known->under, end, known->verified, false, known->archived};
-    out_.change().hear_written(told);
-    // The offer of an earlier primary stays if only that one is of use.
-    if (can_take(server_, unsent_wal{of.node, end}) || !can_take(server_, others_.unsent()))
-        others_.hear_unsent({of.node, end});
-}
-
-// Pre-vote (R19): the opinions of the others before any node is bound, the choice of the better
-// candidate, and the WAL to fetch from a node that cannot lead (R16).
-
-namespace {
-
-constexpr duration catch_up_limit = std::chrono::seconds(2);
-
-}  // namespace
-
-// The newest value that this node or an answering node knows (R5). Its voters and its S decide the
-// election.
-accepted_value election::newest_known(const candidacy& c) const {
-    accepted_value best = *durable_.accepted;
-    for (const auto& [id, opinion] : c.opinions)
-        if (opinion.newer && best.older_than(*opinion.newer)) best = *opinion.newer;
-    return best;
-}
+// --- the pre-vote (R19): the opinions of the others before any node is bound ---------------------
 
 std::string election::refusals(const candidacy& c) const {
     std::string reasons;
@@ -400,65 +347,6 @@ std::string election::refusals(const candidacy& c) const {
         if (!o.would)
             reasons += (reasons.empty() ? "" : "; ") + durable_.name_of(id) + ": " + o.reason;
     return reasons;
-}
-
-// It refuses for a lease that its holder has given up (R10). Its next answer is another one.
-bool election::lacks_news(const prevote_answer& o) const {
-    return !o.would && durable_.is_closed(o.lease_of);
-}
-
-// This node and the others that have answered and could lead, the best first.
-std::vector<contender> election::contenders(const candidacy& c, const cluster_state& known) const {
-    const auto refuses = [&](node_id id) {
-        return turned_away_by(id, server_.cannot_follow, c.opinions);
-    };
-    std::vector<contender> all{{config_.id, locate(known, c.position).counts, server_.replay_time,
-                                refuses(config_.id), server_.slot_readiness, server_.fit}};
-    for (const auto& [id, o] : c.opinions)
-        if (could_lead(known, id, o) && o.position)
-            all.push_back({id, measured(known, o.position, o.settled, o.ancestors),
-                           replay_time_of(o.replay_ms), refuses(id), o.slot_readiness, o.fit});
-    return ranked(*durable_.state(), std::move(all));
-}
-
-// R37: why another node that has answered goes first; nothing: none does.
-std::optional<std::string> election::better_candidate(const candidacy& c) const {
-    if (standing_.waives_missing_wal()) return ahead_of_forced(c);
-    const cluster_state known = newest_known(c).value;
-    const contender me{config_.id, locate(known, c.position).counts, server_.replay_time};
-    const std::vector<contender> all = contenders(c, known);
-    if (all.empty() || all.front().id == me.id) return std::nullopt;
-    const contender& best = all.front();
-    if (best.position > me.position)
-        return fmt::format("{} has more WAL ({}; this node has {})", durable_.name_of(best.id),
-                           to_string(best.position), to_string(me.position));
-    // Of two equal nodes the preferred one goes first. Safety does not depend on that, so the
-    // other one waits only for a while.
-    if (!standing_.is_polite()) return std::nullopt;
-    if (is_much_sooner(known.settings, best.replay_time, me.replay_time))
-        return fmt::format(
-            "{} would be writable sooner (this node needs about {} of replay)",
-            durable_.name_of(best.id),
-            describe_duration(std::chrono::ceil<std::chrono::seconds>(me.replay_time)));
-    return fmt::format("{} is preferred", durable_.name_of(best.id));
-}
-
-// R39: a forced quorum gives up the WAL of the lost nodes, not that of the remaining ones.
-std::optional<std::string> election::ahead_of_forced(const candidacy& c) const {
-    if (!mandate_.forces_quorum()) return std::nullopt;
-    const cluster_state known = mandate_.without_lost(newest_known(c).value);
-    const wal_position mine = measured(known, c.position, postgres_.own_worth(), server_.ancestors);
-    for (const auto& [id, o] : c.opinions) {
-        const member* other = known.find(id);
-        if (other == nullptr || other->role != node_role::data) continue;
-        if (!o.position && !o.unsure && !known.is_out_of_service(id))
-            return fmt::format("the WAL position of {} is unknown", durable_.name_of(id));
-        // It was promoted by hand, and does not know yet that it has strayed (R26).
-        if (shows_unproven(known, id, o) && o.origin->source == 0) continue;
-        if (o.can_serve && measured(known, o.position, o.settled, o.ancestors) > mine)
-            return fmt::format("{} has more WAL", durable_.name_of(id));
-    }
-    return std::nullopt;
 }
 
 void election::judge_opinions() {
@@ -469,18 +357,11 @@ void election::judge_opinions() {
     // A refusal may be one of the position before that freeze (R16).
     if (c->position != c->asked_with && !refusals(*c).empty()) return ask(*c);
     const bool late = now_ >= c->deadline;
-    const auto opinion = [&](node_id id) {
-        if (id == config_.id) return ballot_answer::yes;
-        const auto it = c->opinions.find(id);
-        if (it == c->opinions.end()) return ballot_answer::none;
-        if (!late && lacks_news(it->second)) return ballot_answer::none;
-        return it->second.would ? ballot_answer::yes : ballot_answer::no;
-    };
-    accepted_value newest_value = newest_known(*c);
+    accepted_value newest_value = c->newest(durable_);
     newest_value.value = mandate_.without_lost(newest_value.value);
     const cluster_state& known = newest_value.value;
     if (known.paused) others_.hear_pause(newest_value.under);
-    tally outcome = in_force(rule::prevote) ? count_votes(known, opinion) : tally::won;
+    vote_count::verdict votes = count_.voters_agree(*c, known, late);
     const auto recent = std::max<duration>(2 * durable_.state()->settings.heartbeat_interval,
                                            std::chrono::seconds(1));
     const bool all_said =
@@ -490,57 +371,41 @@ void election::judge_opinions() {
             return !silent || *silent > recent;
         });
     // A node that refuses for being ahead, and cannot lead, gives the missing WAL (R16).
-    if ((late || all_said) && !others_.pause_forbids(newest_value) && catch_up_first(*c)) return;
-    if ((late || all_said) && outcome != tally::won && fencing_.may_fence() &&
+    if ((late || all_said) && !others_.pause_forbids(newest_value) && missing_.catch_up_first(*c))
+        return;
+    if ((late || all_said) && votes.outcome != tally::won && fencing_.may_fence() &&
         !eligibility_.why_not_by(newest_value, c->position)) {
         // Here too it waits only for a while: the preferred node may have no fence_command.
-        if (const auto better = better_candidate(*c)) {
+        if (const auto better = preference_.better_candidate(*c)) {
             standing_.defer();
             return standing_.fail("waiting for a better candidate", *better, first_wait);
         }
         if (fence_the_silent(*c))
             return standing_.fail("waiting for fence_command to finish", first_wait);
     }
-    if (outcome == tally::won)
+    if (votes.outcome == tally::won) {
         if (const auto why = eligibility_.why_not_by(newest_value, c->position))
             return standing_.fail(why->reason, why->details, first_wait);
-    if (outcome == tally::won && needs_sync_quorum(known) && in_force(rule::prevote)) {
-        // R25: data that went back do not count, this node's own included.
-        const auto of_s = [&](node_id id) {
-            const bool counts = id != config_.id || durable_.voided == 0 || asks_for_all(known) ||
-                                !in_force(rule::void_in_s);
-            return counts ? opinion(id) : ballot_answer::no;
-        };
-        outcome = count_sync(*known.sync, of_s);
-        if (outcome == tally::won) {
-            outcome = judge_unsure(known, *c);
-            // A node that is ahead may be caught up with, when all have said how far they are.
-            if (outcome != tally::won && !late && !all_said) return;
-            if (outcome == tally::lost || (outcome == tally::pending && late))
-                return standing_.fail(unsure_text(), refusals(*c), first_wait);
-        }
-        if (outcome == tally::lost || (outcome == tally::pending && late))
-            return standing_.fail(fmt::format("too few synchronous nodes agree (failover needs {})",
-                                              describe(*known.sync, known)),
-                                  refusals(*c), first_wait);
+        votes = count_.synchronous_agree(*c, known, late);
     }
-    if (outcome == tally::lost || (outcome == tally::pending && late)) {
-        std::size_t yes = 0;
-        for (const node_id id : known.voters) yes += opinion(id) == ballot_answer::yes ? 1 : 0;
-        return standing_.fail(
-            fmt::format("no majority ({} of {} voters agree)", yes, known.voters.size()),
-            refusals(*c), first_wait);
-    }
-    if (outcome == tally::pending) return;
-    if (!c->majority_since) c->majority_since = now_;
-    const bool more = !others_.has_heard_leader() && c->opinions.size() + 1 < known.members.size();
-    if ((!all_said || more) && !late && now_ - *c->majority_since < opinion_grace) return;
-    if (!late && misses_last_primary(*c, known)) return;
-    if (const node_id fit = fit_alternative(known, contenders(*c, known), config_.id);
+    if (votes.outcome == tally::won) return go_first_or_defer(*c, known, all_said);
+    // A node that is ahead may be caught up with, when all have said how far they are.
+    if (late || (votes.outcome == tally::lost && (all_said || !votes.needs_all)))
+        standing_.fail(votes.lacks, refusals(*c), first_wait);
+}
+
+// Precondition: enough nodes would promise.
+void election::go_first_or_defer(candidacy& c, const cluster_state& known, bool all_said) {
+    const bool late = now_ >= c.deadline;
+    if (!c.majority_since) c.majority_since = now_;
+    const bool more = !others_.has_heard_leader() && c.opinions.size() + 1 < known.members.size();
+    if ((!all_said || more) && !late && now_ - *c.majority_since < opinion_grace) return;
+    if (!late && preference_.misses_last_primary(c, known)) return;
+    if (const node_id fit = fit_alternative(known, preference_.contenders(c, known), config_.id);
         fit != 0 && !standing_.is_asked() && standing_.yield(fit, catch_up_limit))
         return;
     if (in_force(rule::prevote)) {
-        if (const auto better = better_candidate(*c)) {
+        if (const auto better = preference_.better_candidate(c)) {
             standing_.defer();
             return standing_.fail(
                 "waiting for a better candidate", *better,
@@ -553,77 +418,9 @@ void election::judge_opinions() {
         if (!all_said && !late) return;
         return standing_.fail(*why, first_wait);
     }
-    if (const auto missed = worth_waiting_for(*c)) return standing_.fail(*missed, first_wait);
-    freeze_self(*c);
-}
-
-// R35: its answer would tell of WAL to fetch, and is likely to come.
-bool election::misses_last_primary(const candidacy& c, const cluster_state& known) const {
-    if (known.sync || known.leader == config_.id || c.opinions.contains(known.leader) ||
-        (others_.unsent() && others_.unsent()->at == known.leader) ||
-        durable_.is_closed(others_.newest().under))
-        return false;
-    if (others_.silent_for(known.leader)) return !others_.fell_silent_as_leader(known.leader);
-    return now_ - *c.majority_since < opinion_grace;
-}
-
-// R16, for a manual promotion in asynchronous mode: after an outage of several hosts a data
-// node with more WAL may be back in a moment. The last primary is waited for only while it
-// recovers (R35).
-std::optional<std::string> election::worth_waiting_for(const candidacy& c) const {
-    const cluster_state& known = *durable_.state();
-    const node_id last = others_.newest().value.leader;
-    if (const auto o = c.opinions.find(last);
-        o != c.opinions.end() && eligibility_.is_worth_awaiting(o->second))
-        return fmt::format("waiting for the WAL of {}", durable_.name_of(last));
-    if (!standing_.is_patient() || known.sync || eligibility_.known_loss() == 0)
-        return std::nullopt;
-    for (const member& m : known.members)
-        if (m.role == node_role::data && m.id != config_.id && m.id != known.leader &&
-            !c.opinions.contains(m.id))
-            return fmt::format("waiting for {}, which may have {} of WAL that this node lacks",
-                               durable_.name_of(m.id), format_size(eligibility_.known_loss()));
-    return std::nullopt;
-}
-
-// R16: a candidate behind a node that cannot lead, or is unfit, fetches the missing WAL from it.
-bool election::catch_up_first(candidacy& c) {
-    if (!in_force(rule::catches_up) || voter_.lease_granted()) return false;
-    const cluster_state known = newest_known(c).value;
-    const unsigned attempts_max = known.sync || standing_.waives_missing_wal() ? 3 : 1;
-    if (c.caught_up >= attempts_max || postgres_.unproven_by(known) ||
-        locate(known, c.position).is != lineage::relation::on_branch)
-        return false;
-    node_id source = 0;
-    bool source_could_win = false;
-    wal_position best = locate(known, c.position).counts;
-    for (const auto& [id, opinion] : c.opinions) {
-        if (!opinion.can_serve || !opinion.position || standing_.gives_up_on(id, c.position))
-            continue;
-        const bool could_win = could_lead(known, id, opinion) && !standing_.waives_missing_wal();
-        if (could_win && (opinion.fit != fitness::unfit || server_.fit == fitness::unfit)) continue;
-        // A server that left the history would send WAL that does not belong to it.
-        if (shows_unproven(known, id, opinion) ||
-            by_history(known, opinion.ancestors, *opinion.position) != *opinion.position ||
-            locate(known, *opinion.position).is != lineage::relation::on_branch)
-            continue;
-        if (!(*opinion.position > best)) continue;
-        best = *opinion.position;
-        source = id;
-        source_could_win = could_win;
-    }
-    if (source == 0 || (source_could_win && !standing_.may_fetch_from_unfit())) return false;
-    out_.say(severity::notice, "catch_up",
-             fmt::format("fetching missing WAL up to {} from {} before promotion", to_string(best),
-                         durable_.name_of(source)));
-    ++c.caught_up;
-    standing_.count_fetch(source, c.position);
-    c.at = candidacy::phase::catching_up;
-    c.deadline = now_ + catch_up_limit + std::chrono::seconds(1);
-    c.majority_since.reset();
-    postgres_.note_source(source, best.timeline);
-    postgres_.run(catch_up{source, best, now_ + catch_up_limit});
-    return true;
+    if (const auto missed = preference_.worth_waiting_for(c))
+        return standing_.fail(*missed, first_wait);
+    freeze_self(c);
 }
 
 // Precondition: a fence_command may be run, the opinions of `c` are in, and this node would be the
@@ -643,45 +440,16 @@ bool election::fence_the_silent(const candidacy& c) {
     };
     for (const auto& [id, opinion] : c.opinions)
         if (opinion.lease_of.node == holder) closed = std::max(closed, opinion.lease_of);
-    const cluster_state known = newest_known(c).value;
+    const cluster_state known = c.newest(durable_).value;
     if (count_votes(known, silent) != tally::won) return false;
     // It would be of no use if too few of S agreed to the election that follows.
-    if (needs_sync_quorum(known) && count_sync(*known.sync, silent) != tally::won) return false;
+    if (count_.needs_sync_quorum(known) && count_sync(*known.sync, silent) != tally::won)
+        return false;
     fencing_.run(closed);
     return true;
 }
 
-// Counts promises: a majority (R5), q members of S (R20), and the nodes that may hold WAL which
-// this one lacks. Data that may have gone back are a special case (R24, R25). If all members of S
-// must promise, S guarantees only the leader's data: commits since the others left S, or fell
-// behind, are certain there alone. After a restore of that whole host, data and state, no node
-// holds them for certain, and a standby outside of S may have more than S has left. So every data
-// node is asked, and the candidate first catches up with a node that is ahead (R16).
-
-namespace {
-
-// Older ones are forgotten: a directory that stands there is cloned, not rewound.
-constexpr std::ptrdiff_t timelines_max = 64;
-
-// R46: a drained node whose server is stopped gives its vote, but no word on its WAL.
-template <class Answer>
-bool abstains(const Answer& a) {
-    return !a.position && !a.unsure && in_force(rule::unsure_asks_everybody);
-}
-
-struct backing {
-    ballot_answer says = ballot_answer::none;
-    bool unsure = false;  // its data went back, or may have
-    wal_position counts{};
-};
-
-}  // namespace
-
-std::string unsure_text() {
-    return "a required node may have been restored to an older state, so every data node must "
-           "respond and none may be ahead (\"replctl standby promote --force\" ignores unreachable "
-           "nodes)";
-}
+// --- the promises (R5) --------------------------------------------------------------------------
 
 void election::judge_promises() {
     auto* c = candidate();
@@ -697,31 +465,11 @@ void election::judge_promises() {
     // R5: the voters are those of the newest value among the promises, looked at again after each.
     accepted_value basis = newest_of(c->promises, durable_.accepted);
     basis.value = mandate_.without_lost(basis.value);
-    const auto said = [&](node_id id) {
-        const auto it = c->promises.find(id);
-        if (it == c->promises.end()) return ballot_answer::none;
-        return it->second.promised ? ballot_answer::yes : ballot_answer::no;
-    };
-    tally outcome = count_votes(basis.value, said);
-    std::string lacks = "no majority";
-    if (outcome == tally::won && basis.value.sync)
-        lacks = fmt::format("too few synchronous nodes agree (failover needs {})",
-                            describe(*basis.value.sync, basis.value));
-    // R20: and q members of S, which together hold every acknowledged commit.
-    if (basis.value.sync && outcome == tally::won && in_force(rule::candidate_in_s) &&
-        !basis.value.sync->members.contains(config_.id) && !standing_.waives_missing_wal())
-        outcome = tally::lost;
-    if (outcome == tally::won && needs_sync_quorum(basis.value)) {
-        outcome = count_sync(*basis.value.sync,
-                             [&](node_id id) { return counts_for_sync(basis.value, *c, id); });
-        if (outcome == tally::won) {
-            outcome = judge_unsure(basis.value, *c);
-            if (outcome != tally::won) lacks = unsure_text();
-        }
-    }
+    const auto [outcome, lacks, needs_all] = count_.promises(*c, basis.value);
     if (outcome == tally::won) return win(*c, basis);
     // A node reported a newer value and has not promised yet. The S of the newer value decides.
-    if (outcome == tally::lost && now_ < c->deadline && basis.older_than(newest_known(*c))) return;
+    if (outcome == tally::lost && now_ < c->deadline && basis.older_than(c->newest(durable_)))
+        return;
     if (outcome == tally::lost || now_ >= c->deadline) {
         std::string reasons;
         for (const auto& [id, p] : c->promises)
@@ -730,81 +478,6 @@ void election::judge_promises() {
         standing_.fail(fmt::format("the election for term {} failed: {}", c->under.term, lacks),
                        reasons, first_wait);
     }
-}
-
-// The leader of the newest value holds every acknowledged commit: those since its election are its
-// own, and it had the earlier ones when it was elected. So it needs no other member of S (R20),
-// unless its own data went back.
-bool election::needs_sync_quorum(const cluster_state& newest_value) const {
-    const bool holds_everything = newest_value.leader == config_.id &&
-                                  (durable_.voided == 0 || !in_force(rule::void_in_s)) &&
-                                  !durable_.data_unsure;
-    return newest_value.sync && !holds_everything && !standing_.waives_missing_wal() &&
-           in_force(rule::sync_quorum);
-}
-
-// A member of S may not know yet that it is one, and so not have measured the candidate (R16): the
-// candidate measures itself by the position that came with the promise.
-ballot_answer election::counts_for_sync(const cluster_state& newest_value, const candidacy& c,
-                                        node_id id) const {
-    const auto it = c.promises.find(id);
-    if (it == c.promises.end()) return ballot_answer::none;
-    const promise_answer& p = it->second;
-    if (!p.promised || may_follow_renumbered(newest_value, p)) return ballot_answer::no;
-    if (p.voided != 0 && !asks_for_all(newest_value)) return ballot_answer::no;
-    if (!in_force(rule::candidate_measures_itself)) return ballot_answer::yes;
-    // A promise without a position comes from a half-rewound server, which only a leader can
-    // complete. It holds no commit that others could lack (R25), even if its loss has been
-    // forgotten meanwhile.
-    // A drained node may omit its position too, but its data still counts (R46).
-    if (!p.position)
-        return asks_for_all(newest_value) && !abstains(p) ? ballot_answer::yes : ballot_answer::no;
-    const wal_position mine = locate(newest_value, c.position).counts;
-    return measured(newest_value, p.position, p.settled, p.ancestors) > mine ? ballot_answer::no
-                                                                             : ballot_answer::yes;
-}
-
-// Judges by the promises, or earlier by the opinions. Precondition: q of S said yes. `won` also if
-// the election does not depend on unsure data.
-tally election::judge_unsure(const cluster_state& newest_value, const candidacy& c) const {
-    if (!asks_for_all(newest_value)) return tally::won;
-    const auto of = [&](node_id id) -> backing {
-        if (id == config_.id) return {ballot_answer::yes, postgres_.is_unsure(), {}};
-        const auto answered = [&](bool yes, bool unsure, const auto& a) {
-            if (yes && abstains(a)) return backing{};
-            return backing{yes ? ballot_answer::yes : ballot_answer::no, unsure,
-                           measured(newest_value, a.position, a.settled, a.ancestors)};
-        };
-        if (c.at == candidacy::phase::preparing) {
-            const auto p = c.promises.find(id);
-            if (p == c.promises.end()) return {};
-            return answered(p->second.promised, p->second.unsure || p->second.voided != 0,
-                            p->second);
-        }
-        const auto o = c.opinions.find(id);
-        if (o == c.opinions.end()) return {};
-        return answered(o->second.would, o->second.unsure, o->second);
-    };
-    // The leader has everything, and has told its position.
-    const backing leader = of(newest_value.leader);
-    if (leader.says == ballot_answer::yes && !leader.unsure) return tally::won;
-    bool rests_on_unsure = false;
-    for (const node_id id : newest_value.sync->members) rests_on_unsure |= of(id).unsure;
-    if (!rests_on_unsure) return tally::won;
-    const wal_position mine = locate(newest_value, c.position).counts;
-    const bool silent_left_out = standing_.accepts_loss();
-    bool pending = false;
-    for (const member& m : newest_value.members) {
-        if (m.role != node_role::data || m.id == config_.id) continue;
-        // An operator has removed it.
-        if (m.leaving && !newest_value.sync->members.contains(m.id)) continue;
-        const backing other = of(m.id);
-        if (other.says == ballot_answer::no) return tally::lost;
-        // A server without a position holds nothing (R25); otherwise the node refuses.
-        if (other.says == ballot_answer::yes && other.counts > mine) return tally::lost;
-        pending |= other.says == ballot_answer::none && !silent_left_out;
-    }
-    return pending ? tally::pending : tally::won;
 }
 
 // A leader that is being removed would have no vote, and vanish with the next switchover.
@@ -834,7 +507,7 @@ void election::record_win(const candidacy& c, const cluster_state& before, timel
     won.cause = voter_.end_of_lease();
     won.requested = standing_.is_asked();
     won.accepted_loss = standing_.accepts_loss() || mandate_.forces_quorum();
-    won.ranking = contenders(c, before);
+    won.ranking = preference_.contenders(c, before);
     won.rule_verified = durable_.written && durable_.written->verified &&
                         durable_.written->under.node == won.last_primary;
 }

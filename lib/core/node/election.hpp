@@ -2,7 +2,6 @@
 // it may lead at all is in eligibility.hpp.
 #pragma once
 
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -11,34 +10,12 @@
 #include "core/node/fencing.hpp"
 #include "core/node/leader.hpp"
 #include "core/node/mandate.hpp"
+#include "core/node/preference.hpp"
 #include "core/node/successor.hpp"
+#include "core/node/vote_count.hpp"
+#include "core/node/wal_fetcher.hpp"
 
 namespace repld {
-
-// The wait before a failed candidate tries again; it grows with each failure.
-inline constexpr duration first_wait = std::chrono::milliseconds(60);
-// How long a majority waits for the members that have not said their position yet.
-inline constexpr duration opinion_grace = std::chrono::milliseconds(25);
-// The news that a lease is over reaches the voters a little apart. Doubled each time.
-inline constexpr duration news_pause = std::chrono::milliseconds(4);
-
-struct candidacy {
-    enum class phase { looking, asking, catching_up, freezing, preparing };
-    phase at = phase::looking;
-    nonce attempt = 0;
-    ballot under{};
-    boot_time deadline{};
-    std::optional<boot_time> majority_since;
-    std::optional<boot_time> again_at;  // those that have not heard of a release are asked again
-    duration again_after = news_pause;
-    std::uint64_t freeze_task = 0;
-    wal_position position{};
-    wal_position asked_with{};  // an early freeze may end with more
-    term_number refused = 0;    // the highest of a candidate that this node did not give way to
-    unsigned caught_up = 0;     // attempts to fetch WAL from a node that cannot lead (R16)
-    std::map<node_id, prevote_answer> opinions;
-    std::map<node_id, promise_answer> promises;
-};
 
 class election {
 public:
@@ -85,30 +62,16 @@ private:
     [[nodiscard]] prevote_request question_of(const candidacy& c) const;
     void freeze_self(candidacy& c);
     void prepare_frozen(candidacy& c);
-    void tell_salvaged(const salvage_wal& task, const server_task_done& e);
     void send_prepare(candidacy& c);
-    void note_unsent(const ballot& of, const wal_position& end);
 
     // pre-vote
-    [[nodiscard]] accepted_value newest_known(const candidacy& c) const;
     [[nodiscard]] std::string refusals(const candidacy& c) const;
-    [[nodiscard]] bool lacks_news(const prevote_answer& o) const;
-    [[nodiscard]] std::vector<contender> contenders(const candidacy& c,
-                                                    const cluster_state& known) const;
-    [[nodiscard]] std::optional<std::string> better_candidate(const candidacy& c) const;
-    [[nodiscard]] std::optional<std::string> ahead_of_forced(const candidacy& c) const;
     void judge_opinions();
-    bool catch_up_first(candidacy& c);
-    [[nodiscard]] std::optional<std::string> worth_waiting_for(const candidacy& c) const;
-    [[nodiscard]] bool misses_last_primary(const candidacy& c, const cluster_state& known) const;
+    void go_first_or_defer(candidacy& c, const cluster_state& known, bool all_said);
     bool fence_the_silent(const candidacy& c);
 
     // promises
     void judge_promises();
-    [[nodiscard]] bool needs_sync_quorum(const cluster_state& newest_value) const;
-    [[nodiscard]] ballot_answer counts_for_sync(const cluster_state& newest_value,
-                                                const candidacy& c, node_id id) const;
-    [[nodiscard]] tally judge_unsure(const cluster_state& newest_value, const candidacy& c) const;
     void keep_as_member(cluster_state& value);
     void record_win(const candidacy& c, const cluster_state& before, timeline_id timeline);
     void win(const candidacy& c, const accepted_value& basis);
@@ -131,12 +94,12 @@ private:
     successor& successor_;
     mandate& mandate_;
     const leaving& leaving_;
+    vote_count count_;
+    preference preference_;
+    wal_fetcher missing_;
     candidacy candidate_;
     std::optional<election_record> last_won_;
     std::vector<message_received> put_off_;  // one of each node at most
 };
-
-// Why the candidate has not won an election that depends on unsure data; for people.
-[[nodiscard]] std::string unsure_text();
 
 }  // namespace repld

@@ -225,7 +225,7 @@ void identity::hear(const envelope& from, const readmit_answer& m) {
 // recorded a replaced data directory. So the data do not count. The exception is the leader when
 // all of S must promise: S then guarantees only the leader's data, and without this node no
 // election would ever succeed. Then all data nodes are asked for WAL that it may lack
-// (election::judge_unsure).
+// (vote_count::judge_unsure).
 bool identity::data_may_have_gone_back() const {
     if (config_.role != node_role::data || !in_force(rule::void_in_s)) return false;
     if (!durable_.accepted || !durable_.accepted->value.sync) return true;

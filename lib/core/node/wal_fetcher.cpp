@@ -1,0 +1,105 @@
+#include "core/node/wal_fetcher.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+
+#include "core/assert.hpp"
+#include "core/promises.hpp"
+#include "core/units.hpp"
+
+namespace repld {
+
+namespace {
+
+bool can_take(const server_observation& server, const std::optional<unsent_wal>& offer) {
+    return offer && server.position && server.position->timeline == offer->end.timeline;
+}
+
+}  // namespace
+
+// R16: a candidate behind a node that cannot lead, or is unfit, fetches the missing WAL from it.
+bool wal_fetcher::catch_up_first(candidacy& c) {
+    if (!in_force(rule::catches_up) || voter_.lease_granted()) return false;
+    const cluster_state known = c.newest(durable_).value;
+    const unsigned attempts_max = known.sync || standing_.waives_missing_wal() ? 3 : 1;
+    if (c.caught_up >= attempts_max || postgres_.unproven_by(known) ||
+        locate(known, c.position).is != lineage::relation::on_branch)
+        return false;
+    node_id source = 0;
+    bool source_could_win = false;
+    wal_position best = locate(known, c.position).counts;
+    for (const auto& [id, opinion] : c.opinions) {
+        if (!opinion.can_serve || !opinion.position || standing_.gives_up_on(id, c.position))
+            continue;
+        const bool could_win = could_lead(known, id, opinion) && !standing_.waives_missing_wal();
+        if (could_win && (opinion.fit != fitness::unfit || server_.fit == fitness::unfit)) continue;
+        // A server that left the history would send WAL that does not belong to it.
+        if (shows_unproven(known, id, opinion) ||
+            by_history(known, opinion.ancestors, *opinion.position) != *opinion.position ||
+            locate(known, *opinion.position).is != lineage::relation::on_branch)
+            continue;
+        if (!(*opinion.position > best)) continue;
+        best = *opinion.position;
+        source = id;
+        source_could_win = could_win;
+    }
+    if (source == 0 || (source_could_win && !standing_.may_fetch_from_unfit())) return false;
+    out_.say(severity::notice, "catch_up",
+             fmt::format("fetching missing WAL up to {} from {} before promotion", to_string(best),
+                         durable_.name_of(source)));
+    ++c.caught_up;
+    standing_.count_fetch(source, c.position);
+    c.at = candidacy::phase::catching_up;
+    c.deadline = now_ + catch_up_limit + std::chrono::seconds(1);
+    c.majority_since.reset();
+    postgres_.note_source(source, best.timeline);
+    postgres_.run(catch_up{source, best, now_ + catch_up_limit});
+    return true;
+}
+
+void wal_fetcher::hear_offer(const candidacy& c, node_id from, const prevote_answer& m) {
+    // Its release may have been lost, or never sent.
+    if (const accepted_value& newest = others_.newest(); m.unsent) {
+        if (newest.value.leader == from && m.unsent->timeline == newest.value.last_timeline())
+            note_unsent(newest.under, *m.unsent);
+        else if (m.unsent->timeline == c.position.timeline && !can_take(server_, others_.unsent()))
+            others_.hear_unsent({from, *m.unsent});
+    }
+}
+
+void wal_fetcher::note_unsent(const ballot& of, const wal_position& end) {
+    // That ballot may be higher than the one under which the primary wrote, and even higher than
+    // that of the next leader. So the ballot of the primary's own report counts, if there is one.
+    last_written told{of, end};
+    if (const auto& known = durable_.written; known && known->under.node == of.node)
+        told = {known->under, end, known->verified, false, known->archived};
+    out_.change().hear_written(told);
+    // The offer of an earlier primary stays if only that one is of use.
+    if (can_take(server_, unsent_wal{of.node, end}) || !can_take(server_, others_.unsent()))
+        others_.hear_unsent({of.node, end});
+}
+
+// Precondition: the server's position is the one after it.
+void wal_fetcher::tell_salvaged(const salvage_wal& task, const server_task_done& e) {
+    REPLD_ASSERT(server_.position.has_value());
+    const std::vector<std::pair<std::string, std::string>> evidence{
+        {"bytes", std::to_string(e.salvaged)},
+        {"position", to_string(*server_.position)},
+        {"written", to_string(task.target)}};
+    if (e.salvaged > 0)
+        out_.say(severity::notice, "salvaged",
+                 fmt::format("recovered {} of WAL that {} had not sent", format_size(e.salvaged),
+                             durable_.name_of(task.source)),
+                 evidence);
+    if (const std::uint64_t lost = eligibility_.known_loss(); lost > 0)
+        out_.say(severity::warning, "salvage_failed",
+                 fmt::format("could not recover {} of WAL that {} had not sent: {}",
+                             format_size(lost), durable_.name_of(task.source),
+                             e.text.empty() ? "no reason was reported" : e.text),
+                 evidence);
+    // Once: a source that did not give it in time would hold up the next attempt as well.
+    others_.ask_no_more_for_unsent();
+}
+
+}  // namespace repld
