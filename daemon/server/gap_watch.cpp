@@ -91,10 +91,13 @@ task<void> gap_watch::describe(postgres::observation& seen) {
     if ((withheld_ && withheld_before) ||
         (seen.core.streaming && seen.received_timeline == seen.timeline))
         co_return;
-    const auto skipped = co_await server_.read_disk(
-        async::job(postgres::has_skipped_fork, server_.settings().data_directory, seen.timeline),
-        look_limit);
+    const auto skipped = co_await server_.has_skipped_fork(seen.timeline, look_limit);
     seen.core.confirmed_past_gap = skipped.value_or(false);
+    // Recovery cannot have followed a history file that is invalid.
+    if (skipped || skipped.error().code == errc::corrupt) co_return;
+    seen.gap_unknown = true;
+    seen.core.position.reset();
+    seen.core.position_unknown = "could not check pg_wal for a gap: " + skipped.error().message;
 }
 
 }  // namespace repld

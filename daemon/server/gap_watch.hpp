@@ -20,7 +20,7 @@ public:
     [[nodiscard]] bool concerns(const postgres::observation& seen) const;
     // It has to reconnect under the other name. Precondition: concerns().
     task<bool> is_misnamed(postgres::observation seen);
-    // Sets core.withholds and core.confirmed_past_gap.
+    // Sets core.withholds and core.confirmed_past_gap. Removes the position if it cannot tell.
     task<void> describe(postgres::observation& seen);
 
 private:

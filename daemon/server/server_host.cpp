@@ -438,6 +438,7 @@ task<server_task_done> server_host::one(freeze_server t) {
     const duration drain = t.drains ? drain_limit : duration::zero();
     const auto position = co_await server_.freeze(std::chrono::seconds(2), drain);
     if (!position) co_return failed(position.error());
+    if (last_.gap_unknown) co_return server_task_done{0, true, last_.core.position_unknown, {}};
     co_return server_task_done{0, true, "", *position};
 }
 

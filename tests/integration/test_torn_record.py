@@ -81,3 +81,16 @@ def test_a_gap_that_was_passed_without_the_daemon_prevents_the_election(new_lab)
         holds_for(10, lambda: not lab.primaries([old, other]), "nobody is promoted without the row")
     lab.each(lab.start_daemon, [host for host in (old, new) if not host.daemon_runs()])
     assert lab.wait_healthy(120).sql("select n from kept") == [(1,)]
+
+
+def test_a_standby_that_cannot_be_checked_for_a_gap_is_not_elected(new_lab):
+    lab = new_lab().build(data=2, settings_={**SETTINGS, "synchronous": "1"})
+    old, standby = lab.data_hosts()
+    wait_for(lambda: events(old, "synchronous"), 30, "synchronous mode")
+    term = lab.show(standby)["term"]
+    unreadable = os.path.join(standby.data, "pg_wal", "00000009.history")
+    standby.run("install", "-m", "0", "/dev/null", unreadable)
+    old.power_off()
+    holds_for(5, lambda: lab.show(standby)["term"] == term, "no election")
+    os.unlink(unreadable)
+    wait_for(lambda: lab.primaries([standby]), 60, "a new primary")

@@ -69,6 +69,12 @@ task<result<void>> local_server::on_disk(std::function<result<void>()> work, dur
     co_return co_await held->copying.run(std::move(work), limit);
 }
 
+task<result<bool>> local_server::has_skipped_fork(timeline_id reached, duration limit) {
+    const auto held = state_;
+    co_return co_await held->looking.run(
+        async::job(postgres::has_skipped_fork, held->settings.data_directory, reached), limit);
+}
+
 task<result<void>> local_server::finish_disk_work(duration limit) {
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + limit;

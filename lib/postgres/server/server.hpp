@@ -134,6 +134,9 @@ public:
     // own; timed_out.
     [[nodiscard]] task<result<void>> on_disk(std::function<result<void>()> work, duration limit);
 
+    // As in torn_record.hpp, and without waiting for other disk work.
+    [[nodiscard]] task<result<bool>> has_skipped_fork(timeline_id reached, duration limit);
+
     // Waits for disk work of cancelled tasks. It continues without them, and would otherwise come
     // after later writes. Errors: timed_out.
     [[nodiscard]] task<result<void>> finish_disk_work(duration limit);

@@ -126,6 +126,7 @@ struct recovery_facts {
     std::string walreceiver_status{};  // "streaming", "waiting", ...
     std::string sender_host{};
     int sender_port = 0;
+    bool gap_unknown = false;  // R25: pg_wal could not be checked, so its position does not count
     bool replay_paused = false;
     bool has_recovery_target = false;  // recovery ends there, whatever WAL has been received
     std::optional<double> last_replay_age_seconds{};  // since the commit time of the last replayed
