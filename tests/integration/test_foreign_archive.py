@@ -139,3 +139,16 @@ def test_an_archive_command_that_stores_nothing_costs_no_number(new_lab):
         holds_for(7, lambda target=target: not register_has(target, "archived"), "no file is known to be archived")
         archived.switch_over(lab, target)
         assert timeline_of(target) == timeline
+
+
+@with_all
+def test_a_restore_command_on_the_command_line_is_left_alone(lab):
+    standby = lab["n2"]
+    standby.stop_daemon()
+    standby.pg("pg_ctl", "restart", "-D", standby.data, "-l", os.devnull, "-o", "-c restore_command=/bin/false")
+    lab.start_daemon(standby)
+    lab.wait_healthy(60)
+    loaded = standby.value("select pg_conf_load_time()")
+    archive_foreign_wal(lab, recovers=False)
+    wait_for(lambda: register_has(standby, "tainted"), 60, "the standby knows of the foreign files")
+    holds_for(3, lambda: standby.value("select pg_conf_load_time()") == loaded, "neither a reload nor a restart")

@@ -146,18 +146,18 @@ void archive_bypass::cut_short() {
     if (lasts()) since_ = platform::boot_now() - rest_time;
 }
 
-task<bool> archive_bypass::is_tainted(duration limit) {
+task<bool> archive_bypass::is_tainted(duration limit, bool if_unreadable) {
     const timeline_id tainted = server_.settings.tainted();
     if (tainted == 0) co_return false;
     // A backup has confirmed nothing, and may not open without the archive.
     std::function<result<bool>()> look = [data = server_.settings.data_directory, tainted] {
         std::error_code failed;
         const auto control = stored_control_of(data);
-        return result<bool>(!fs::exists(data / "backup_label", failed) &&
-                            (!control || control->timeline <= tainted));
+        if (fs::exists(data / "backup_label", failed)) return result<bool>(false);
+        return control ? result<bool>(control->timeline <= tainted) : control.error();
     };
     const auto found = co_await server_.looking.run(std::move(look), limit);
-    co_return found.value_or(true);
+    co_return found.value_or(if_unreadable);
 }
 
 task<result<void>> archive_bypass::take(boot_time deadline) {

@@ -33,7 +33,7 @@ public:
     // io.
     task<result<void>> give_back(boot_time deadline);
     // R26: recovery from the last checkpoint would find another server's files in the archive.
-    task<bool> is_tainted(duration limit);
+    task<bool> is_tainted(duration limit, bool if_unreadable = true);
     // Takes the command away from a running standby. Errors: those of a statement, io.
     task<result<void>> take(boot_time deadline);
 
