@@ -275,11 +275,12 @@ task<result<void>> local_server::keep_settings() {
     const boot_time deadline = platform::boot_now() + follow_limit;
     if (auto back = co_await held->return_kept_wal(deadline); !back) co_return back;
     const bool tainted = co_await held->archive_away.is_tainted(until(deadline));
-    if (tainted || held->torn.pending()) co_return result<void>{};
-    if (auto back = co_await held->archive_away.give_back(deadline); !back) co_return back;
-    if (held->archive_away.lasts()) co_return result<void>{};
+    if (held->torn.pending()) co_return result<void>{};
+    if (!tainted)
+        if (auto back = co_await held->archive_away.give_back(deadline); !back) co_return back;
     setting_changes changes;
     for (const auto& [name, value] : held->settings.standby) {
+        if (name == "restore_command" && (tainted || held->archive_away.lasts())) continue;
         const auto stored = co_await held->stored_setting(name, until(deadline));
         if (!stored) co_return stored.error();
         if (*stored != value) changes[name] = value;
