@@ -71,8 +71,9 @@ task<result<envelope>> connection::receive() {
                 reject(decoded.error());
                 continue;
             }
-            if (decoded->type == envelope_type::ping) continue;
-            co_return decoded;
+            if (decoded->type != envelope_type::ping) co_return decoded;
+            hear_ping(decoded->body);
+            continue;
         }
         auto& buffer = read_buffer();
         auto count = co_await stream_->read_some(buffer.data(), buffer.size());
@@ -103,6 +104,8 @@ result<void> connection::post(envelope_type type, const std::string& text) {
     // The loop is awake now. Planned anew from here, the check of a link in use never wakes it.
     if (posted_at_ - planned_at_ > limits_.idle_limit / 4) watch_timer_.cancel();
     queued_frame frame{encode_frame(text), may_be_dropped(type)};
+    if (report_ && posted_at_ >= pinged_at_ + ping_interval())
+        frame.bytes.insert(0, encode_frame(make_ping()));
     make_room(frame.bytes.size());
     if (queue_bytes_ + frame.bytes.size() > limits_.queue_bytes_max) {
         close(repld::error{.code = errc::unreachable,
@@ -262,7 +265,24 @@ connection::clock::time_point connection::idle_end() const {
 }
 
 connection::clock::time_point connection::next_ping() const {
-    return posted_at_ + std::max(limits_.idle_limit, their_idle_limit_) * 2 / 5;
+    return posted_at_ + ping_interval();
+}
+
+duration connection::ping_interval() const {
+    return std::max(limits_.idle_limit, their_idle_limit_) * 2 / 5;
+}
+
+std::string connection::make_ping() {
+    if (!report_) return ping_text();
+    pinged_at_ = clock::now();
+    return encode_envelope({.body = meter_.ping(pinged_at_.time_since_epoch())});
+}
+
+void connection::hear_ping(const json& body) {
+    const auto measured = meter_.hear(body, clock::now().time_since_epoch());
+    if (!measured || !report_) return;
+    round_trip_ = std::min(*measured, limits_.idle_limit);
+    report_(round_trip_);
 }
 
 connection::clock::time_point connection::next_check() const {
@@ -301,7 +321,7 @@ void connection::check(clock::time_point now) {
         return;
     }
     if (now >= next_ping() && !finishing_) {
-        static_cast<void>(post(envelope_type::ping, ping_text()));
+        static_cast<void>(post(envelope_type::ping, make_ping()));
     }
 }
 

@@ -23,6 +23,7 @@
 #include "net/envelope.hpp"
 #include "net/frame.hpp"
 #include "net/intake.hpp"
+#include "net/round_trip.hpp"
 
 namespace repld::net {
 
@@ -76,6 +77,11 @@ public:
     // Null: it is read at any speed.
     void set_intake(std::shared_ptr<intake> shared) { intake_ = std::move(shared); }
 
+    // Also sends pings beside other frames. `report` is called from receive().
+    void measure_round_trip(std::function<void(duration)> report) { report_ = std::move(report); }
+    // Zero: not measured.
+    [[nodiscard]] duration round_trip() const { return round_trip_; }
+
     [[nodiscard]] bool open() const noexcept { return !why_closed_; }
     [[nodiscard]] duration received_age() const;
     [[nodiscard]] const std::string& address() const noexcept { return stream_->address(); }
@@ -90,6 +96,9 @@ private:
     static task<void> write_loop(std::shared_ptr<connection> self);
     static task<void> watch_loop(std::shared_ptr<connection> self);
     void take_batch();
+    [[nodiscard]] std::string make_ping();
+    void hear_ping(const json& body);
+    [[nodiscard]] duration ping_interval() const;
     void end_batch();
     void write_now();
     task<result<void>> write_batch();
@@ -112,6 +121,10 @@ private:
     std::shared_ptr<intake> intake_;
     asio::steady_timer intake_timer_;
     clock::time_point silence_from_{};  // earlier silence does not count
+    round_trip_meter meter_;
+    std::function<void(duration)> report_;
+    duration round_trip_{};
+    clock::time_point pinged_at_{};
 
     std::deque<queued_frame> queue_;
     std::size_t queue_bytes_ = 0;  // with those of the batch

@@ -244,6 +244,11 @@ mesh_core::link_ptr mesh_core::add_link(std::shared_ptr<connection> stream, hell
     const auto peer = peer_of(remote.node);
     limit_silence(*stream, *peer, remote);
     stream->set_intake(intake_);
+    if (callbacks_.on_round_trip)
+        stream->measure_round_trip([weak = weak_from_this(), id = remote.node](duration time) {
+            if (const auto self = weak.lock(); self && !self->stopped_)
+                self->callbacks_.on_round_trip(id, time);
+        });
     request_origin asker{.from = request_origin::channel::peer,
                          .node = remote.node,
                          .identity = remote.identity,

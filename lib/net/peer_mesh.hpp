@@ -92,6 +92,7 @@ struct mesh_callbacks {
     std::function<void(node_id, bool up, const hello&)> on_link{};
     request_handler on_request{};
     log_sink log{};
+    std::function<void(node_id, duration)> on_round_trip{};
 };
 
 struct link_status {
