@@ -161,8 +161,16 @@ net::mesh_callbacks local_node::callbacks_for(const node_hooks& hooks) {
         on(from, body);
         changes.notify();
     };
-    calls.on_link = [on = hooks.on_link](node_id to, bool up, const net::hello& remote) {
-        if (up) on(to, remote);
+    calls.on_link = [this, on = hooks.on_link](node_id to, bool up, const net::hello& remote) {
+        if (up) return on(to, remote);
+        // The mesh may be in the middle of a change that the core has caused.
+        asio::post(loop, [this, to, alive = std::weak_ptr(alive_)] {
+            if (!alive.expired()) core.feed(link_measured{to});
+        });
+    };
+    calls.on_round_trip = [this](node_id to, duration time) {
+        if (std::max(time, core.core().speeds().round_trip(to)) >= pace::long_link)
+            core.feed(link_measured{to, time});
     };
     calls.on_request = hooks.answer;
     calls.log = log_sink_of(log);

@@ -158,6 +158,8 @@ private:
     [[nodiscard]] server_host_context server_context(const node_hooks& hooks);
     [[nodiscard]] hook_surroundings around_hooks();
     void make_server(const node_hooks& hooks);
+
+    std::shared_ptr<bool> alive_ = std::make_shared<bool>();  // for posted handlers
 };
 
 [[nodiscard]] net::log_sink log_sink_of(logging::logger& log);

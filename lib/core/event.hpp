@@ -36,6 +36,12 @@ struct replaced_after_force {
     node_id by = 0;
 };
 
+// R53
+struct link_measured {
+    node_id peer = 0;
+    std::optional<duration> round_trip{};  // nothing: the link is down
+};
+
 struct server_seen {
     server_observation seen;
 };
@@ -223,8 +229,8 @@ struct promotion_judged {
     std::string text;
 };
 
-using event =
-    std::variant<tick, message_received, disk_done, server_seen, server_task_done, operator_request,
-                 guard_done, fence_command_done, promotion_judged, replaced_after_force>;
+using event = std::variant<tick, message_received, disk_done, server_seen, server_task_done,
+                           operator_request, guard_done, fence_command_done, promotion_judged,
+                           replaced_after_force, link_measured>;
 
 }  // namespace repld

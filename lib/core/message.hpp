@@ -214,6 +214,7 @@ struct envelope {
     std::uint64_t remembers_boot = 0;
     nonce remembers_start = 0;
     std::optional<era_id> era{};  // of the sender's value; nothing: a release without eras
+    std::uint64_t write_ms = 0;   // R53: the sender's last write of its state, if that was slow
 };
 
 }  // namespace repld

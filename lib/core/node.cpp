@@ -118,6 +118,12 @@ void node::handle(const message_received& e) {
     if (identity_.is_copy() || !durable().in_cluster() || durable().is_dissolved()) return;
     if (!identity_.admits(e.from, e.body)) return;
     others_.hear(e.from.from);
+    pace& speeds = out_.speeds();
+    speeds.note_write(e.from.from, replay_time_of(e.from.write_ms));
+    if (const auto* m = std::get_if<prevote_answer>(&e.body))
+        speeds.note_opinion(e.from.from, m->attempt);
+    if (const auto* m = std::get_if<promise_answer>(&e.body); m != nullptr && m->promised)
+        speeds.note_promise(e.from.from, m->attempt);
     message_received admitted = e;
     if (eras_.admits(admitted)) hand_on(admitted);
 }
@@ -171,6 +177,11 @@ void node::hand_on(const message_received& m) {
                    [](const era_notice&) {},
                },
                m.body);
+}
+
+void node::handle(const link_measured& e) {
+    if (!e.round_trip) return out_.speeds().forget(e.peer);
+    out_.speeds().note_round_trip(e.peer, *e.round_trip);
 }
 
 void node::answer_put_off() {

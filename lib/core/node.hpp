@@ -60,6 +60,7 @@ public:
         return election_.last_won();
     }
     [[nodiscard]] bool is_leader() const { return standing_.leads(); }
+    [[nodiscard]] const pace& speeds() const { return out_.speeds(); }
     // Some messages, such as a release, still wait for the disk or the guard.
     [[nodiscard]] bool withholds_actions() const {
         return out_.withholds_actions() || guard_.withholds_actions();
@@ -95,6 +96,7 @@ private:
     void handle(const server_task_done& e);
     void handle(const operator_request& e);
     void handle(const guard_done& e);
+    void handle(const link_measured& e);
     void handle(const fence_command_done& e) { fencing_.done(e); }
     void handle(const promotion_judged& e) { objection_.hear(e); }
     void handle(const replaced_after_force& e) { eras_.hear(e); }

@@ -99,6 +99,7 @@ enum class rule {
     tainted_archive_unread,        // R26 Timelines: no archive with foreign files of its timeline
     gap_voids_data,                // R25 Void data: it may have confirmed WAL beyond a gap
     repairs_bounded,               // R25 Void data: a repair that has not helped is not repeated
+    limits_follow_pace,            // R53 Limits follow measured speed
     count_
 };
 

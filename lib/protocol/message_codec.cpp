@@ -114,6 +114,7 @@ void fields(Codec c, typename Codec::template of<envelope>& from) {
     c("remembers_boot", from.remembers_boot);
     c("remembers_start", from.remembers_start);
     c("era", from.era);
+    c.if_set("write_ms", from.write_ms);
 }
 
 // For the two above: it does not see later declarations.

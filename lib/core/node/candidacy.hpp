@@ -22,6 +22,8 @@ struct candidacy {
     nonce attempt = 0;
     ballot under{};
     boot_time deadline{};
+    boot_time asked_at{};  // for opinions, or for promises
+    bool sent = false;     // the own promise is on disk
     std::optional<boot_time> majority_since;
     std::optional<boot_time> again_at;  // those that have not heard of a release are asked again
     duration again_after = news_pause;

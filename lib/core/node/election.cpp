@@ -20,7 +20,6 @@ namespace {
 constexpr duration look_limit = std::chrono::milliseconds(60);
 constexpr duration opinion_limit = std::chrono::milliseconds(300);
 constexpr duration freeze_limit = std::chrono::seconds(3);
-constexpr duration promise_limit = std::chrono::milliseconds(800);
 // After a release the next promise comes within this time. A write before it would hold it up.
 constexpr duration promise_follows = std::chrono::milliseconds(100);
 // Older ones are forgotten: a directory that stands there is cloned, not rewound.
@@ -155,8 +154,10 @@ void election::ask(candidacy& c) {
     c.at = candidacy::phase::asking;
     c.attempt = out_.random();
     c.position = c.asked_with = *server_.position;
-    c.deadline = now_ + opinion_limit;
+    c.asked_at = now_;
+    out_.speeds().note_question(c.attempt);
     c.opinions.clear();
+    c.deadline = answers_due(c);
     c.again_at.reset();
     c.again_after = news_pause;
     out_.post_all(electorate(), question_of(c));
@@ -169,6 +170,29 @@ std::vector<node_id> election::electorate() const {
     for (const member& m : others_.newest().value.members)
         if (durable_.state()->find(m.id) == nullptr) ids.push_back(m.id);
     return ids;
+}
+
+// The members whose answer the candidate may need and does not have.
+node_set election::unanswered(const candidacy& c) const {
+    const cluster_state& known = others_.newest().value;
+    node_set ids;
+    for (const member& m : known.members) {
+        const bool answered = c.at == candidacy::phase::preparing ? c.promises.contains(m.id)
+                                                                  : c.opinions.contains(m.id);
+        if (m.id != config_.id && !answered && (m.role == node_role::data || known.is_voter(m.id)))
+            ids.insert(m.id);
+    }
+    return ids;
+}
+
+// R53. It moves when an answer to an earlier attempt shows that a member is slow.
+boot_time election::answers_due(const candidacy& c) const {
+    const bool votes = c.at == candidacy::phase::preparing;
+    duration allowance{};
+    for (const node_id id : unanswered(c))
+        allowance =
+            std::max(allowance, votes ? out_.speeds().for_vote(id) : out_.speeds().for_reply(id));
+    return c.asked_at + (votes ? promise_limit : opinion_limit) + allowance;
 }
 
 void election::plan_to_ask_again(candidacy& c) {
@@ -258,8 +282,9 @@ void election::send_prepare(candidacy& c) {
     if (const auto refusal = voter_.refuse_ballot(c.under, guard_.token()))
         return standing_.fail("this node cannot vote yet", *refusal, first_wait);
     c.at = candidacy::phase::preparing;
-    c.deadline = now_ + promise_limit;
-    const auto written = voter_.record_promise(c.under, c.attempt);
+    c.asked_at = now_;
+    out_.speeds().note_question(c.attempt);
+    voter_.record_promise(c.under, c.attempt);
     promise_answer own;
     own.under = c.under;
     own.attempt = c.attempt;
@@ -270,12 +295,17 @@ void election::send_prepare(candidacy& c) {
     own.unsure = postgres_.is_unsure();
     own.origin = durable_.origin;
     c.promises[config_.id] = std::move(own);
-    out_.post_all(electorate(),
-                  prepare{c.under, c.attempt, c.position, guard_.token(), mandate_.waived()},
-                  written);
+    request_promises(c);
     out_.say(severity::notice, "election",
              fmt::format("requesting votes for term {} with WAL up to {}", c.under.term,
                          to_string(c.position)));
+}
+
+void election::request_promises(candidacy& c) {
+    c.deadline = now_ + promise_limit;
+    out_.post_all(electorate(),
+                  prepare{c.under, c.attempt, c.position, guard_.token(), mandate_.waived()},
+                  voter_.promise_write());
 }
 
 // --- questions and answers of others ------------------------------------------------------------
@@ -356,6 +386,7 @@ void election::judge_opinions() {
     if (postgres_.is_just_frozen()) c->position = *server_.position;
     // A refusal may be one of the position before that freeze (R16).
     if (c->position != c->asked_with && !refusals(*c).empty()) return ask(*c);
+    c->deadline = answers_due(*c);
     const bool late = now_ >= c->deadline;
     accepted_value newest_value = c->newest(durable_);
     newest_value.value = mandate_.without_lost(newest_value.value);
@@ -458,15 +489,26 @@ void election::judge_promises() {
         // A disk that is only slow is waited for: the next attempt would wait behind this write.
         if (!out_.disk_ok())
             standing_.fail("its state directory is not writable", first_wait);
-        else if (now_ >= c->deadline + durable_.state()->settings.lease_duration)
+        else if (now_ >= c->deadline + durable_.state()->settings.lease_duration +
+                             out_.speeds().for_own_disk())
             standing_.fail("writes to its state directory are hanging", first_wait);
         return;
+    }
+    // The requests have only just left.
+    if (!std::exchange(c->sent, true)) {
+        c->asked_at = now_;
+        c->deadline = now_ + promise_limit;
     }
     // R5: the voters are those of the newest value among the promises, looked at again after each.
     accepted_value basis = newest_of(c->promises, durable_.accepted);
     basis.value = mandate_.without_lost(basis.value);
     const auto [outcome, lacks, needs_all] = count_.promises(*c, basis.value);
     if (outcome == tally::won) return win(*c, basis);
+    // A new ballot would cost a slow voter another write. The repetition keeps rivals back, and
+    // lets a node that has refused reconsider.
+    if (outcome == tally::pending && now_ >= c->deadline && now_ < answers_due(*c) &&
+        !others_.leader_claims())
+        return request_promises(*c);
     // A node reported a newer value and has not promised yet. The S of the newer value decides.
     if (outcome == tally::lost && now_ < c->deadline && basis.older_than(c->newest(durable_)))
         return;

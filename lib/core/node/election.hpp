@@ -57,12 +57,15 @@ private:
     void start();
     void ask(candidacy& c);
     [[nodiscard]] std::vector<node_id> electorate() const;
+    [[nodiscard]] node_set unanswered(const candidacy& c) const;
+    [[nodiscard]] boot_time answers_due(const candidacy& c) const;
     void plan_to_ask_again(candidacy& c);
     void ask_again(candidacy& c);
     [[nodiscard]] prevote_request question_of(const candidacy& c) const;
     void freeze_self(candidacy& c);
     void prepare_frozen(candidacy& c);
     void send_prepare(candidacy& c);
+    void request_promises(candidacy& c);
 
     // pre-vote
     [[nodiscard]] std::string refusals(const candidacy& c) const;

@@ -64,7 +64,7 @@ void leader::be_elected(const ballot& under, nonce attempt, cluster_state first_
 void leader::found(std::uint64_t request, cluster_state first_value) {
     const ballot first = first_value.timelines.front().by;
     const nonce attempt = out_.random();
-    const duration patience = first_value.settings.lease_duration;
+    const duration patience = first_value.settings.lease_duration + out_.speeds().for_own_disk();
     const std::string cluster = first_value.cluster;
     begin(reign::phase::leading, first, attempt, std::move(first_value));
     rounds_.answer_at_commit(request);
@@ -148,7 +148,7 @@ void leader::time_passes() {
     if (!reign_.goes_on() || leaving_.has_left()) return;
     next_.judge();
     if (!reign_.goes_on()) return;
-    next_.give_up_late();
+    next_.repeat_or_give_up();
     if (reign_.is_reclaiming() || next_.is_needed()) next_.ask();
     // Before a takeover the ballot had rounds with higher numbers than this daemon knows.
     if (rounds_.round_is_due() && !reign_.is_reclaiming()) rounds_.send_due_round();
@@ -194,15 +194,15 @@ void leader::check_lease() {
         server_.state == server_state::primary || server_.state == server_state::orphaned;
     const bool quiet =
         server_.state == server_state::standby || server_.state == server_state::stopped;
+    const duration overdue = now_ - rounds_.since() - out_.speeds().for_any_vote();
     const bool patient =
-        now_ - rounds_.since() <=
+        overdue - out_.speeds().for_own_disk() <=
         std::max<duration>(elect_limit, rounds_.sent_value().settings.lease_duration);
     if (reign_.is(reign::phase::electing) && !writable && (quiet || patient)) {
         // Nothing is writable, so nothing has to be fenced; the ballot is given back.
         if (!patient)
             end_election();
-        else if (!rounds_.committed() && now_ - rounds_.since() > elect_limit &&
-                 in_force(rule::prepare_again))
+        else if (!rounds_.committed() && overdue > elect_limit && in_force(rule::prepare_again))
             next_.ask();  // R11, second half
         return;
     }

@@ -43,8 +43,23 @@ bool next_ballot::is_needed() const {
     return highest_seen_ > rounds_.under() && in_force(rule::prepare_again);
 }
 
-void next_ballot::give_up_late() {
-    if (asked_ && now_ - asked_->since > again_limit) asked_.reset();
+// R53: a new ballot helps only against a refusal, and would cost a slow voter another write.
+void next_ballot::repeat_or_give_up() {
+    if (!asked_ || now_ < asked_->repeat_at) return;
+    const bool refused = std::ranges::any_of(
+        asked_->promises, [](const auto& each) { return !each.second.promised; });
+    const bool late = now_ - asked_->since >= again_limit + out_.speeds().for_any_vote();
+    if ((refused && late) || std::max(highest_seen_, durable_.promise.to) > asked_->under)
+        return asked_.reset();
+    request_promises();
+}
+
+void next_ballot::request_promises() {
+    asked_->repeat_at = now_ + again_limit;
+    out_.post_all(rounds_.everybody(),
+                  prepare{asked_->under, asked_->attempt, server_.position.value_or(wal_position{}),
+                          guard_.token()},
+                  voter_.promise_write());
 }
 
 void next_ballot::hear(node_id from, const promise_answer& m) {
@@ -55,7 +70,7 @@ void next_ballot::hear(node_id from, const promise_answer& m) {
 
 void next_ballot::wake(alarm& next) const {
     if (reign_.is_reclaiming()) next.at(not_before_);
-    if (asked_) next.at(asked_->since + again_limit);
+    if (asked_) next.at(asked_->repeat_at);
 }
 
 void next_ballot::ask() {
@@ -71,15 +86,14 @@ void next_ballot::ask() {
     not_before_ =
         now_ + std::chrono::milliseconds(300) + out_.jitter(std::chrono::milliseconds(300));
     if (voter_.refuse_ballot(next.under, guard_.token())) return;
-    const auto written = voter_.record_promise(next.under, next.attempt);
+    out_.speeds().note_question(next.attempt);
+    voter_.record_promise(next.under, next.attempt);
     promise_answer own;
     own.under = next.under;
     own.attempt = next.attempt;
     own.promised = true;
     own.accepted = durable_.accepted;
     next.promises[config_.id] = std::move(own);
-    const prepare request_again{next.under, next.attempt, server_.position.value_or(wal_position{}),
-                                guard_.token()};
     if (reign_.is_reclaiming())
         out_.say(
             severity::debug, "",
@@ -90,7 +104,7 @@ void next_ballot::ask() {
                              "remain the primary",
                              highest_seen_.term, next.under.term));
     asked_ = std::move(next);
-    out_.post_all(rounds_.everybody(), request_again, written);
+    request_promises();
 }
 
 void next_ballot::judge() {

@@ -22,14 +22,17 @@ public:
     void ask();
     void hear(node_id from, const promise_answer& m);
     void judge();
-    void give_up_late();
+    void repeat_or_give_up();
     void wake(alarm& next) const;
 
 private:
+    void request_promises();
+
     struct question {
         ballot under{};
         nonce attempt = 0;
         boot_time since{};
+        boot_time repeat_at{};
         std::map<node_id, promise_answer> promises;
     };
 

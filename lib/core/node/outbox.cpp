@@ -80,6 +80,7 @@ void outbox::address(send& s) const {
     from.start = durable_.start;
     from.generation = generation_on_disk_;
     from.era = durable_.era();
+    from.write_ms = static_cast<std::uint64_t>(speeds_.write_time() / std::chrono::milliseconds(1));
     if (const auto known = durable_.peers.find(s.to); known != durable_.peers.end()) {
         from.remembers = known->second.generation;
         from.remembers_boot = known->second.boot;
@@ -151,18 +152,24 @@ std::uint64_t outbox::write_as_it_is() {
         write_again_ = now_ + config_.memory_write_interval;
     rests_until_ = now_ + config_.memory_rest;
     written_kept_ = durable_.written;
-    if (!awaited_since_) awaited_since_ = now_;
     ++sequence_;
+    if (!awaited_since_) {
+        awaited_since_ = now_;
+        lone_write_ = sequence_;
+    }
     generations_.emplace_back(sequence_, durable_.generation);
     put(persist{sequence_, durable_});
     return sequence_;
 }
 
 bool outbox::disk_hangs() const {
-    return awaited_since_ && now_ - *awaited_since_ >= disk_hangs_after;
+    return write_age() >= disk_hangs_after + 2 * speeds_.write_time();
 }
 
 std::vector<action> outbox::hear(const disk_done& e) {
+    // Writes that were done together are reported one right after the other.
+    if (e.sequence == lone_write_ || write_age() >= pace::slow_answer)
+        speeds_.note_own_write(write_age());
     awaited_since_ = e.sequence < sequence_ ? std::optional(now_) : std::nullopt;
     std::vector<std::pair<std::uint64_t, action>> waiting = std::move(waiting_);
     waiting_.clear();

@@ -1,5 +1,5 @@
 // The actions of a node, and those that wait for the disk (R1). It also gives all parts the durable
-// state, the time of the present step, and random numbers.
+// state, the time of the present step, measured speeds, and random numbers.
 #pragma once
 
 #include <deque>
@@ -11,6 +11,7 @@
 #include "core/event.hpp"
 #include "core/node/alarm.hpp"
 #include "core/node_config.hpp"
+#include "core/pace.hpp"
 #include "core/rules.hpp"
 
 namespace repld {
@@ -29,6 +30,8 @@ public:
     [[nodiscard]] std::optional<message_received> take_own();
     [[nodiscard]] nonce random();
     [[nodiscard]] duration jitter(duration most);
+    [[nodiscard]] pace& speeds() { return speeds_; }
+    [[nodiscard]] const pace& speeds() const { return speeds_; }
 
     // --- actions that leave at once, or when the write `after` is on disk
     void put(action a);
@@ -56,7 +59,9 @@ public:
     [[nodiscard]] std::uint64_t last_write() const { return sequence_; }
     [[nodiscard]] bool withholds_actions() const { return !waiting_.empty(); }
     [[nodiscard]] bool disk_ok() const { return disk_ok_; }
-    // A write has neither succeeded nor failed for longer than any election waits.
+    // The age of the write under way.
+    [[nodiscard]] duration write_age() const { return now_ - awaited_since_.value_or(now_); }
+    // A write is taking far longer than the last one did.
     [[nodiscard]] bool disk_hangs() const;
 
     // Actions that waited for a failed write. They are never carried out.
@@ -71,6 +76,7 @@ private:
     const node_config& config_;
     durable_state durable_;
     boot_time now_;
+    pace speeds_{now_};
     std::uint64_t random_state_;
     std::vector<action> actions_;
     std::deque<message_received> own_;
@@ -79,6 +85,7 @@ private:
     std::deque<std::pair<std::uint64_t, std::uint64_t>> generations_;  // sequence, generation
     std::vector<std::pair<std::uint64_t, action>> waiting_;
     std::uint64_t newest_task_ = 0;
+    std::uint64_t lone_write_ = 0;  // the last one that found the disk idle
     bool disk_ok_ = true;
     std::optional<boot_time> awaited_since_;  // the next answer of the disk
     bool changed_ = false;                    // to be written soon

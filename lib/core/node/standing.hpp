@@ -30,6 +30,9 @@ public:
     // --- when it stands
     [[nodiscard]] bool waits() const { return out_.now() < not_before_; }
     void wait(duration length) { not_before_ = out_.now() + length; }
+    void wait_at_least(duration length) {
+        not_before_ = std::max(not_before_, out_.now() + length);
+    }
     // Another attempt has failed: the waiting grows, up to a second and a half. `details` may
     // change with every attempt: a new `reason` is logged at once, new details from time to time.
     void fail(std::string reason, const std::string& details, duration wait);

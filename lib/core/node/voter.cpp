@@ -173,7 +173,8 @@ std::optional<std::string> voter::refuse_position(const wal_position& theirs,
     const bool within =
         mine.timeline == other.timeline &&
         mine.end.value - other.end.value <= durable_.state()->settings.max_lag_bytes;
-    const duration patience = std::max(behind_patience, durable_.state()->settings.lease_duration);
+    const duration patience = std::max(behind_patience, durable_.state()->settings.lease_duration) +
+                              2 * out_.speeds().for_any_vote();
     if (within && now_ - *behind_since_ >= patience) return std::nullopt;
     return fmt::format("it has more WAL ({}) than the candidate ({})", to_string(mine),
                        to_string(other));
@@ -207,6 +208,7 @@ void voter::hear(const envelope& from, const prepare& m) {
     if (m.under == durable_.promise.to && !durable_.went_back && !(m.under < durable_.floor)) {
         const bool same =
             m.attempt == durable_.promise.attempt || !in_force(rule::equal_ballot_other_attempt);
+        if (same) standing_.wait_at_least(2 * promise_limit);
         answer_prepare(from.from, m,
                        same ? std::nullopt
                             : std::optional<std::string>(
@@ -329,6 +331,9 @@ std::uint64_t voter::record_promise(const ballot& to, nonce attempt) {
     kept.promise = {to, attempt, token};
     // R1: durable before the first prepare leaves, voter or not.
     if (to.node == config_.id) kept.own_term = std::max(kept.own_term, to.term);
+    // R53: until that candidate has won, or repeats its request.
+    if (to.node != config_.id)
+        standing_.wait_at_least(std::min(out_.speeds().for_any_vote(), 2 * promise_limit));
     promise_sequence_ = out_.write();
     return promise_sequence_;
 }

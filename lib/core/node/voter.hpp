@@ -13,6 +13,9 @@
 
 namespace repld {
 
+// A candidate that lacks promises then gives up, or repeats its request for a slow voter (R53).
+inline constexpr duration promise_limit = std::chrono::milliseconds(800);
+
 // A lease that this node granted (R6).
 struct grant_record {
     ballot to{};
