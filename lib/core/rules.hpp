@@ -100,6 +100,7 @@ enum class rule {
     gap_voids_data,                // R25 Void data: it may have confirmed WAL beyond a gap
     repairs_bounded,               // R25 Void data: a repair that has not helped is not repeated
     limits_follow_pace,            // R53 Limits follow measured speed
+    grants_while_writing,          // R6 Granting a lease: it does not wait for a new value
     count_
 };
 

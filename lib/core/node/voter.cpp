@@ -450,6 +450,13 @@ void voter::accept_value(const accept& m) {
     const auto& plan = durable_.accepted ? durable_.accepted->value.switchover : std::nullopt;
     const bool planned = plan && plan->to == m.value.leader;
     if (before != 0 && before != m.value.leader && !planned) standing_.count_failover();
+    if (!durable_.accepted || durable_.accepted->under != m.under ||
+        durable_.era() != m.value.era())
+        stored_.reset();
+    else if (out_.is_durable(accepted_sequence_))
+        stored_ = {durable_.accepted->value.version, durable_.grant_max};
+    else if (stored_)
+        stored_->grant_max = std::min(stored_->grant_max, durable_.grant_max);
     adopt({m.under, m.value});
     postgres_.hear_value();
     if (!m.value.paused) {
@@ -459,7 +466,7 @@ void voter::accept_value(const accept& m) {
     tell_failover_limit(before);
     // R6: the duration of the next grant, on disk with the value that brings it.
     out_.change().grant_max = std::max(durable_.grant_max, m.value.settings.lease_duration);
-    keep_token(m.under.node, m.token);
+    if (keep_token(m.under.node, m.token)) stored_.reset();
     accepted_sequence_ = out_.write();
 }
 
@@ -544,6 +551,13 @@ void voter::grant(node_id leader, const ballot& under, round_number round, nonce
     answer.granted = true;
     answer.figure = figure;
     out_.post(leader, answer, std::max({after, promise_sequence_, accepted_sequence_}));
+    // R6: on a slow disk the lease would run out before that answer leaves.
+    if (!stored_ || out_.is_durable(accepted_sequence_) || !out_.is_durable(promise_sequence_) ||
+        out_.write_age() < pace::slow_answer || !in_force(rule::grants_while_writing))
+        return;
+    answer.version = stored_->version;
+    answer.figure = std::min(figure, stored_->grant_max);
+    out_.post(leader, answer);
 }
 
 // The fields of every answer to a leader, granted or not.

@@ -111,6 +111,12 @@ private:
         boot_time until{};
     };
 
+    // What is on disk while a later value of the same ballot is being written.
+    struct stored_value {
+        version_number version = 0;
+        duration grant_max{};
+    };
+
     [[nodiscard]] bool held_before_start(node_id candidate, nonce token) const;
     [[nodiscard]] bool shows_token(const prepare& m) const;
     [[nodiscard]] bool is_paused_upstream(node_id candidate) const;
@@ -152,6 +158,7 @@ private:
     std::pair<ballot, round_number> last_round_{};
     std::optional<promise_work> promise_work_;
     position_mark mark_;
+    std::optional<stored_value> stored_;
     std::uint64_t early_freeze_ = 0;  // its task
     std::optional<message_received> promise_waiting_;
     ballot waiting_ballot_{};                                        // of the one above
