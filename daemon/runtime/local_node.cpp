@@ -89,6 +89,7 @@ local_node::local_node(asio::io_context& event_loop, daemon_start start, logging
       leaving(hooks.ending.leaving),
       stopped(hooks.ending.stopped),
       answer(hooks.answer) {
+    host_->disk.set_allowance([this] { return core.core().speeds().for_own_disk(); });
     event_hooks.emplace(loop.get_executor(), config.hooks, around_hooks());
     notes.subscribe([this](const schema::event_row& row) { event_hooks->tell(row); });
     for (const std::string& warning : config.warnings) log.warning(warning);

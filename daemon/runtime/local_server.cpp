@@ -82,6 +82,7 @@ void local_node::make_server(const node_hooks& hooks) {
     settings.other_programs = [this](int version) { return program_places(version); };
     settings.archived_history = [this] { return archive->known(); };
     settings.tainted = [this] { return is_member() ? state()->tainted : 0; };
+    settings.disk_allowance = [this] { return core.core().speeds().for_own_disk(); };
     settings.dead_end = [this](std::string command, timeline_id own) -> task<timeline_id> {
         if (state() == nullptr) co_return 0;
         const timeline_id found = co_await dead_end_in_archive(server->server(), std::move(command),

@@ -537,7 +537,8 @@ task<void> server_host::after_promotion() {
     // A base backup made by hand would inherit it.
     if (last_.core.state == server_state::primary) {
         const auto reset =
-            co_await server_.query_value("ALTER SYSTEM RESET primary_slot_name", forget_slot_limit);
+            co_await server_.query_value("ALTER SYSTEM RESET primary_slot_name",
+                                         forget_slot_limit + server_.settings().disk_allowance());
         if (!reset)
             context_.events.log.warning(fmt::format(
                 "could not reset primary_slot_name on the primary: {}", reset.error().message));
@@ -731,7 +732,7 @@ task<server_task_done> server_host::one(stop_server t) {
 }
 
 task<server_task_done> server_host::one(seal_server) {
-    const auto sealed = co_await server_.seal(seal_limit);
+    const auto sealed = co_await server_.seal(seal_limit + server_.settings().disk_allowance());
     if (!sealed) co_return failed(sealed.error());
     co_return server_task_done{0, true, "", std::nullopt, false};
 }

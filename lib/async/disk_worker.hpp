@@ -58,6 +58,14 @@ public:
     // too much work hangs already.
     template <class T>
     [[nodiscard]] task<result<T>> run(std::function<result<T>()> work, duration limit) {
+        return run_within(std::move(work), allowance_ ? limit + allowance_() : limit);
+    }
+    // Extends each limit of run(), for a disk that is known to be slow.
+    void set_allowance(std::function<duration()> allowance) { allowance_ = std::move(allowance); }
+
+    // Without the allowance.
+    template <class T>
+    [[nodiscard]] task<result<T>> run_within(std::function<result<T>()> work, duration limit) {
         if (pending_->load() >= pending_max) {
             co_return error{errc::timed_out, "the disk is not responding",
                             "Earlier disk operations have not completed."};
@@ -123,6 +131,7 @@ private:
     std::shared_ptr<queue> queue_;  // with the thread
     std::shared_ptr<std::atomic<int>> pending_ = std::make_shared<std::atomic<int>>(0);
     duration at_end_;
+    std::function<duration()> allowance_;
 };
 
 }  // namespace repld::async

@@ -222,7 +222,7 @@ prevote_request election::question_of(const candidacy& c) const {
 
 void election::freeze_self(candidacy& c) {
     c.at = candidacy::phase::freezing;
-    c.deadline = now_ + freeze_limit;
+    c.deadline = now_ + freeze_limit + out_.speeds().for_own_disk();
     if (auto missing = eligibility_.worth_salvaging()) {
         c.deadline = boot_time::max();  // the task ends when it stalls
         c.freeze_task = postgres_.run(*missing);

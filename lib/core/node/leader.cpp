@@ -241,7 +241,7 @@ void leader::after_answers() {
 
 void leader::arm_guard() {
     if (!guard_.exists() || !reign_.goes_on()) return;
-    if (reign_.is_unenforced()) {
+    if (reign_.is_unenforced() && pause_.ending() == pause_record::progress::none) {
         if (guard_.ordered() && !pause_.is_ending()) guard_.disarm(true);
         return;
     }
@@ -534,7 +534,8 @@ void leader::end_pause_armed(bool ok) {
             pause_.end_answered(),
             error{errc::refused,
                   "cannot resume: the guard is not responding, or another change intervened"}});
-    pause_.write_end(now_ + rounds_.committed()->settings.lease_duration / 4);
+    pause_.write_end(now_ + rounds_.committed()->settings.lease_duration / 4 +
+                     out_.speeds().for_own_disk());
 }
 
 void leader::finish_end_of_pause() {

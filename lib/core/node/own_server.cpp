@@ -140,12 +140,19 @@ std::uint64_t own_server::run(server_task what, std::uint64_t after) {
 
 std::optional<server_task> own_server::end(const server_task_done& e) {
     if (e.task != task_ || !running_) return std::nullopt;
+    const bool waits_for_disk =
+        doing<freeze_server>() != nullptr || doing<salvage_wal>() != nullptr ||
+        doing<follow_upstream>() != nullptr || doing<set_commit_rule>() != nullptr ||
+        doing<fence_server>() != nullptr || doing<seal_server>() != nullptr;
+    if (waits_for_disk && e.failure && e.failure->code == errc::timed_out)
+        out_.speeds().note_timeout(task_age());
     std::optional<server_task> ended = std::move(running_);
     running_.reset();
     return ended;
 }
 
 void own_server::abandon() {
+    out_.speeds().note_timeout(task_age());
     running_.reset();
     ++task_;
 }

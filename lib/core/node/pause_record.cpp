@@ -32,7 +32,7 @@ void pause_record::end(std::uint64_t request, std::uint64_t guard_order) {
 }
 
 bool pause_record::waits_for(std::uint64_t guard_order) const {
-    return resume_ && guard_order >= resume_->guard_order;
+    return resume_ && resume_->written == 0 && guard_order >= resume_->guard_order;
 }
 
 // R1: the end of the pause is on disk before any node may accept it. Otherwise a daemon that starts

@@ -65,6 +65,10 @@ void server_controller::move_to(std::filesystem::path data_directory,
 }
 
 task<result<void>> local_server::on_disk(std::function<result<void>()> work, duration limit) {
+    return run_job(std::move(work), limit + settings().disk_allowance());
+}
+
+task<result<void>> local_server::run_job(std::function<result<void>()> work, duration limit) {
     const auto held = state_;
     co_return co_await held->copying.run(std::move(work), limit);
 }

@@ -141,7 +141,7 @@ public:
     // after later writes. Errors: timed_out.
     [[nodiscard]] task<result<void>> finish_disk_work(duration limit);
 
-    // The same as on_disk() with a value.
+    // The same as on_disk() with a value, and without the allowance for slow writes.
     template <class T>
     [[nodiscard]] task<result<T>> read_disk(std::function<result<T>()> work, duration limit) {
         const auto found = std::make_shared<std::optional<result<T>>>();
@@ -149,13 +149,14 @@ public:
             found->emplace(work());
             return result<void>{};
         };
-        const auto done = co_await on_disk(std::move(keep), limit);
+        const auto done = co_await run_job(std::move(keep), limit);
         if (!done) co_return done.error();
         co_return std::move(**found);
     }
 
 protected:
     local_server(asio::any_io_executor executor, server_settings settings);
+    task<result<void>> run_job(std::function<result<void>()> work, duration limit);
     ~local_server();
 
     struct state;

@@ -26,7 +26,9 @@ struct service_command {
 
 struct server_base : std::enable_shared_from_this<server_base> {
     server_base(asio::any_io_executor e, server_settings s)
-        : executor(std::move(e)), settings(std::move(s)) {}
+        : executor(std::move(e)), settings(std::move(s)) {
+        disk.set_allowance(settings.disk_allowance);
+    }
     server_base(const server_base&) = delete;
     server_base& operator=(const server_base&) = delete;
 

@@ -143,7 +143,7 @@ task<result<void>> server_controller::fence(boot_time deadline, std::string why,
     if (noted.empty() || postmaster_among(noted).pid != 0)
         noted = co_await note_processes(held->looking, directory, std::move(noted), share);
     // A disk that hangs must not delay the killing. The file is written again afterwards.
-    auto put_signal = held->disk.run(async::job(put_standby_signal, directory), share);
+    auto put_signal = held->disk.run_within(async::job(put_standby_signal, directory), share);
     result<void> first;
     result<void> killed;
     if (postmaster_among(noted).pid == 0) {

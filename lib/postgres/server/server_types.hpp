@@ -87,6 +87,8 @@ struct server_settings {
     std::map<std::string, std::string> standby{};
     // The cluster setting (R52). Call it on the event loop.
     std::function<bool()> file_edits = [] { return true; };
+    // R53: added to the time limit of a durable change.
+    std::function<duration()> disk_allowance = [] { return duration::zero(); };
 };
 
 // A row of pg_stat_replication. Positions are invalid (0) where the server says NULL.

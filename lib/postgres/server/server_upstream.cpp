@@ -172,7 +172,7 @@ task<result<wal_position>> local_server::state::frozen_position(boot_time deadli
 
 task<result<wal_position>> server_controller::freeze(duration limit, duration drain) {
     const auto held = state_;
-    const boot_time deadline = platform::boot_now() + limit;
+    const boot_time deadline = platform::boot_now() + limit + held->settings.disk_allowance();
     held->note(note_level::debug, "stopping replication on the standby");
     const boot_time drained_by = std::min(deadline, platform::boot_now() + drain);
     if (const auto still = co_await held->still_frozen(deadline)) co_return *still;
@@ -250,7 +250,8 @@ task<result<upstream_target>> local_server::state::upstream_now(boot_time deadli
 
 task<result<void>> server_controller::follow(std::string conninfo_text, std::string slot) {
     const auto held = state_;
-    const boot_time deadline = platform::boot_now() + follow_limit;
+    const boot_time deadline =
+        platform::boot_now() + follow_limit + held->settings.disk_allowance();
     const auto now = co_await held->upstream_now(deadline);
     if (!now) co_return now.error();
     auto stored_conninfo = co_await held->stored_setting("primary_conninfo", until(deadline));
@@ -272,7 +273,8 @@ task<result<void>> server_controller::follow(std::string conninfo_text, std::str
 
 task<result<void>> local_server::keep_settings() {
     const auto held = state_;
-    const boot_time deadline = platform::boot_now() + follow_limit;
+    const boot_time deadline =
+        platform::boot_now() + follow_limit + held->settings.disk_allowance();
     if (auto back = co_await held->return_kept_wal(deadline); !back) co_return back;
     const bool tainted = co_await held->archive_away.is_tainted(until(deadline));
     if (held->torn.pending()) co_return result<void>{};
