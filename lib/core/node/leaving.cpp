@@ -59,7 +59,8 @@ void leaving::request(std::uint64_t id, const step_down& r) {
 void leaving::to_guard(const std::string& why) {
     const boot_time until = *rounds_.lease_end() - rounds_.guard_margin();
     const std::uint64_t order = guard_.arm(until, rounds_.guard_margin());
-    guarded_ = handover{order, std::min(now_ + leave_limit, until), why, now_};
+    guarded_ = handover{order, std::min(now_ + leave_limit + out_.speeds().for_any_vote(), until),
+                        why, now_};
     rounds_.send_next_round_at(now_);
 }
 

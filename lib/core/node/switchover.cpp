@@ -216,11 +216,16 @@ void switchover::stop_done(const server_task_done& e) {
     if (!work_.undone.empty()) return start_again(std::string(work_.undone));
     work_.stopped = true;
     work_.checkpoint = *e.position;
-    // The deadline lies inside the own lease, because this server is down meanwhile.
-    work_.deadline =
-        now_ + std::min<duration>(receive_limit, rounds_.committed()->settings.lease_duration / 2);
+    work_.deadline = now_ + receive_patience();
     work_.ask_again = {};
     await_successor();
+}
+
+// Short, because this server is down meanwhile.
+duration switchover::receive_patience() const {
+    const cluster_state& agreed = *rounds_.committed();
+    return std::min<duration>(receive_limit, agreed.settings.lease_duration / 2) +
+           out_.speeds().for_vote(agreed.switchover->to);
 }
 
 // Received *beyond* the location: that is where the shutdown checkpoint's record starts.
@@ -248,8 +253,7 @@ void switchover::hear(const envelope& from, const handover_answer& m) {
         if (m.position && m.position->end > work_.reached &&
             work_.reached <= work_.checkpoint.end) {
             work_.reached = m.position->end;
-            const duration more =
-                std::min<duration>(receive_limit, rounds_.committed()->settings.lease_duration / 2);
+            const duration more = receive_patience();
             work_.deadline = std::max(work_.deadline, std::min(work_.latest, now_ + more));
         }
         return;
@@ -281,7 +285,8 @@ void switchover::consent() {
         postgres_.run(restart_server{now_ + undo_limit});
         return;
     }
-    if (!rounds_.others_can_elect()) postgres_.stay_down_to_vote(vote_limit);
+    if (!rounds_.others_can_elect())
+        postgres_.stay_down_to_vote(vote_limit + out_.speeds().for_any_vote());
     reign_.end(fmt::format("switchover to {}", durable_.name_of(to)), to);
     // R13: it cannot write any more, but may still be alive.
     postgres_.shut_down();

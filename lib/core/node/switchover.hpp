@@ -61,6 +61,7 @@ private:
     [[nodiscard]] std::string one_is_running(const switchover_plan& plan) const;
     void next_phase(switchover_plan::phase at);
     void await_successor();
+    [[nodiscard]] duration receive_patience() const;
     void consent();
     void undo(const std::string& why);
     void start_again(const std::string& why);
