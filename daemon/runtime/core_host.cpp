@@ -82,7 +82,7 @@ void core_host::carry_out(reply& a) {
 task<result<void>> core_host::request(decltype(operator_request::what) what, duration limit) {
     const std::uint64_t id = ++last_request_;
     auto waiting = std::make_shared<pending_request>(executor_);
-    waiting->timer.expires_after(limit);
+    waiting->timer.expires_after(limit + node_.speeds().for_any_vote());
     pending_[id] = waiting;
     feed(operator_request{id, std::move(what)});
     if (!waiting->outcome) co_await waiting->timer.async_wait(as_result);

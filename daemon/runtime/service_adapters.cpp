@@ -4,6 +4,7 @@
 
 #include "config/endpoint.hpp"
 #include "runtime/local_node.hpp"
+#include "services/limits.hpp"
 #include "services/releases.hpp"
 #include "services/reporting.hpp"
 #include "status/status_exchange.hpp"
@@ -78,6 +79,14 @@ public:
 
     task<result<json>> call(node_id to, json request, duration limit,
                             net::progress_sink progress) override {
+        // R53. A request with more time may log in to other members, or change the register.
+        const pace& speeds = node_.core.core().speeds();
+        duration farthest{};
+        if (limit >= look_limit && node_.state() != nullptr)
+            for (const member& m : node_.state()->members)
+                farthest = std::max(farthest, speeds.round_trip(m.id));
+        limit += 2 * speeds.round_trip(to) + 12 * farthest +
+                 (limit >= commit_limit ? speeds.for_any_vote() : duration::zero());
         auto reply = co_await node_.mesh.call(to, std::move(request), limit, std::move(progress));
         if (!reply) co_return reply;
         co_return explain_if_too_old(std::move(*reply), quoted_name(node_.state(), to), status(to));

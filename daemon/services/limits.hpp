@@ -7,7 +7,7 @@
 
 namespace repld {
 
-// A change of the register. A majority either answers within milliseconds or is away for longer.
+// A change of the register. cluster_service::request() adds the allowance of R53.
 inline constexpr duration commit_limit = std::chrono::seconds(10);
 // One look at PostgreSQL.
 inline constexpr duration look_limit = std::chrono::seconds(2);

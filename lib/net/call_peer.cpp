@@ -37,7 +37,9 @@ task<result<tcp_socket_ptr>> connect_any(asio::any_io_executor executor, std::st
     repld::error last{.code = errc::unreachable, .message = "no address"};
     for (const auto& address : *addresses) {
         auto socket = std::make_shared<asio::ip::tcp::socket>(executor);
-        auto connected = co_await connect_tcp(socket, address, left(end, step_limit));
+        // A caller with time can wait for TCP to repeat a lost packet.
+        const duration patience = std::max(step_limit, left(end, 20 * step_limit) / 5);
+        auto connected = co_await connect_tcp(socket, address, left(end, patience));
         if (connected) co_return socket;
         last = connected.error();
     }
@@ -50,6 +52,7 @@ struct call_target {
     std::uint16_t port = 0;
     std::string name{};
     clock::time_point end{};
+    duration allowance{};  // for the distance, which the connect has measured
 };
 
 result<void> check_shown(const tls_stream& tls, const call_target& to) {
@@ -72,7 +75,8 @@ task<result<std::shared_ptr<connection>>> open(asio::any_io_executor executor,
     auto made = connect_tls(std::move(*socket), std::move(proof));
     if (!made) co_return made.error();
     const auto tls = *made;
-    async::deadline guard(executor, left(to.end, setup_limit), [tls] { tls->close(); });
+    async::deadline guard(executor, left(to.end, setup_limit) + to.allowance,
+                          [tls] { tls->close(); });
     const repld::error late{
         .code = errc::timed_out,
         .message = fmt::format("TLS handshake with {} timed out", tls->address())};
@@ -100,10 +104,12 @@ task<result<std::shared_ptr<connection>>> open(asio::any_io_executor executor,
 // first.
 task<result<std::shared_ptr<connection>>> open_by_any(asio::any_io_executor executor,
                                                       std::vector<tls_proof> proofs, hello own,
-                                                      call_target to) {
+                                                      call_target& to) {
     std::optional<repld::error> why;
     for (auto& proof : proofs) {
+        const auto begun = clock::now();
         auto socket = co_await connect_any(executor, to.host, to.port, to.end);
+        to.allowance = 3 * (clock::now() - begun);
         auto stream = result<std::shared_ptr<connection>>(nullptr);
         if (!socket)
             stream = socket.error();
@@ -123,13 +129,13 @@ task<result<std::shared_ptr<connection>>> open_by_any(asio::any_io_executor exec
 task<result<json>> call_peer(asio::any_io_executor executor, std::string host, std::uint16_t port,
                              credentials proofs, hello own, json request, duration limit,
                              progress_sink on_progress, std::string name) {
-    const call_target to{std::move(host), port, std::move(name), clock::now() + limit};
+    call_target to{std::move(host), port, std::move(name), clock::now() + limit};
     own.client = true;
     own.node = 0;
     auto stream = co_await open_by_any(executor, proofs.in_order(), std::move(own), to);
     if (!stream) co_return stream.error();
     co_return co_await call_once(executor, std::move(*stream), std::move(request),
-                                 left(to.end, limit), std::move(on_progress));
+                                 left(to.end, limit) + to.allowance, std::move(on_progress));
 }
 
 }  // namespace repld::net

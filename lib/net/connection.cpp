@@ -281,8 +281,7 @@ std::string connection::make_ping() {
 void connection::hear_ping(const json& body) {
     const auto measured = meter_.hear(body, clock::now().time_since_epoch());
     if (!measured || !report_) return;
-    round_trip_ = std::min(*measured, limits_.idle_limit);
-    report_(round_trip_);
+    report_(std::min(*measured, limits_.idle_limit));
 }
 
 connection::clock::time_point connection::next_check() const {

@@ -79,8 +79,6 @@ public:
 
     // Also sends pings beside other frames. `report` is called from receive().
     void measure_round_trip(std::function<void(duration)> report) { report_ = std::move(report); }
-    // Zero: not measured.
-    [[nodiscard]] duration round_trip() const { return round_trip_; }
 
     [[nodiscard]] bool open() const noexcept { return !why_closed_; }
     [[nodiscard]] duration received_age() const;
@@ -123,7 +121,6 @@ private:
     clock::time_point silence_from_{};  // earlier silence does not count
     round_trip_meter meter_;
     std::function<void(duration)> report_;
-    duration round_trip_{};
     clock::time_point pinged_at_{};
 
     std::deque<queued_frame> queue_;

@@ -218,8 +218,8 @@ task<result<void>> become_member(const join_context& ctx, const api::admission& 
     if (ctx.cluster.state() == nullptr)
         ctx.addresses.dial_only(admitted.leader_id, admitted.leader_address);
     const auto listed = [&ctx] { return ctx.cluster.is_member(); };
-    const bool in_time =
-        co_await ctx.cluster.changes.until(listed, platform::boot_now() + member_limit);
+    const bool in_time = co_await ctx.cluster.changes.until(
+        listed, platform::boot_now() + member_limit + ctx.cluster.core().speeds().for_any_vote());
     if (in_time) co_return result<void>{};
     co_return error{errc::timed_out,
                     "the primary has admitted this node but has not connected to it yet",
@@ -357,7 +357,8 @@ task<join_reply> reconnect(const join_context& ctx, member moved,
     }
     ctx.addresses.also_dial(moved.id, request.address);
     const auto linked = [&] { return ctx.peers.is_linked(moved.id); };
-    const bool up = co_await ctx.cluster.changes.until(linked, platform::boot_now() + member_limit);
+    const bool up = co_await ctx.cluster.changes.until(
+        linked, platform::boot_now() + member_limit + ctx.cluster.core().speeds().for_any_vote());
     if (!up)
         co_return error{errc::unreachable, fmt::format("could not connect to {}", where),
                         link_state(ctx.peers, moved.id).failure};
@@ -390,7 +391,8 @@ task<std::optional<join_reply>> joined_before(const join_context& ctx, node_role
         return cluster.leader() != 0 || cluster.durable().other_era ||
                (ctx.peers.is_linked(*there) && theirs != nullptr && theirs->leader == 0);
     };
-    co_await cluster.changes.until(settled, platform::boot_now() + member_limit);
+    co_await cluster.changes.until(
+        settled, platform::boot_now() + member_limit + ctx.cluster.core().speeds().for_any_vote());
     const bool confirmed = cluster.leader() != 0 || ctx.peers.is_linked(*there);
     if (!confirmed || !cluster.is_member() || cluster.durable().other_era) co_return std::nullopt;
     join_reply reply = api::join_response{ctx.host.config.node.name, name};
