@@ -581,7 +581,9 @@ task<server_task_done> server_host::one(follow_upstream t) {
     }
     // Streaming would overwrite the evidence. A primary that has just stepped down loses no time.
     if (!origin_.has_checked(last_) && last_.timeline != wrote_on_) {
-        const auto same = co_await origin_.check(last_, check_before_follow_limit);
+        const auto same = co_await origin_.check(
+            last_,
+            check_before_follow_limit + context_.cluster.core().speeds().for_login(t.upstream));
         if (!same) co_return failed(same.error());
     }
     origin_.postpone();

@@ -1,6 +1,8 @@
 #include "postgres/client/connection.hpp"
 
 #include <libpq-fe.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
@@ -317,6 +319,26 @@ task<result<void>> receive(std::shared_ptr<connection_state> s, collector& answe
     }
 }
 
+// R53: at its limit, an operation on a long link gets the time of its round trips once more. The
+// kernel's estimate includes delayed acknowledgements of up to 40 ms.
+void expire(const std::shared_ptr<connection_state>& s, bool extends) {
+    s->timer.async_wait([s, extends, mine = s->operation](boost::system::error_code e) {
+        if (e || s->operation != mine) return;
+        tcp_info link{};
+        socklen_t size = sizeof link;
+        if (extends &&
+            ::getsockopt(PQsocket(s->pg.get()), IPPROTO_TCP, TCP_INFO, &link, &size) == 0 &&
+            link.tcpi_rtt > 50000) {
+            const int trips = PQstatus(s->pg.get()) == CONNECTION_OK ? 3 : 8;
+            s->timer.expires_after(trips * std::chrono::microseconds(link.tcpi_rtt));
+            return expire(s, false);
+        }
+        s->limit_passed = true;
+        boost::system::error_code ignored;
+        s->socket.cancel(ignored);
+    });
+}
+
 // A zero byte would cut the text off.
 bool has_zero_byte(const std::string& sql,
                    const std::vector<std::optional<std::string>>& parameters) {
@@ -416,12 +438,8 @@ operation_scope::operation_scope(std::shared_ptr<connection_state> s,
     state_->busy = true;
     state_->limit_passed = false;
     state_->timer.expires_at(deadline);
-    state_->timer.async_wait([s = state_, mine = ++state_->operation](boost::system::error_code e) {
-        if (e || s->operation != mine) return;
-        s->limit_passed = true;
-        boost::system::error_code ignored;
-        s->socket.cancel(ignored);
-    });
+    ++state_->operation;
+    expire(state_, true);
 }
 
 operation_scope::~operation_scope() {
