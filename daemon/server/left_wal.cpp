@@ -13,7 +13,8 @@ namespace {
 
 // Others wait for the release: much that was written since the last look takes some milliseconds.
 constexpr duration wal_end_limit = std::chrono::milliseconds(300);
-constexpr duration wal_read_limit = std::chrono::seconds(1);
+// The candidate decides how long it waits.
+constexpr duration wal_read_limit = std::chrono::seconds(30);
 // For at most ten seconds of WAL (R36), from a cold disk. Candidates wait meanwhile.
 constexpr duration wal_search_limit = std::chrono::seconds(5);
 
@@ -29,7 +30,7 @@ bool keeps_left_wal(const server_task& what) {
 task<std::optional<wal_position>> left_wal::find() {
     search_ = search_state::over;
     auto end = co_await server_.end_of_written_wal(wal_end_limit);
-    if (!end && end.error().code == errc::refused) end = co_await find_on_disk();
+    if (!end && end.error().code != errc::io) end = co_await find_on_disk();
     if (end) {
         end_ = *end;
         co_return *end;

@@ -752,10 +752,15 @@ task<server_task_done> server_host::one(fence_server t) {
 
 task<server_task_done> server_host::one(salvage_wal t) {
     tasks_.progress().doing = server_activity::salvaging_wal;
-    postgres::wal_giver give = [this, source = t.source](wal_position from, duration limit) {
-        return context_.unsent_wal(source, from, limit);
+    postgres::wal_giver give = [this, t](wal_position from,
+                                         duration limit) -> task<result<std::string>> {
+        if (platform::boot_now() >= t.latest)
+            co_return error{errc::timed_out, "the transfer has exceeded primary_wait"};
+        co_return co_await context_.unsent_wal(t.source, from, limit);
     };
-    const auto report = co_await server_.salvage(t.target, std::move(give), salvage_stall_limit);
+    const duration stall_limit =
+        salvage_stall_limit + context_.cluster.core().speeds().for_login(t.source);
+    const auto report = co_await server_.salvage(t.target, std::move(give), stall_limit);
     if (!report) co_return failed(report.error());
     co_return server_task_done{0, true, report->missing, report->position, false, report->bytes};
 }

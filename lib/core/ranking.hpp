@@ -34,6 +34,11 @@ inline constexpr std::uint64_t written_unasked = 8192;
     return missing > std::max(settings.max_lag_bytes, written_unasked);
 }
 
+// R35: in asynchronous mode a candidate waits no longer than this for WAL that is still arriving.
+[[nodiscard]] inline duration wal_wait_limit(const cluster_settings& settings) {
+    return std::max<duration>(settings.primary_wait, std::chrono::minutes(1));
+}
+
 // The best first. Nodes that are not members of `state` are left out.
 [[nodiscard]] std::vector<contender> ranked(const cluster_state& state, std::vector<contender> all);
 

@@ -218,6 +218,7 @@ struct catch_up {
 struct salvage_wal {
     node_id source = 0;
     wal_position target{};
+    boot_time latest = boot_time::max();  // even if it advances
 };
 // R26: ok if this standby's WAL up to `own` equals that of the primary `source`. If it differs, the
 // server is marked as strayed.

@@ -64,6 +64,7 @@ task<result<envelope>> connection::receive() {
             continue;
         }
         if (payload->has_value()) {
+            ++frames_;
             if (intake_) intake_->take((*payload)->size(), clock::now());
             if (**payload == ping_text()) continue;
             auto decoded = decode_envelope(**payload, limits_.receive_values_max);

@@ -81,6 +81,10 @@ public:
     void measure_round_trip(std::function<void(duration)> report) { report_ = std::move(report); }
 
     [[nodiscard]] bool open() const noexcept { return !why_closed_; }
+    // Identifies the frame of which only a part has arrived; 0: there is none.
+    [[nodiscard]] std::uint64_t partial_frame() const {
+        return decoder_.buffered() > 0 ? frames_ + 1 : 0;
+    }
     [[nodiscard]] duration received_age() const;
     [[nodiscard]] const std::string& address() const noexcept { return stream_->address(); }
 
@@ -116,6 +120,7 @@ private:
     connection_limits limits_;
     duration their_idle_limit_{};
     frame_decoder decoder_;
+    std::uint64_t frames_ = 0;  // received
     std::shared_ptr<intake> intake_;
     asio::steady_timer intake_timer_;
     clock::time_point silence_from_{};  // earlier silence does not count

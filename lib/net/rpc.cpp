@@ -70,6 +70,14 @@ task<result<json>> rpc_endpoint::call(std::shared_ptr<rpc_endpoint> self, json r
     self->waiting_.emplace(id, waiting);
     const at_exit forget([&] { self->waiting_.erase(id); });
     co_await waiting->timer.async_wait(as_result);
+    // A frame that keeps arriving may be the response.
+    const connection& link = *self->link_;
+    const std::uint64_t arriving = link.partial_frame();
+    while (!waiting->outcome && arriving != 0 && link.partial_frame() == arriving &&
+           link.received_age() < limit) {
+        waiting->timer.expires_after(limit - link.received_age());
+        co_await waiting->timer.async_wait(as_result);
+    }
     if (waiting->outcome) co_return std::move(*waiting->outcome);
     co_return repld::error{
         .code = errc::timed_out,

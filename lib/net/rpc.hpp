@@ -74,8 +74,9 @@ public:
     rpc_endpoint(const asio::any_io_executor& executor, std::shared_ptr<connection> link,
                  std::shared_ptr<request_service> service, request_origin origin);
 
-    // errc::timed_out: `limit` has passed, and the other side continues. errc::unreachable: the
-    // connection has ended. Other codes come from the other side's transport.
+    // errc::timed_out: `limit` has passed without progress, and the other side continues.
+    // errc::unreachable: the connection has ended. Other codes come from the other side's
+    // transport.
     static task<result<json>> call(std::shared_ptr<rpc_endpoint> self, json request, duration limit,
                                    progress_sink on_progress);
 

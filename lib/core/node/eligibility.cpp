@@ -245,7 +245,8 @@ std::optional<salvage_wal> eligibility::worth_salvaging() const {
     if (server_.position->timeline != target.timeline || !(*server_.position < target) ||
         locate(*durable_.state(), *server_.position).is != lineage::relation::on_branch)
         return std::nullopt;
-    return salvage_wal{others_.unsent()->at, target};
+    return salvage_wal{others_.unsent()->at, target,
+                       now_ + wal_wait_limit(others_.newest().value.settings)};
 }
 
 bool eligibility::is_worth_awaiting(const prevote_answer& of_last_primary) const {

@@ -106,10 +106,6 @@ constexpr duration freeze_limit = 2s;
 constexpr duration look_again = 1ms;
 constexpr duration wake_again = 50ms;
 
-bool is_passing(const error& e) {
-    return e.code == errc::unreachable || e.code == errc::timed_out;
-}
-
 }  // namespace
 
 // R14: stops all incoming WAL, for good.
@@ -364,9 +360,11 @@ task<result<std::string>> local_server::written_wal(wal_position from, lsn end, 
 task<std::string> local_server::state::fetch_wal(wal_position& at, wal_position target,
                                                  wal_giver give, duration stall_limit) {
     while (at < target) {
-        const boot_time deadline = platform::boot_now() + stall_limit;
         auto bytes = co_await give(at, stall_limit);
-        while (!bytes && is_passing(bytes.error()) && until(deadline) > 2 * wake_again) {
+        // A link that broke in the middle of a piece gets the time to come back.
+        const boot_time deadline = platform::boot_now() + stall_limit;
+        while (!bytes && bytes.error().code == errc::unreachable &&
+               until(deadline) > 2 * wake_again) {
             co_await pause_for(wake_again);
             bytes = co_await give(at, until(deadline));
         }
@@ -387,6 +385,8 @@ task<std::string> local_server::state::fetch_wal(wal_position& at, wal_position 
 // The signal makes recovery read pg_wal again. Only WAL whose replay has begun is certain to be
 // part of a promotion: if recovery still stands at the old end, the promotion could end there.
 task<result<void>> local_server::state::take_up(wal_position before, boot_time deadline) {
+    const duration stall_limit = until(deadline);
+    lsn replayed{};
     boot_time wake_at{};
     for (;;) {
         if (platform::boot_now() >= wake_at) {
@@ -403,8 +403,9 @@ task<result<void>> local_server::state::take_up(wal_position before, boot_time d
         auto rows =
             co_await statement_until("SELECT pg_last_wal_replay_lsn()::text AS replay", deadline);
         if (!rows) co_return std::move(rows).error();
-        if (parse_lsn(rows->text(0, "replay")).value_or(lsn{}) > before.end)
-            co_return result<void>{};
+        const lsn now = parse_lsn(rows->text(0, "replay")).value_or(lsn{});
+        if (now > before.end) co_return result<void>{};
+        if (std::exchange(replayed, now) != now) deadline = platform::boot_now() + stall_limit;
         if (passed(deadline)) co_return time_is_up("replay the salvaged WAL");
         co_await pause_for(look_again);
     }
@@ -443,7 +444,8 @@ task<result<salvage_report>> server_controller::salvage(wal_position target, wal
         report.missing = "the received WAL is invalid";
         co_return report;
     }
-    const auto taken = co_await held->take_up(*frozen, platform::boot_now() + stall_limit);
+    const auto taken = co_await held->take_up(
+        *frozen, platform::boot_now() + stall_limit + held->settings.disk_allowance());
     if (!taken) {
         report.missing = taken.error().message;
         co_return report;
