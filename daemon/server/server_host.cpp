@@ -706,9 +706,14 @@ task<server_task_done> server_host::one(catch_up t) {
     tasks_.progress().doing = server_activity::fetching_wal;
     const std::string source = context_.host.conninfo.upstream(t.source);
     if (source.empty()) co_return not_a_member(t.source);
-    const auto reached = co_await server_.catch_up(source, t.target, t.deadline);
-    if (!reached) co_return failed(reached.error());
-    co_return server_task_done{0, true, "", *reached, false};
+    const auto reached = co_await server_.catch_up(source, t.target, t.deadline, t.latest);
+    if (reached) co_return server_task_done{0, true, "", *reached, false};
+    // The election may go on without the rest.
+    const freeze_server again;
+    const server_task_done frozen = co_await one(again);
+    server_task_done done = failed(reached.error());
+    done.position = frozen.position;
+    co_return done;
 }
 
 task<server_task_done> server_host::one(checkpoint_server t) {

@@ -210,7 +210,8 @@ struct set_commit_rule {
 struct catch_up {
     node_id source = 0;
     wal_position target{};
-    boot_time deadline{};
+    boot_time deadline{};  // moves while WAL arrives or is replayed
+    boot_time latest{};
 };
 // R35: as freeze_server, and then the WAL up to `target` that the dead primary of `source` had not
 // sent, from the daemon there. After `salvage_stall_limit` without progress it goes on without the

@@ -32,6 +32,7 @@ struct candidacy {
     wal_position asked_with{};  // an early freeze may end with more
     term_number refused = 0;    // the highest of a candidate that this node did not give way to
     unsigned caught_up = 0;     // attempts to fetch WAL from a node that cannot lead (R16)
+    boot_time fetches_until = boot_time::max();
     std::map<node_id, prevote_answer> opinions;
     std::map<node_id, promise_answer> promises;
 

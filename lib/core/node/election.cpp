@@ -266,6 +266,7 @@ void election::caught_up(const server_task_done& e) {
     if (c == nullptr || c->at != candidacy::phase::catching_up) return;
     postgres_.cut_off(e.position);
     if (!e.position) return standing_.fail("could not fetch the missing WAL", e.text, first_wait);
+    if (!e.ok) missing_.tell_not_fetched(*c, e.text);
     ask(*c);
 }
 

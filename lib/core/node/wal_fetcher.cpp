@@ -6,6 +6,7 @@
 
 #include "core/assert.hpp"
 #include "core/promises.hpp"
+#include "core/ranking.hpp"
 #include "core/units.hpp"
 
 namespace repld {
@@ -18,12 +19,23 @@ bool can_take(const server_observation& server, const std::optional<unsent_wal>&
 
 }  // namespace
 
+bool wal_fetcher::is_exhausted(const candidacy& c, const cluster_state& known) const {
+    const unsigned attempts_max = known.sync || standing_.waives_missing_wal() ? 3 : 2;
+    return c.caught_up >= attempts_max || now_ >= c.fetches_until;
+}
+
+void wal_fetcher::tell_not_fetched(const candidacy& c, const std::string& why) {
+    const cluster_state known = c.newest(durable_).value;
+    if (!known.sync && is_exhausted(c, known))
+        out_.say(severity::warning, "salvage_failed",
+                 fmt::format("giving up WAL that another standby has: {}", why));
+}
+
 // R16: a candidate behind a node that cannot lead, or is unfit, fetches the missing WAL from it.
 bool wal_fetcher::catch_up_first(candidacy& c) {
     if (!in_force(rule::catches_up) || voter_.lease_granted()) return false;
     const cluster_state known = c.newest(durable_).value;
-    const unsigned attempts_max = known.sync || standing_.waives_missing_wal() ? 3 : 1;
-    if (c.caught_up >= attempts_max || postgres_.unproven_by(known) ||
+    if (is_exhausted(c, known) || postgres_.unproven_by(known) ||
         locate(known, c.position).is != lineage::relation::on_branch)
         return false;
     node_id source = 0;
@@ -48,13 +60,17 @@ bool wal_fetcher::catch_up_first(candidacy& c) {
     out_.say(severity::notice, "catch_up",
              fmt::format("fetching missing WAL up to {} from {} before promotion", to_string(best),
                          durable_.name_of(source)));
-    ++c.caught_up;
+    const duration own_disk = out_.speeds().for_own_disk();
+    const duration stall_limit =
+        ++c.caught_up * catch_up_limit + out_.speeds().for_login(source) + own_disk;
+    c.fetches_until = std::min(c.fetches_until, now_ + wal_wait_limit(known.settings));
+    const boot_time latest = (source_could_win ? now_ : c.fetches_until) + stall_limit;
     standing_.count_fetch(source, c.position);
     c.at = candidacy::phase::catching_up;
-    c.deadline = now_ + catch_up_limit + std::chrono::seconds(1);
+    c.deadline = latest + own_disk + std::chrono::seconds(1);
     c.majority_since.reset();
     postgres_.note_source(source, best.timeline);
-    postgres_.run(catch_up{source, best, now_ + catch_up_limit});
+    postgres_.run(catch_up{source, best, now_ + stall_limit, latest});
     return true;
 }
 

@@ -23,11 +23,14 @@ public:
 
     // True: a fetch has begun.
     bool catch_up_first(candidacy& c);
+    void tell_not_fetched(const candidacy& c, const std::string& why);
     void hear_offer(const candidacy& c, node_id from, const prevote_answer& m);
     void note_unsent(const ballot& of, const wal_position& end);
     void tell_salvaged(const salvage_wal& task, const server_task_done& e);
 
 private:
+    [[nodiscard]] bool is_exhausted(const candidacy& c, const cluster_state& known) const;
+
     outbox& out_;
     const boot_time& now_;
     const durable_state& durable_;

@@ -113,9 +113,10 @@ public:
     // R16: streams from `source_conninfo` until `target` is there, without a slot and under a name
     // that no commit rule contains. Then, also after an error, the server is frozen again. Returns
     // its position. If the call is cancelled half-way, the server is not frozen. Errors: refused
-    // (no standby), timed_out, and those of freeze().
+    // (no standby), timed_out, and those of freeze(). Progress moves `deadline`, up to `latest`.
     [[nodiscard]] task<result<wal_position>> catch_up(std::string source_conninfo,
-                                                      wal_position target, boot_time deadline);
+                                                      wal_position target, boot_time deadline,
+                                                      boot_time latest = {});
 
     // R35, on the candidate's host: does the same as freeze(), then adds the missing WAL up to
     // `target`, through pg_wal and without a restart. The rest is left out after `stall_limit`

@@ -290,8 +290,10 @@ task<result<void>> local_server::keep_settings() {
 // R16: fetches WAL that this candidate lacks from a standby that has it and cannot lead.
 
 task<result<wal_position>> server_controller::catch_up(std::string source_conninfo,
-                                                       wal_position target, boot_time deadline) {
+                                                       wal_position target, boot_time deadline,
+                                                       boot_time latest) {
     const auto held = state_;
+    const duration stall_limit = until(deadline);
     auto source = conninfo::parse(source_conninfo);
     if (!source) co_return std::move(source).error();
     source->remove("fallback_application_name");
@@ -311,11 +313,18 @@ task<result<wal_position>> server_controller::catch_up(std::string source_connin
 
     const duration share = std::clamp<duration>(until(deadline) / 5, freeze_min, freeze_max);
     bool reached = false;
+    lsn written{};
     while (told && !reached && until(deadline) > share) {
         const lsn replayed = seen.replay;
         seen = co_await held->look(until(deadline) - share / 2);
         reached = seen.core.position && *seen.core.position >= target;
         if (reached) break;
+        // A stream begins at the start of a segment, where the received position does not move.
+        const auto stream = co_await held->statement_until(
+            "SELECT max(written_lsn) AS written FROM pg_catalog.pg_stat_wal_receiver", deadline);
+        const lsn now = stream ? parse_lsn(stream->text(0, "written")).value_or(written) : written;
+        if (std::exchange(written, now) != now || seen.replay > replayed)
+            deadline = std::max(deadline, std::min(latest, platform::boot_now() + stall_limit));
         // Recovery starts no walreceiver while a query blocks it.
         if (!seen.core.streaming && seen.replay == replayed)
             co_await held->end_conflict(deadline - share / 2);
