@@ -240,7 +240,8 @@ void forecaster::predict_election(forecast& result) const {
     const node_reports as_they_are = reports_after_loss(outlook_bias::cautious);
     node_reports reports = as_they_are;
     std::vector<contender> best = winners(reports);
-    const bool fetches = best.empty() || best.front().fit == fitness::unfit;
+    const bool fetches = best.empty() || best.front().fit == fitness::unfit ||
+                         is_much_sooner(state_.settings, {}, best.front().replay_time);
     if (fetches && catch_up(reports, outlook_bias::cautious) != 0) best = winners(reports);
     if (best.empty()) {
         reports = reports_after_loss(outlook_bias::hopeful);

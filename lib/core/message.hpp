@@ -55,6 +55,7 @@ struct prevote_answer {
     std::optional<wal_position> unsent{};
     bool recovers = false;
     fitness fit = fitness::unknown;  // as in server_observation
+    bool fetches = false;            // R37: it is catching up, to take over
 };
 
 struct prepare {

@@ -4,6 +4,8 @@
 #include <map>
 #include <tuple>
 
+#include "core/server.hpp"
+
 namespace repld {
 
 bool is_much_sooner(const cluster_settings& settings, duration replay_time, duration other) {
@@ -34,12 +36,26 @@ std::vector<contender> ranked(const cluster_state& state, std::vector<contender>
     return all;
 }
 
-node_id fit_alternative(const cluster_state& state, std::vector<contender> all, node_id id) {
+bool outweighs_lead(const cluster_settings& settings, const contender& behind,
+                    const contender& ahead) {
+    // Only decides whether to try. The fetch ends when it stalls, or stops being worth the wait.
+    constexpr std::uint64_t bytes_per_ms = 16384;
+    const std::uint64_t missing =
+        ahead.position.end.value - std::min(ahead.position.end, behind.position.end).value;
+    if (is_much_sooner(settings, behind.replay_time + replay_time_of(missing / bytes_per_ms),
+                       ahead.replay_time))
+        return true;
+    return ahead.fit == fitness::unfit && behind.fit != fitness::unfit &&
+           !is_much_sooner(settings, ahead.replay_time, behind.replay_time);
+}
+
+node_id better_after_fetch(const cluster_state& state, const std::vector<contender>& all,
+                           node_id id) {
     const auto own = std::ranges::find(all, id, &contender::id);
-    if (own == all.end() || own->fit != fitness::unfit) return 0;
-    for (contender& c : all) c.position = {};
-    all = ranked(state, std::move(all));
-    return all.empty() || all.front().fit == fitness::unfit ? 0 : all.front().id;
+    if (own == all.end() || (state.switchover && state.switchover->to == id)) return 0;
+    for (const contender& other : all)
+        if (outweighs_lead(state.settings, other, *own)) return other.id;
+    return 0;
 }
 
 }  // namespace repld

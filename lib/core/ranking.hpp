@@ -42,8 +42,12 @@ inline constexpr std::uint64_t written_unasked = 8192;
 // The best first. Nodes that are not members of `state` are left out.
 [[nodiscard]] std::vector<contender> ranked(const cluster_state& state, std::vector<contender> all);
 
-// R37: the node that would go before the unfit contender `id` if all had the same WAL; 0: none.
-[[nodiscard]] node_id fit_alternative(const cluster_state& state, std::vector<contender> all,
-                                      node_id id);
+// R37: `behind` should fetch the difference from `ahead` and take over, because that one is unfit
+// or would need much longer to open.
+[[nodiscard]] bool outweighs_lead(const cluster_settings& settings, const contender& behind,
+                                  const contender& ahead);
+// The first of `all` that outweighs the lead of `id`; 0: none.
+[[nodiscard]] node_id better_after_fetch(const cluster_state& state,
+                                         const std::vector<contender>& all, node_id id);
 
 }  // namespace repld

@@ -64,6 +64,7 @@ void fields(Codec c, typename Codec::template of<prevote_answer>& m) {
     c.object("origin", m.origin, origin_fields);
     c("unsent", m.unsent);
     c.if_set("recovers", m.recovers);
+    c.if_set("fetches", m.fetches);
 }
 
 template <class Codec>

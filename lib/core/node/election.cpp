@@ -433,8 +433,11 @@ void election::go_first_or_defer(candidacy& c, const cluster_state& known, bool 
     const bool more = !others_.has_heard_leader() && c.opinions.size() + 1 < known.members.size();
     if ((!all_said || more) && !late && now_ - *c.majority_since < opinion_grace) return;
     if (!late && preference_.misses_last_primary(c, known)) return;
-    if (const node_id fit = fit_alternative(known, preference_.contenders(c, known), config_.id);
-        fit != 0 && !standing_.is_asked() && standing_.yield(fit, catch_up_limit))
+    if (const node_id other =
+            better_after_fetch(known, preference_.contenders(c, known), config_.id);
+        other != 0 && !standing_.is_asked() &&
+        standing_.yield(other, catch_up_limit + out_.speeds().for_vote(other),
+                        c.opinions.at(other).fetches))
         return;
     if (in_force(rule::prevote)) {
         if (const auto better = preference_.better_candidate(c)) {

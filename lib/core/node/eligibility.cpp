@@ -198,6 +198,7 @@ bool eligibility::answer(const envelope& from, const prevote_request& m) {
     answer.replay_ms = replay_ms_of(server_);
     answer.slot_readiness = server_.slot_readiness;
     answer.fit = server_.fit;
+    answer.fetches = postgres_.doing<catch_up>() != nullptr;
     answer.origin = durable_.origin;
     if (const cluster_state* s = durable_.state(); s != nullptr && !s->sync &&
                                                    !postgres_.holds_nothing() &&

@@ -41,7 +41,7 @@ void standing::settle() {
     failed_ = 0;
     deferred_ = 0;
     yields_until_ = {};
-    fetched_from_unfit_ = false;
+    fetched_from_rival_ = false;
     reason_.clear();
     failure_.clear();
 }
@@ -50,15 +50,16 @@ bool standing::is_polite() const {
     return deferred_ < polite_deferrals_max;
 }
 
-bool standing::yield(node_id to, duration time) {
+bool standing::yield(node_id to, duration time, bool fetches) {
     if (yields_until_ == boot_time{}) yields_until_ = out_.now() + time;
     if (out_.now() >= yields_until_) return false;
+    if (fetches) yields_until_ = std::max(yields_until_, out_.now() + time / 2);
     // This replaces the deferrals to an equal node, and adds nothing to the backoff.
     deferred_ = polite_deferrals_max;
     const unsigned failed = failed_;
-    fail("waiting for a fit candidate", out_.durable().name_of(to), time / 10);
+    fail("waiting for a better candidate to catch up", out_.durable().name_of(to), time / 10);
     failed_ = failed;
-    not_before_ = std::min(not_before_, yields_until_);
+    not_before_ = std::min(out_.now() + time / 10, yields_until_);
     return true;
 }
 

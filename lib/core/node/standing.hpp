@@ -74,11 +74,11 @@ public:
     // Of two equals the preferred one goes first, but not for ever.
     [[nodiscard]] bool is_polite() const;
     void defer() { ++deferred_; }
-    // R37: an unfit candidate gives the fit node `to` this much time, counted from the first call,
-    // to take over. True: the candidacy has ended for now.
-    bool yield(node_id to, duration time);
+    // R37: an unfit or slow candidate gives `to` this much time to take over, counted from the
+    // first call, and waits while that node `fetches`. True: the candidacy has ended for now.
+    bool yield(node_id to, duration time, bool fetches);
     // R37: true once for each loss of the leader. During a fetch this node gives no promise.
-    bool may_fetch_from_unfit() { return !std::exchange(fetched_from_unfit_, true); }
+    bool may_fetch_from_rival() { return !std::exchange(fetched_from_rival_, true); }
 
     // Why it is not the leader, for people.
     [[nodiscard]] const std::string& reason() const { return reason_; }
@@ -113,7 +113,7 @@ private:
     unsigned failed_ = 0, deferred_ = 0;
     boot_time asked_until_{}, patient_until_{};
     bool with_loss_ = false, insists_ = false, waives_ = false;
-    bool fetched_from_unfit_ = false;
+    bool fetched_from_rival_ = false;
     wal_position fetched_from_{};
     std::map<node_id, unsigned> fetches_;  // attempts from that position, by source
     std::string reason_;

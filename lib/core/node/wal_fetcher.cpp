@@ -31,7 +31,8 @@ void wal_fetcher::tell_not_fetched(const candidacy& c, const std::string& why) {
                  fmt::format("giving up WAL that another standby has: {}", why));
 }
 
-// R16: a candidate behind a node that cannot lead, or is unfit, fetches the missing WAL from it.
+// R16: a candidate behind a node that cannot lead, or should not (R37), fetches the missing WAL
+// from it.
 bool wal_fetcher::catch_up_first(candidacy& c) {
     if (!in_force(rule::catches_up) || voter_.lease_granted()) return false;
     const cluster_state known = c.newest(durable_).value;
@@ -41,11 +42,15 @@ bool wal_fetcher::catch_up_first(candidacy& c) {
     node_id source = 0;
     bool source_could_win = false;
     wal_position best = locate(known, c.position).counts;
+    const contender me{.position = best, .replay_time = server_.replay_time, .fit = server_.fit};
     for (const auto& [id, opinion] : c.opinions) {
         if (!opinion.can_serve || !opinion.position || standing_.gives_up_on(id, c.position))
             continue;
         const bool could_win = could_lead(known, id, opinion) && !standing_.waives_missing_wal();
-        if (could_win && (opinion.fit != fitness::unfit || server_.fit == fitness::unfit)) continue;
+        const contender ahead{.position = *opinion.position,
+                              .replay_time = replay_time_of(opinion.replay_ms),
+                              .fit = opinion.fit};
+        if (could_win && !outweighs_lead(known.settings, me, ahead)) continue;
         // A server that left the history would send WAL that does not belong to it.
         if (shows_unproven(known, id, opinion) ||
             by_history(known, opinion.ancestors, *opinion.position) != *opinion.position ||
@@ -56,7 +61,7 @@ bool wal_fetcher::catch_up_first(candidacy& c) {
         source = id;
         source_could_win = could_win;
     }
-    if (source == 0 || (source_could_win && !standing_.may_fetch_from_unfit())) return false;
+    if (source == 0 || (source_could_win && !standing_.may_fetch_from_rival())) return false;
     out_.say(severity::notice, "catch_up",
              fmt::format("fetching missing WAL up to {} from {} before promotion", to_string(best),
                          durable_.name_of(source)));
@@ -64,7 +69,11 @@ bool wal_fetcher::catch_up_first(candidacy& c) {
     const duration stall_limit =
         ++c.caught_up * catch_up_limit + out_.speeds().for_login(source) + own_disk;
     c.fetches_until = std::min(c.fetches_until, now_ + wal_wait_limit(known.settings));
-    const boot_time latest = (source_could_win ? now_ : c.fetches_until) + stall_limit;
+    // A rival keeps replaying meanwhile, so that wait is not lost even if the fetch fails.
+    const duration rival_needs = replay_time_of(c.opinions.at(source).replay_ms);
+    const boot_time latest =
+        (source_could_win ? std::min(now_ + rival_needs / 2, c.fetches_until) : c.fetches_until) +
+        stall_limit;
     standing_.count_fetch(source, c.position);
     c.at = candidacy::phase::catching_up;
     c.deadline = latest + own_disk + std::chrono::seconds(1);
