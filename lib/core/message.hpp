@@ -90,6 +90,7 @@ struct leader_report {
     bool verified = false;   // as in last_written
     node_set may_stop{};     // R28: it is prepared for the announced stop of these voters
     std::string archived{};  // as in last_written
+    bool committed = false;  // R9: a majority has accepted the newest value that it has sent
 };
 
 struct accept {

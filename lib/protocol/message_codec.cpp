@@ -100,6 +100,7 @@ void fields(Codec c, typename Codec::template of<leader_report>& r) {
     c.if_set("verified", r.verified);
     c.if_set("may_stop", r.may_stop);
     c.if_set("archived", r.archived);
+    c.if_set("committed", r.committed);
 }
 
 template <class Codec>

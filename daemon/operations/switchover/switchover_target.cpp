@@ -117,9 +117,12 @@ task<void> wait_for_target(const node_services& ctx, asked_switchover& asked, bo
         }
         if (started_at) view.to_started_for = now - *started_at;
         if (!ctx.cluster.leads() || now >= deadline) co_return;
-        // It answers the next heartbeat, or refuses.
-        const bool answers_soon = linked_at && !view.to_reachable &&
-                                  now - *linked_at < 2 * view.state->settings.heartbeat_interval;
+        // It answers the next heartbeat, or refuses. One that streams may still be in R9's wait.
+        const bool answers_soon =
+            linked_at && !view.to_reachable &&
+            now - *linked_at <
+                2 * view.state->settings.heartbeat_interval +
+                    (view.to_streaming ? view.state->settings.lease_duration : duration::zero());
         if (!answers_soon && !may_come_back(view, leading_for)) co_return;
         if (now - reported_at >= switchover_report_interval) {
             report_wait(ctx, asked, call, "standby",

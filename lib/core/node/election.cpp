@@ -271,7 +271,8 @@ void election::caught_up(const server_task_done& e) {
 }
 
 ballot election::next_ballot() const {
-    term_number term = std::max({durable_.own_term, durable_.promise.to.term, candidate_.refused});
+    term_number term = std::max(
+        {durable_.own_term, durable_.promise.to.term, durable_.floor.term, candidate_.refused});
     for (const auto& [id, opinion] : candidate_.opinions)
         term = std::max(term, opinion.promised.term);
     return {term + 1, config_.id};

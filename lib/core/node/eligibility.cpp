@@ -165,7 +165,7 @@ std::optional<eligibility::obstacle> eligibility::why_not_by(const accepted_valu
 bool eligibility::answer(const envelope& from, const prevote_request& m) {
     prevote_answer answer;
     answer.attempt = m.attempt;
-    answer.promised = durable_.promise.to;
+    answer.promised = std::max(durable_.promise.to, durable_.floor);
     // Any ballot above the promise and above the closed ones will do: the question is whether such
     // a ballot would pass now.
     const auto closed = durable_.closed.find(from.from);

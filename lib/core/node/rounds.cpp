@@ -288,6 +288,7 @@ leader_report rounds::report() const {
     if (server_.position) r.end = *server_.position;
     r.lacks_standbys = lacks_standbys();
     r.verified = verified_;
+    r.committed = committed_ && !proposal_;
     r.may_stop = may_stop_;
     r.archived = server_.archive.newest;
     return r;

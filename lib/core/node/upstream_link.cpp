@@ -98,6 +98,7 @@ std::optional<std::string> upstream_link::why_not_settled() const {
     const node_id leader = others_.leader_to_follow();
     if (leader == 0) return "it has no primary to follow";
     if (!others_.knows_its_value()) return "it has not received the latest cluster state yet";
+    if (durable_.promise.to < leader_->under) return "it is not voting yet";
     const cluster_state* s = durable_.state();
     if (postgres_.is_busy() || voter_.is_promising())
         return "an operation on its PostgreSQL server is in progress";

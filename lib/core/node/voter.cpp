@@ -385,7 +385,8 @@ bool voter::raise_promise(const message_received& cause, const ballot& to, nonce
             return refuse("it has already voted in another attempt of that term");
         return true;
     }
-    if (leader != config_.id) {
+    // learn() has checked the server, which may be in the middle of its rejoin by now.
+    if (leader != config_.id && !is_learner_of(to)) {
         if (auto refusal = refuse_server()) {
             refused_ = {cause, now_};
             return refuse(std::move(*refusal));
@@ -424,8 +425,35 @@ void voter::hear_refused() {
     if (const auto* beat = std::get_if<heartbeat>(&cause.body)) hear(cause.from, *beat);
 }
 
+bool voter::is_learner_of(const ballot& under) const {
+    return under == learned_ && under == durable_.floor && durable_.promise.to < under &&
+           !durable_.is_closed(under) && !durable_.went_back;
+}
+
+// R9: while it may not vote, it follows a leader that has won without it. The floor keeps earlier
+// leaders out, as a promise would (R18), but grants nothing.
+void voter::learn(const envelope& from, const accept& m) {
+    if (!waits_after_start() || config_.role != node_role::data || !m.report.writable ||
+        (!m.report.committed && in_force(rule::learns_committed_only)) || !durable_.accepted ||
+        durable_.era() != m.value.era() ||
+        accepted_value{m.under, m.value}.older_than(*durable_.accepted))
+        return;
+    if (!is_learner_of(m.under)) {
+        const bool is_detached = !refuse_server() && !postgres_.must_freeze(from.from) &&
+                                 postgres_.pointed_at_by_task() == 0 && !promise_work_;
+        if (!is_detached || lease_granted() || standing_.leads() || durable_.went_back ||
+            !out_.disk_ok() || durable_.is_closed(m.under) || m.under <= durable_.promise.to ||
+            m.under < durable_.floor || held_before_start(from.from, m.token))
+            return;
+        out_.change().floor = learned_ = m.under;
+    }
+    accept_value(m);
+    note_contact(from, m.under, m.report, 0);
+}
+
 void voter::hear(const envelope& from, const accept& m) {
     REPLD_ASSERT(m.under.node == from.from);
+    learn(from, m);
     if (!raise_promise({from, m}, m.under, m.attempt, m.token)) return;
     if (in_force(rule::rounds_only_go_up) && last_round_.first == m.under &&
         m.round <= last_round_.second)
@@ -466,7 +494,7 @@ void voter::accept_value(const accept& m) {
     tell_failover_limit(before);
     // R6: the duration of the next grant, on disk with the value that brings it.
     out_.change().grant_max = std::max(durable_.grant_max, m.value.settings.lease_duration);
-    if (keep_token(m.under.node, m.token)) stored_.reset();
+    if (m.under != durable_.promise.to || keep_token(m.under.node, m.token)) stored_.reset();
     accepted_sequence_ = out_.write();
 }
 
@@ -511,6 +539,7 @@ void voter::hear(const envelope& from, const heartbeat& m) {
     REPLD_ASSERT(m.under.node == from.from);
     if (!durable_.accepted)
         return refuse_grant(from.from, m.under, m.round, "it has no cluster state yet");
+    if (is_learner_of(m.under)) note_contact(from, m.under, m.report, m.version);
     if (!raise_promise({from, m}, m.under, m.attempt, m.token)) return;
     if (in_force(rule::rounds_only_go_up) && last_round_.first == m.under &&
         m.round <= last_round_.second)
@@ -680,6 +709,7 @@ void voter::start_over() {
     promise_waiting_.reset();
     last_round_ = {};  // its ballots begin at term 1 again
     mark_ = {};
+    learned_ = {};
     refused_.reset();
     grant_.reset();
     dropped_because_.clear();

@@ -131,6 +131,8 @@ private:
     [[nodiscard]] bool rejoins_in_vain(node_id leader) const;
     bool raise_promise(const message_received& cause, const ballot& to, nonce attempt, nonce token);
     void accept_value(const accept& m);
+    void learn(const envelope& from, const accept& m);
+    [[nodiscard]] bool is_learner_of(const ballot& under) const;
     void tell_failover_limit(node_id leader_before);
     bool keep_token(node_id leader, nonce token);
     void grant(node_id leader, const ballot& under, round_number round, nonce token,
@@ -152,6 +154,7 @@ private:
     const guard_watch& guard_;
 
     boot_time wait_until_;  // R9
+    ballot learned_{};      // the lead that it has followed meanwhile
     std::optional<grant_record> grant_;
     std::string dropped_because_;  // the last grant
     boot_time larger_until_;       // R6: grants of the longer duration run until then
