@@ -218,6 +218,10 @@ void row_writer::explain_obstacle() {
                                ? "Add or repair a standby, or run \"replctl cluster settings "
                                  "strict off\" to let commits continue without one."
                                : "Add a witness with \"replctl witness join\".");
+        case loss_obstacle::slow_link:
+            detail(
+                fmt::format("{} is too far from the remaining voters to hold a lease.", involved));
+            return suggest("Raise lease_duration with \"replctl cluster settings\".");
         case loss_obstacle::missing_link:
             detail(fmt::format("The daemons of {} cannot reach each other.", involved));
             return suggest("Run \"replctl cluster matrix\" to see the failing connections.");
@@ -243,6 +247,10 @@ void row_writer::explain_outcome() {
     if (predicted_.loss == commit_loss::everything)
         detail(
             "You would have to restore a backup with \"replctl cluster restore --new-cluster\".");
+    if (predicted_.downtime && predicted_.slowness >= std::chrono::seconds(1))
+        detail(fmt::format(
+            "Long links or slow disks account for about {}; see \"replctl doctor\".",
+            describe_duration(std::chrono::round<std::chrono::seconds>(predicted_.slowness))));
     if (predicted_.verdict == loss_verdict::not_needed && predicted_.downtime > duration::zero())
         detail(fmt::format("Commits would wait for degrade_delay ({}).",
                            describe_duration(state_.settings.degrade_delay)));
@@ -313,6 +321,7 @@ bool is_cause_of(const cluster_state& state, const api::doctor_finding& found,
         case loss_obstacle::paused: return is_any({"pause", "operation"});
         case loss_obstacle::no_primary: return is_any({"primary", "lease", "voters", "operation"});
         case loss_obstacle::no_majority: return is_any({"voters", "state directory"});
+        case loss_obstacle::slow_link: return is_any({"latency"});
         case loss_obstacle::stale_state:
         case loss_obstacle::missing_link: return is_any({"links", "peer ports"});
         case loss_obstacle::no_candidate:

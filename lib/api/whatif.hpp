@@ -22,7 +22,8 @@ constexpr auto wire_names(loss_obstacle) {
                       "stale_state",
                       "missing_link",
                       "outdated_release",
-                      "catch_up"};
+                      "catch_up",
+                      "slow_link"};
 }
 constexpr auto wire_names(commit_loss) {
     return std::array{"none", "possible", "everything", "unknown"};

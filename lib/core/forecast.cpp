@@ -1,6 +1,7 @@
 #include "core/forecast.hpp"
 
 #include <algorithm>
+#include <set>
 
 #include "core/quorum.hpp"
 #include "core/ranking.hpp"
@@ -45,6 +46,9 @@ private:
     [[nodiscard]] bool can_confirm(node_id id, node_id primary) const;
     [[nodiscard]] loss_obstacle obstacle_to(const remedy& needed) const;
     [[nodiscard]] sync_target target_of(node_id primary, bool after_delay) const;
+    [[nodiscard]] duration round_trip(node_id from, node_id to) const;
+    [[nodiscard]] duration until_majority(const auto& time_of) const;
+    [[nodiscard]] duration election_time(node_id candidate) const;
     void predict_commits(node_id primary, bool has_majority, forecast& result) const;
     void predict_election(forecast& result) const;
     void predict_operator(const node_reports& reports, forecast& result) const;
@@ -235,6 +239,49 @@ void forecaster::predict_operator(const node_reports& reports, forecast& result)
         if (report.position && exceeds_limit(lag_of_node(id))) result.exceed_max_lag.insert(id);
 }
 
+duration forecaster::round_trip(node_id from, node_id to) const {
+    const std::vector<long_link>& links = input_.nodes.at(from).links;
+    const auto found = std::ranges::find(links, to, &long_link::to);
+    return replay_time_of(found != links.end() ? found->round_trip_ms : 0);
+}
+
+duration forecaster::until_majority(const auto& time_of) const {
+    std::set<duration> times;
+    for (const auto& [id, ready] : input_.nodes) times.insert(time_of(id));
+    for (const duration time : times) {
+        const auto votes = [&](node_id id) {
+            return yes_if(survivor(id) != nullptr && survivor(id)->cannot_vote.empty() &&
+                          time_of(id) <= time);
+        };
+        if (count_votes(state_, votes) == tally::won) return time;
+    }
+    return {};
+}
+
+// R53, in round trips and in writes of the state file, whose disk stands in for PostgreSQL's.
+duration forecaster::election_time(node_id candidate) const {
+    constexpr int rounds = 3;        // opinions, promises, and the first value
+    constexpr int login_trips = 12;  // until a standby streams
+    constexpr int vote_writes = 3;
+    constexpr int freeze_writes = 3;
+    constexpr int promotion_writes = 18;
+    const auto write = [this](node_id id) { return replay_time_of(input_.nodes.at(id).write_ms); };
+    const auto vote = [&](node_id id) {
+        const int writes = vote_writes + (input_.nodes.at(id).position ? freeze_writes : 0);
+        return id == candidate ? duration::zero()
+                               : rounds * round_trip(candidate, id) + writes * write(id);
+    };
+    duration votes = until_majority(vote);
+    std::optional<duration> confirms;
+    for (const node_id id : state_.sync ? state_.sync->members : node_set{}) {
+        if (id == candidate || survivor(id) == nullptr) continue;
+        votes = std::max(votes, vote(id));
+        confirms = std::min(confirms.value_or(duration::max()),
+                            login_trips * round_trip(candidate, id) + promotion_writes * write(id));
+    }
+    return votes + promotion_writes * write(candidate) + confirms.value_or(duration::zero());
+}
+
 void forecaster::predict_election(forecast& result) const {
     result.loss = holds_every_commit() ? commit_loss::none : commit_loss::possible;
     const node_reports as_they_are = reports_after_loss(outlook_bias::cautious);
@@ -268,8 +315,17 @@ void forecaster::predict_election(forecast& result) const {
         if (other.id != first.id && other.position == first.position)
             result.alternatives.insert(other.id);
     if (result.obstacle != loss_obstacle::none) return;
+    const cluster_settings& settings = state_.settings;
+    const duration distance = until_majority([&](node_id id) { return round_trip(first.id, id); });
+    if (distance > settings.usable(settings.lease_duration) - settings.demote_margin() -
+                       settings.lease_duration / 4) {
+        result.obstacle = loss_obstacle::slow_link;
+        result.involved = {first.id};
+        return;
+    }
+    result.slowness = election_time(first.id);
     result.verdict = loss_verdict::automatic;
-    result.downtime = state_.settings.lease_duration + first.replay_time;
+    result.downtime = settings.lease_duration + first.replay_time + result.slowness;
     predict_commits(first.id, true, result);
 }
 

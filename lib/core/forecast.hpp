@@ -44,7 +44,8 @@ enum class loss_obstacle {
     stale_state,
     missing_link,
     outdated_release,
-    catch_up  // the candidate would have to fetch WAL from a node that cannot be promoted
+    catch_up,  // the candidate would have to fetch WAL from a node that cannot be promoted
+    slow_link  // its grants would be too old on arrival
 };
 
 enum class commit_loss { none, possible, everything, unknown };
@@ -52,7 +53,7 @@ enum class commit_loss { none, possible, everything, unknown };
 struct forecast {
     loss_verdict verdict = loss_verdict::unknown;
     loss_obstacle obstacle = loss_obstacle::none;
-    node_set involved{};      // missing_link, outdated_release, catch_up: the nodes concerned
+    node_set involved{};      // the nodes that an unknown verdict depends on
     node_id successor = 0;    // the new primary, also after an operator's command; 0: none
     node_set alternatives{};  // standbys that win instead if they have received more WAL by then
     std::optional<duration> downtime{};  // nothing: until an operator acts, or unknown
@@ -61,6 +62,7 @@ struct forecast {
     std::uint64_t lag_bytes = 0;   // of the successor, now
     std::optional<remedy> exit{};  // manual: what `cluster explain` would recommend
     node_set exceed_max_lag{};     // standbys that max_lag excludes
+    duration slowness{};           // the part of the downtime that long links and slow disks cause
 };
 
 [[nodiscard]] forecast forecast_loss(const forecast_input& input, const node_set& lost);

@@ -12,6 +12,15 @@ readiness node::report_readiness() const {
     if (known == nullptr) return ready;
     const server_observation& seen = postgres_.seen();
     ready.fit = seen.fit;
+    const auto in_ms = [](duration d) {
+        return static_cast<std::uint64_t>(d / std::chrono::milliseconds(1));
+    };
+    if (const duration write = std::max(speeds().write_time(), out_.write_age());
+        write >= pace::slow_answer)
+        ready.write_ms = in_ms(write);
+    for (const member& m : known->members)
+        if (const auto ms = in_ms(speeds().round_trip(m.id)); ms != 0)
+            ready.links.push_back({m.id, ms});
     if (!standing_.leads()) {
         node_report own = report();
         ready.position = own.position;

@@ -26,6 +26,17 @@ struct standby_lag {
     }
 };
 
+struct long_link {
+    node_id to = 0;
+    std::uint64_t round_trip_ms = 0;
+    bool operator==(const long_link&) const = default;
+
+    void fields(auto& field) {
+        field.required("to", to);
+        field.required("round_trip_ms", round_trip_ms);
+    }
+};
+
 struct readiness {
     std::optional<wal_position> position{};  // of a running standby, or of the primary
     node_id streams_from = 0;
@@ -48,6 +59,10 @@ struct readiness {
     node_set without_sender{};   // data nodes that do not stream from it
     std::vector<standby_lag> lag{};
 
+    // R53: only figures that matter.
+    std::uint64_t write_ms = 0;  // of its state file
+    std::vector<long_link> links{};
+
     bool operator==(const readiness&) const = default;
 
     // Without what changes all the time.
@@ -59,6 +74,8 @@ struct readiness {
         steady.silent.clear();
         steady.without_sender.clear();
         steady.lag.clear();
+        steady.write_ms /= 1000;
+        steady.links.clear();
         return steady;
     }
 
@@ -80,6 +97,8 @@ struct readiness {
         field.if_set("silent", silent);
         field.if_set("without_sender", without_sender);
         field.if_set("lag", lag);
+        field.if_set("write_ms", write_ms);
+        field.if_set("links", links);
     }
 };
 
