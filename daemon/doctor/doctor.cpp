@@ -103,6 +103,9 @@ task<api::reply<api::node_report>> make_node_report(const doctor_context& c) {
                                collect_connections, collect_unsaved_tables})
         collectors.push_back(collect(c, report));
     co_await all_of(std::move(collectors));
+    const readiness ready = c.cluster.core().report_readiness();
+    report.write_ms = ready.write_ms;
+    report.links = ready.links;
     co_return report;
 }
 

@@ -9,6 +9,7 @@
 
 #include "checks/reach.hpp"
 #include "checks/server_disks.hpp"
+#include "core/server.hpp"
 #include "security/certificates.hpp"
 #include "status/root_causes.hpp"
 #include "version/version.hpp"
@@ -171,6 +172,38 @@ void check_clock_rate(const examined_node& n, finding_sink& out) {
     out.problem(
         "clock rate", text,
         "Fix the clock source. With more drift than clock_drift_max, two leases can overlap.");
+}
+
+// R53. A primary whose daemon restarts needs about eight round trips and four writes before its
+// lease ends (R31). Commits are held if an answer takes a heartbeat (R28).
+void check_latency(const examined_node& n, finding_sink& out) {
+    if (!n.report.write_ms) return;
+    const cluster_settings& s = n.state().settings;
+    const duration budget = s.usable(s.lease_duration) - s.demote_margin() - s.heartbeat_interval;
+    const auto matters = [&](node_id id) {
+        const member* m = n.state().find(id);
+        return m != nullptr && (m->electable() || n.state().is_voter(id));
+    };
+    long_link longest;
+    for (const long_link& link : n.report.links)
+        if (matters(link.to) && link.round_trip_ms > longest.round_trip_ms) longest = link;
+    const duration trip = replay_time_of(longest.round_trip_ms);
+    const duration write = replay_time_of(*n.report.write_ms);
+    std::vector<std::string> figures;
+    if (write > duration::zero())
+        figures.push_back(
+            fmt::format("the last write to the state directory took {} ms", *n.report.write_ms));
+    if (longest.to != 0)
+        figures.push_back(fmt::format("the round trip to {} is {} ms",
+                                      quoted_name(&n.state(), longest.to), longest.round_trip_ms));
+    if (figures.empty()) return out.ok("latency", "no slow disk or long link");
+    const std::string text = fmt::format("{}", fmt::join(figures, ", and "));
+    if (!matters(n.node.id) || (8 * trip + 4 * write <= budget && 2 * trip <= s.heartbeat_interval))
+        return out.ok("latency", text);
+    out.warning("latency",
+                text + "; a restart of repld or a further delay could cost the primary its lease",
+                "If that persists, use a faster disk or link, or raise lease_duration and "
+                "heartbeat_interval with \"replctl cluster settings\".");
 }
 
 void check_disks(const examined_node& n, finding_sink& out) {
@@ -396,6 +429,7 @@ constexpr host_check host_checks[] = {
     {check_guard, true},
     {check_clock_jumps},
     {check_clock_rate},
+    {check_latency},
     {check_disks},
     {check_units},
     {check_other_managers},

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "api/server_facts.hpp"
+#include "core/readiness.hpp"
 #include "core/types.hpp"
 
 namespace repld::api {
@@ -233,10 +234,12 @@ struct node_report {
     std::optional<config_facts> configuration{};
     // Only on the primary, if it can lose rows: the tables whose rows would not be saved, and why.
     std::optional<std::vector<std::string>> unsaved_tables{};
+    std::optional<std::uint64_t> write_ms{};  // both as in readiness
+    std::vector<long_link> links{};
 
     void fields(auto& field) {
         API_FIELDS(program_version, guard, clock_jumps, state_writable, host);
-        API_FIELDS_IF_SET(tablespaces, server, unsaved_tables);
+        API_FIELDS_IF_SET(tablespaces, server, unsaved_tables, write_ms, links);
         field("troubles", problems);
         field("proofs", credentials);
         field("reached", connections);
