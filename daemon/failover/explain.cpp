@@ -223,6 +223,7 @@ task<api::node_explanation> explain_own_node(const explain_context& ctx) {
                              evidence_text(it->what)});
     std::string obstacle = cluster.leads() ? why_not_writable(ctx) : "";
     const bool writable = view.writable && obstacle.empty();
+    std::vector<node_id> awaited(view.awaited.begin(), view.awaited.end());
     co_return api::node_explanation{.name = ctx.host.config.node.name,
                                     .id = cluster.id(),
                                     .sentences = std::move(lines),
@@ -233,7 +234,8 @@ task<api::node_explanation> explain_own_node(const explain_context& ctx) {
                                     .term = view.promised.term,
                                     .why_not_candidate = view.why_not_candidate,
                                     .why_not_writable = writable ? read_only : obstacle,
-                                    .details = explain_protocol(cluster, ctx.events.history)};
+                                    .details = explain_protocol(cluster, ctx.events.history),
+                                    .election_awaits = std::move(awaited)};
 }
 
 api::node_explanation explain_silent_node(const peer_service& peers, const member& m) {
@@ -296,6 +298,22 @@ sentence_list explain_quorum(const explain_context& ctx, const cluster_state& st
     if (leader == 0 && reached < needed)
         lines.push_back(fmt::format("An election needs {} more {}.", needed - reached,
                                     needed - reached == 1 ? "voter" : "voters"));
+    return lines;
+}
+
+// R53. Unreachable members are listed elsewhere.
+sentence_list explain_waits(const cluster_state& state,
+                            const std::map<node_id, api::node_explanation>& nodes) {
+    sentence_list lines;
+    for (const auto& [id, one] : nodes) {
+        node_set slow(one.election_awaits.begin(), one.election_awaits.end());
+        std::erase_if(slow, [&](node_id other) { return !nodes.contains(other); });
+        if (!slow.empty())
+            lines.push_back(
+                fmt::format("The election of {} is waiting for {}. If that lasts, check the disk "
+                            "and the network there; \"replctl doctor\" shows their latency.",
+                            quoted_name(&state, id), quoted_names(state, slow)));
+    }
     return lines;
 }
 
@@ -368,8 +386,11 @@ task<api::explain_response> explain_cluster(const explain_context& ctx) {
     response.last_failover = std::move(last_failover);
     response.sentences = explain_quorum(ctx, advised.newest->value, found.explanations);
     explain_modes(advised.newest->value, response.sentences);
-    for (std::string& line : advice_on(ctx, advised, found.reports))
-        response.sentences.push_back(std::move(line));
+    sentence_list advice = explain_waits(advised.newest->value, found.explanations);
+    if (advice.empty() ||
+        (advised.what != remedy::step::wait && advised.what != remedy::step::none))
+        advice = advice_on(ctx, advised, found.reports);
+    response.sentences.insert(response.sentences.end(), advice.begin(), advice.end());
     response.recommended = recommendation_of(advised, found.reports);
     // The others do not answer a removed node, which is no reason to force a quorum.
     if (ctx.cluster.view().removed) {

@@ -86,12 +86,13 @@ struct node_explanation {
     std::vector<std::string> details{};  // ballots and promises, for --verbose
     // Only between daemons: a node_report, as lib/protocol encodes it. An older daemon has none.
     std::optional<json> report{};
+    std::vector<node_id> election_awaits{};
 
     void fields(auto& field) {
         API_FIELDS(name, id, sentences, decisions, reachable);
         if (!reachable) return;
         API_FIELDS(leads, writable, term, why_not_candidate);
-        API_FIELDS_IF_SET(why_not_writable, details, report);
+        API_FIELDS_IF_SET(why_not_writable, details, report, election_awaits);
     }
 };
 

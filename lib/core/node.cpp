@@ -343,6 +343,7 @@ node_view node::view() const {
         leader_.show(v);
         return v;
     }
+    if (state() != nullptr) v.awaited = election_.awaited();
     v.role = standing_.stands() ? election_role::candidate : election_role::follower;
     if (voter_.lease_granted()) {
         v.leader = voter_.lease()->to.node;

@@ -4,6 +4,7 @@
 
 #include <array>
 #include <cstddef>
+#include <set>
 #include <string>
 
 #include "core/time.hpp"
@@ -43,6 +44,7 @@ struct node_view {
     std::size_t failovers_lately = 0;  // seen by this node inside the window of failover_limit
     // How long failover_limit still prevents an automatic failover; 0: it does not.
     duration failovers_rest{};
+    std::set<node_id> awaited{};  // the members whose answer its election is waiting for
 };
 
 // Whether the server of this host may start in its former role, also as a primary (R32).

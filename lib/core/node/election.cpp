@@ -185,6 +185,17 @@ node_set election::unanswered(const candidacy& c) const {
     return ids;
 }
 
+node_set election::awaited() const {
+    const candidacy& c = candidate_;
+    if (c.asked_at <= now_ - others_.without_leader() ||
+        (!standing_.stands() && !standing_.waits()))
+        return {};
+    if (c.at == candidacy::phase::freezing || (c.at == candidacy::phase::preparing && !c.sent))
+        return {config_.id};
+    if (c.at == candidacy::phase::catching_up) return {durable_.origin.source};
+    return unanswered(c);
+}
+
 // R53. It moves when an answer to an earlier attempt shows that a member is slow.
 boot_time election::answers_due(const candidacy& c) const {
     const bool votes = c.at == candidacy::phase::preparing;

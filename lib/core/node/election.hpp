@@ -44,6 +44,8 @@ public:
     void caught_up(const server_task_done& e);
     void time_passes();
     void wake(alarm& next) const;
+    // In the attempt under way, or in the last one if that has failed.
+    [[nodiscard]] node_set awaited() const;
     [[nodiscard]] const std::optional<election_record>& last_won() const { return last_won_; }
 
 private:

@@ -303,6 +303,9 @@ void leader::show(node_view& v) const {
         reign_.goes_on() && (!reign_.is(reign::phase::leading) || reign_.is_reclaiming());
     for (const node_id id : rounds_.sent_value().voters)
         v.reached += rounds_.answered_lately(id) ? 1 : 0;
+    if (reign_.is(reign::phase::electing))
+        for (const node_id id : rounds_.sent_value().voters)
+            if (!rounds_.answered_lately(id)) v.awaited.insert(id);
     v.leading_for = now_ - rounds_.since();
     if (rounds_.committed() && rounds_.committed()->paused) v.paused_for = now_ - pause_.since();
     v.has_quorum = v.lease_left > duration::zero() && reign_.goes_on();
