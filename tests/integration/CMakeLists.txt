@@ -12,10 +12,10 @@ set(measuring ${on_disk} operations rogue own_way silence)
 # Seconds of the longest topics, which begin first.
 set(long major_upgrade:190 point_in_time:150 main:100 monitoring:70 operations:160 archive:160 dead_ends:100 states:150
     major_upgrade_clusters:120 progress:120 rogue:110 slips:110 major_upgrade_packages:80 mark:90 major_upgrade_links:80 verbs:70
-    major_upgrade_safety:90 exits:80 hints:60 repair:200 dissolve:150
+    major_upgrade_safety:90 exits:80 hints:60 repair:200 latency:140 dissolve:150
     failover:70 secrets:70 clone:70 clients:70 partition:70 ways_out:60)
 # With --all these take more than 15 minutes.
-set(very_long lost_oracles logical_slots slot_safety repair dissolve major_upgrade)
+set(very_long latency lost_oracles logical_slots slot_safety repair dissolve major_upgrade)
 # Tests in which a few 100 ms decide: they have the machine for themselves.
 set(alone test_operations.py::test_hooks test_synchronous.py::test_a_blink_of_the_network_fails_no_commit)
 list(TRANSFORM alone PREPEND --deselect= OUTPUT_VARIABLE not_alone)
@@ -81,6 +81,7 @@ foreach(topic
     cascade
     replay
     progress
+    latency
     logical_slots
     slot_safety
     file_edits

@@ -2,9 +2,13 @@
 // writes of its checkpointer by as many microseconds as the file slow.read or slow.write beside the
 // data directory has bytes. The size, so that asking adds nothing to the I/O counters of a process.
 // While slow.sync exists there, no process of PostgreSQL completes an fdatasync().
+// slow.fsync in a host's directory delays every fsync() and fdatasync() on that host.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -35,9 +39,24 @@ ssize_t pwrite(int fd, const void *buffer, size_t count, off_t offset) {
     return next(fd, buffer, count, offset);
 }
 
+static void delay_sync(void) {
+    char file[PATH_MAX];
+    const char *home = getenv("HOME");
+    snprintf(file, sizeof file, "%s/slow.fsync", home != NULL ? home : "..");
+    delay(file, "");
+}
+
+int fsync(int fd) {
+    static __typeof__(fsync) *next;
+    if (next == NULL) next = dlsym(RTLD_NEXT, "fsync");
+    delay_sync();
+    return next(fd);
+}
+
 int fdatasync(int fd) {
     static __typeof__(fdatasync) *next;
     if (next == NULL) next = dlsym(RTLD_NEXT, "fdatasync");
+    delay_sync();
     while (strstr(program_invocation_name, "postgres: ") && access("../slow.sync", F_OK) == 0)
         delay("../slow.sync", "postgres: ");
     return next(fd);

@@ -32,10 +32,15 @@ def slow_down(host, kind):
     settings.write_file(os.path.join(host.dir, f"slow.{kind}"), " " * int(DELAY * 1e6), 0o644)
 
 
+def slow_fsync(host, seconds):
+    """For every process on that host."""
+    settings.write_file(os.path.join(host.dir, "slow.fsync"), " " * int(seconds * 1e6), 0o644)
+
+
 def restore(lab):
     """Every disk is fast again."""
-    for host in lab.data_hosts():
-        for kind in ("read", "write", "sync"):
+    for host in lab.hosts.values():
+        for kind in ("read", "write", "sync", "fsync"):
             path = os.path.join(host.dir, f"slow.{kind}")
             if os.path.exists(path):
                 os.unlink(path)
