@@ -2,6 +2,8 @@
 """Measures delays that users feel, and prints distributions: tests/bench/run.py [names] [--runs N] [--json FILE]
 
     bad_night   slow disks, replay backlogs and absent nodes, each beside its floor and its target; five minutes
+    distance   a crash, a switchover and a lost host on long or lossy links and with a slow disk; twenty minutes
+    side_by_side   the same three on a local network, with and without an archive, beside the build in --against
     floor   plain PostgreSQL, two servers, no repld: SIGKILL, then pg_ctl promote to the first write
     kill    failover after SIGKILL of the postmaster, and where its time goes
     kill_large   the same with gigabytes of shared buffers in use; needs 10 GB of memory and of disk
@@ -32,7 +34,7 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 from bench import (  # noqa: E402
-    bad_night, cost, failover, fencing, floor, growth, latency, lost, major, phases, poolers, repair, slots, strings,
+    bad_night, cost, distance, failover, fencing, floor, growth, latency, lost, major, phases, poolers, repair, slots, strings,
     switchover, synchronous, witness)
 from bench.report import Report  # noqa: E402
 from lab import sandbox  # noqa: E402
@@ -45,7 +47,7 @@ MEASURES = {"floor": floor.crash, "by_hand": floor.by_hand, "kill": failover.kil
             "proxy": poolers.behind_haproxy, "silent_host": strings.silent_host,
             "show": latency.show, "idle": cost.idle, "witness": witness.many, "growth": growth.growth,
             "major_upgrade": major.upgrade, "slots": slots.hundred, "lost": lost.delay, "repair": repair.in_place,
-            "bad_night": None}
+            "bad_night": None, "distance": None, "side_by_side": None}
 # They make their own servers.
 WITHOUT_CLUSTER = {"floor", "by_hand", "kill_large", "witness", "growth", "major_upgrade", "lost", "repair"}
 # These measure their floor themselves, in turn with each run: a machine's speed changes from minute to minute.
@@ -78,6 +80,11 @@ def run(arguments):
     report = Report()
     if "bad_night" in names:
         bad_night.run(report, arguments)
+    for name in [each for each in names if each in ("distance", "side_by_side")]:
+        try:
+            getattr(distance, name)(report, arguments)
+        except Skipped as reason:
+            report.skipped(name, str(reason))
     for name in [each for each in names if each in WITHOUT_CLUSTER]:
         with Lab(name) as lab:
             try:
@@ -117,6 +124,8 @@ def main():
     parser.add_argument("--nodes", type=_sizes, default="3,10,30", help="numbers of data nodes of growth (3,10,30)")
     parser.add_argument("--tables", type=int, default=1000, help="of growth, and then ten times as many (1000)")
     parser.add_argument("--situation", action="append", choices=bad_night.SITUATIONS, help="only this one of bad_night")
+    parser.add_argument("--condition", action="append", choices=distance.CONDITIONS, help="only this one of distance")
+    parser.add_argument("--against", metavar="BUILD", help="the other build of side_by_side, as an absolute path")
     parser.add_argument("--json", metavar="FILE", help="also write every value; - is standard output")
     arguments = parser.parse_args()
     for name in arguments.names:
