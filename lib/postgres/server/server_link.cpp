@@ -27,6 +27,13 @@ error login_under_way() {
     return error{errc::timed_out, "login to PostgreSQL timed out", "The login is still waiting."};
 }
 
+constexpr duration spare_after = 200ms;
+
+bool waits_for_disk(const std::string& sql) {
+    return sql.starts_with("ALTER SYSTEM") || sql.starts_with("SELECT pg_logical_emit_message") ||
+           sql.find("_replication_slot(") != std::string::npos;
+}
+
 // The server itself ends an attempt that does not get through authentication.
 constexpr duration login_given_up = std::chrono::hours(1);
 constexpr duration first_statement_limit = std::chrono::minutes(1);
@@ -172,9 +179,23 @@ task<result<void>> kept_link::check_login(duration limit) {
 }
 
 task<result<row_set>> kept_link::statement_until(std::string sql, boot_time deadline) {
+    std::shared_ptr<kept_link> spare = spare_.lock();
+    if (waits_for_disk(sql)) {
+        if (!spare) spare_ = spare = std::make_shared<kept_link>(server_);
+        deadline = std::max(deadline, platform::boot_now() + server_.settings.disk_allowance());
+    } else if (spare) {
+        const duration patience = spare->is_open() ? duration::zero() : spare_after;
+        const auto soon = co_await turns_.take(std::min(patience, until(deadline) / 2));
+        if (soon) co_return co_await run(std::move(sql), deadline);
+        co_return co_await spare->statement_until(std::move(sql), deadline);
+    }
     auto turn = co_await turns_.take(until(deadline));
     if (!turn) co_return time_is_up("query PostgreSQL", "An earlier statement has not returned.");
+    co_return co_await run(std::move(sql), deadline);
+}
 
+// Precondition: this coroutine has the turn.
+task<result<row_set>> kept_link::run(std::string sql, boot_time deadline) {
     // Twice: the first failure may only mean that the connection was ended since its last use (a
     // backend crash, a restart).
     for (int attempt = 0; attempt < 2; ++attempt) {

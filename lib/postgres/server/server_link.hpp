@@ -115,7 +115,8 @@ class kept_link {
 public:
     explicit kept_link(server_base& server) : server_(server) {}
 
-    // Statements take turns. A broken connection is replaced once within the call.
+    // Statements take turns. A broken connection is replaced once within the call. While one waits
+    // for the disk, those that do not get a second connection.
     task<result<row_set>> statement_until(std::string sql, boot_time deadline);
     // The connection string to use. Error: unreachable when no postmaster lives and nothing is
     // configured.
@@ -139,11 +140,13 @@ public:
 
 private:
     void drop();
+    task<result<row_set>> run(std::string sql, boot_time deadline);
     task<result<void>> wait_for_abandoned(boot_time deadline);
     task<result<void>> open(boot_time deadline);
 
     server_base& server_;
     turns turns_{};
+    std::weak_ptr<kept_link> spare_{};  // lives as long as such statements do
     std::unique_ptr<connection> link_{};
     process_life life_{};
     process_life backend_{};  // serves the connection
