@@ -158,7 +158,8 @@ private:
                 fmt::format("SET {} = ''", postgres::quote_identifier(request_.name)), step_limit);
             if (!known) co_return known.error();
         }
-        const auto altered = co_await session_.query_simple(std::move(sql), step_limit);
+        const auto altered = co_await session_.query_simple(
+            std::move(sql), step_limit + server_.settings().disk_allowance());
         if (!altered) co_return altered.error();
         node_.events.log.info(
             fmt::format("changed {} in postgresql.auto.conf for {}", request_.name, request_.by));

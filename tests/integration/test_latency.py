@@ -66,6 +66,21 @@ def test_a_node_joins_while_the_deciding_voter_has_a_slow_disk(new_lab):
 
 
 @with_all
+def test_a_node_joins_a_slow_primary_and_becomes_synchronous(new_lab):
+    lab = build(new_lab)
+    primary, joiner = lab["n1"], lab.add("n3", 3)
+    server = primary.postmaster()
+    slow_disk.slow_fsync(primary, 2)
+    lab.start_daemon(joiner)
+    joiner.replctl("node", "join", primary.peer, "--token", primary.replctl("cluster", "token").out.strip(), limit=600)
+    primary.replctl("cluster", "pause")
+    primary.replctl("cluster", "resume")
+    primary.replctl("cluster", "settings", "synchronous", "1")
+    wait_for(lambda: primary.value("select count(*) from pg_stat_replication where sync_state = 'quorum'") == 2, 180, "both confirm")
+    assert primary.postmaster() == server
+
+
+@with_all
 def test_a_witness_with_a_slow_disk_joins(new_lab):
     lab = build(new_lab)
     joiner = lab.add("w2", 8, role="witness")

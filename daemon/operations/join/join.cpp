@@ -26,7 +26,8 @@ namespace {
 using join_reply = api::reply<api::join_response>;
 using join_token = std::optional<std::string>;
 
-constexpr duration join_begin_limit = std::chrono::seconds(20);
+// The primary creates a slot, on a disk whose speed is not known here. Silence ends a call sooner.
+constexpr duration join_begin_limit = std::chrono::seconds(55);
 constexpr duration join_cancel_limit = std::chrono::seconds(5);
 // A member that is replaced has to leave first.
 constexpr duration join_finish_limit = std::chrono::seconds(45);

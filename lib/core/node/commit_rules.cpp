@@ -85,7 +85,7 @@ void commit_rules::begin_change(const commit_rule& rule) {
     if (degraded_to_ >= rounds_.committed()->settings.synchronous) degraded_to_.reset();
     for (const member& m : rounds_.committed()->members)
         if (rule.standbys.contains(m.id)) listed_[m.name] = listing_[m.name] = m.id;
-    postgres_.run(set_commit_rule{rule, now_ + rule_limit + out_.speeds().for_own_disk()});
+    postgres_.run(set_commit_rule{rule, now_ + rule_limit + 2 * out_.speeds().for_own_disk()});
 }
 
 bool commit_rules::fits_promotion() {

@@ -379,7 +379,8 @@ task<result<void>> rule_keeper::rule_change::hold_and_see(rule_view before, boot
 // Under the hold no client could write, and the register covers the earlier rule.
 task<result<void>> rule_keeper::rule_change::put_back(std::string setting) {
     const bool lists = !setting.empty();
-    const boot_time limit = platform::boot_now() + rule_put_back_limit;
+    const boot_time limit =
+        platform::boot_now() + rule_put_back_limit + of.server_.settings.disk_allowance();
     auto back = co_await apply(std::move(setting), limit);
     if (back && lists) back = co_await release_waiting(limit);
     // A server that ignores reloads has not read the hold either.
@@ -410,7 +411,8 @@ task<result<void>> rule_keeper::rule_change::pass_hold(rule_view before) {
             co_await pause_for(look_interval(begun));
         }
     }
-    const boot_time limit = std::min(deadline, platform::boot_now() + hold_at_most);
+    const boot_time limit = std::min(
+        deadline, platform::boot_now() + hold_at_most + of.server_.settings.disk_allowance());
     auto held = co_await hold_and_see(before, limit);
     if (held || is_hold(before.setting)) co_return held;
     if (auto back = co_await put_back(before.setting); !back) co_return back;

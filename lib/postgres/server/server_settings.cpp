@@ -125,6 +125,7 @@ task<result<bool>> running_settings::alter_system_works(boot_time deadline) {
 }
 
 task<result<void>> running_settings::change(setting_changes changes, boot_time deadline) {
+    deadline = std::max(deadline, platform::boot_now() + server_.settings.disk_allowance());
     auto stored = co_await store(std::move(changes), deadline);
     if (!stored) co_return stored;
     co_return co_await force_reload(deadline);

@@ -177,7 +177,7 @@ task<result<void>> local_server::ensure_slots(std::vector<std::string> names) {
 task<result<void>> local_server::ensure_slots(std::vector<std::string> names,
                                               std::map<std::string, lsn> advance_to) {
     const auto held = state_;
-    const boot_time deadline = platform::boot_now() + slots_limit;
+    const boot_time deadline = platform::boot_now() + slots_limit + held->settings.disk_allowance();
     auto seen = co_await held->inside.answer(deadline);
     if (!seen) co_return std::move(seen).error();
     const slot_work work = plan_slots(*seen, names, advance_to);
