@@ -21,6 +21,7 @@ namespace {
 
 using namespace std::chrono_literals;
 using asio::experimental::awaitable_operators::operator&&;
+using asio::experimental::awaitable_operators::operator||;
 
 // Time for SIGKILL beyond the deadline. It takes effect within milliseconds, and a fence that gives
 // up has failed.
@@ -113,6 +114,14 @@ task<result<void>> end_late_start(async::disk_worker& looking, std::filesystem::
     co_return co_await kill_all(looking, directory, {}, deadline);
 }
 
+task<void> keep_ending_starts(async::disk_worker& looking, std::filesystem::path directory) {
+    for (;;) {
+        co_await pause_for(kill_time);
+        static_cast<void>(
+            co_await end_late_start(looking, directory, platform::boot_now() + kill_time));
+    }
+}
+
 constexpr std::uint64_t sender_backlog_bytes = std::uint64_t{1024} * 1024;
 
 constexpr duration find_limit = 500ms;
@@ -122,7 +131,10 @@ constexpr duration find_limit = 500ms;
 task<result<void>> leave_fenced(async::disk_worker& disk, async::disk_worker& looking,
                                 std::filesystem::path directory, earlier_signal before,
                                 boot_time deadline) {
-    const auto stood = co_await disk.run(async::job(still_standby, directory, before), kill_time);
+    auto either = disk.run(async::job(still_standby, directory, before), kill_time) ||
+                  keep_ending_starts(looking, directory);
+    const auto first = co_await std::move(either);
+    const result<bool>& stood = std::get<0>(first);
     if (!stood) co_return stood.error();
     if (*stood) co_return result<void>{};
     co_return co_await end_late_start(looking, directory, deadline);
