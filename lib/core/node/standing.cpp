@@ -41,6 +41,7 @@ void standing::settle() {
     failed_ = 0;
     deferred_ = 0;
     yields_until_ = {};
+    goes_first_ = {};
     fetched_from_rival_ = false;
     reason_.clear();
     failure_.clear();
