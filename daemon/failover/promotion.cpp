@@ -38,7 +38,9 @@ task<promotion_reply> wait_until_primary(const promotion_context& ctx,
                             "It was elected instead, because it has more WAL or its promotion was "
                             "also requested."};
         const boot_time now = platform::boot_now();
-        if (now >= deadline && (limit || !cluster.leads()))
+        if (now >= deadline &&
+            (limit ||
+             (!cluster.leads() && now >= deadline + 4 * cluster.core().speeds().for_any_vote())))
             co_return error{errc::timed_out,
                             "timed out waiting for this node to become the primary", view.state,
                             "Run \"replctl cluster explain\" to see why."};

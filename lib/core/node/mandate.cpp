@@ -61,7 +61,7 @@ void mandate::request(std::uint64_t id, const stand_for_election& r) {
                       "See \"replctl cluster explain\".");
     end();
     hear_newest(r.newest);
-    standing_.ask_until(now_ + stand_limit);
+    standing_.ask_until(now_ + stand_limit + 4 * out_.speeds().for_any_vote());
     standing_.accept_loss(r.accept_loss);
     standing_.insist(r.accept_loss);
     if (r.accept_data_loss) standing_.waive();
@@ -102,11 +102,11 @@ void mandate::request(std::uint64_t id, const acknowledge_failovers&) {
 
 void mandate::request(std::uint64_t id, const force_quorum& r) {
     if (auto why = why_not(r)) return out_.put(reply{id, std::move(*why)});
-    standing_.ask_until(now_ + stand_limit);
+    standing_.ask_until(now_ + stand_limit + 4 * out_.speeds().for_any_vote());
     standing_.waive();
     hear_newest(r.newest);
     lost_ = r.lost;
-    lost_until_ = now_ + stand_limit;
+    lost_until_ = now_ + stand_limit + 4 * out_.speeds().for_any_vote();
     overrides_ = durable_.other_era ? durable_.other_era->era : era_id{};
     identity_.force_until(lost_until_);
     if (const auto why = eligibility_.why_not_candidate(); why && !durable_.went_back) {

@@ -631,6 +631,8 @@ void voter::note_contact(const envelope& from, const ballot& under, const leader
     if (report.writable) note_written({under, report.end, report.verified, false, report.archived});
     if (from.from == config_.id) return;
     standing_.settle();
+    // A request for promotion waives max_lag and more, but not for the loss of a later primary.
+    if (report.writable) standing_.ask_until({});
     if (news)
         out_.say(
             severity::info, "",
