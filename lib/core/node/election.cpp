@@ -444,6 +444,13 @@ void election::go_first_or_defer(candidacy& c, const cluster_state& known, bool 
     if (!c.majority_since) c.majority_since = now_;
     const bool more = !others_.has_heard_leader() && c.opinions.size() + 1 < known.members.size();
     if ((!all_said || more) && !late && now_ - *c.majority_since < opinion_grace) return;
+    // R16: a nearby majority must not outrun a distant standby that has more WAL.
+    const auto is_under_way = [&](node_id id) {
+        const member* m = known.find(id);
+        return m != nullptr && m->role == node_role::data && id != known.leader &&
+               out_.speeds().round_trip(id) > duration::zero();
+    };
+    if (!late && !known.sync && std::ranges::any_of(unanswered(c), is_under_way)) return;
     if (!late && preference_.misses_last_primary(c, known)) return;
     if (const node_id other =
             better_after_fetch(known, preference_.contenders(c, known), config_.id);
