@@ -42,7 +42,7 @@ void standing::settle() {
     deferred_ = 0;
     yields_until_ = {};
     goes_first_ = {};
-    fetched_from_rival_ = false;
+    fetched_from_rival_ = stopped_fetching_ = false;
     reason_.clear();
     failure_.clear();
 }

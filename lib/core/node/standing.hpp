@@ -47,7 +47,7 @@ public:
     void ask_until(boot_time end) {
         asked_until_ = end;
         patient_until_ = std::min(end, out_.now() + patience);
-        with_loss_ = insists_ = waives_ = false;
+        with_loss_ = insists_ = waives_ = stopped_fetching_ = false;
         fetches_.clear();
     }
     void accept_loss(bool accepted) { with_loss_ = accepted; }
@@ -79,6 +79,9 @@ public:
     // R37: an unfit or slow candidate gives `to` this much time to take over, counted from the
     // first call, and waits while that node `fetches`. True: the candidacy has ended for now.
     bool yield(node_id to, duration time, bool fetches);
+    // R16: until there is a leader, or an operator asks.
+    void stop_fetching() { stopped_fetching_ = true; }
+    [[nodiscard]] bool fetches() const { return !stopped_fetching_; }
     // R37: true once for each loss of the leader. During a fetch this node gives no promise.
     bool may_fetch_from_rival() { return !std::exchange(fetched_from_rival_, true); }
 
@@ -122,6 +125,7 @@ private:
     boot_time asked_until_{}, patient_until_{};
     bool with_loss_ = false, insists_ = false, waives_ = false;
     bool fetched_from_rival_ = false;
+    bool stopped_fetching_ = false;
     wal_position fetched_from_{};
     std::map<node_id, unsigned> fetches_;  // attempts from that position, by source
     std::string reason_;

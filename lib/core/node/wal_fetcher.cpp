@@ -26,15 +26,18 @@ bool wal_fetcher::is_exhausted(const candidacy& c, const cluster_state& known) c
 
 void wal_fetcher::tell_not_fetched(const candidacy& c, const std::string& why) {
     const cluster_state known = c.newest(durable_).value;
-    if (!known.sync && is_exhausted(c, known))
-        out_.say(severity::warning, "salvage_failed",
-                 fmt::format("giving up WAL that another standby has: {}", why));
+    if (known.sync || !is_exhausted(c, known) || eligibility_.why_not_candidate()) return;
+    if (!standing_.waives_missing_wal()) standing_.stop_fetching();
+    out_.say(severity::warning, "salvage_failed",
+             fmt::format("giving up WAL that another standby has: {}", why));
 }
 
 // R16: a candidate behind a node that cannot lead, or should not (R37), fetches the missing WAL
 // from it.
 bool wal_fetcher::catch_up_first(candidacy& c) {
     if (!in_force(rule::catches_up) || voter_.lease_granted()) return false;
+    if (!standing_.fetches() && !c.newest(durable_).value.sync && !eligibility_.why_not_candidate())
+        return false;
     const cluster_state known = c.newest(durable_).value;
     if (is_exhausted(c, known) || postgres_.unproven_by(known) ||
         locate(known, c.position).is != lineage::relation::on_branch)
