@@ -217,7 +217,9 @@ void rounds::plan_next_round() {
 void rounds::send_round(const std::vector<node_id>& to) {
     const round_number round = lease_.send(now_);
     const leader_report about = report();
-    const std::uint64_t after = voter_.promise_write();
+    // R11: the lease goes on while the promise to the next ballot is being written.
+    if (durable_.promise.to <= under_) ballot_write_ = voter_.promise_write();
+    const std::uint64_t after = ballot_write_;
     const version_number agreed = committed_ ? committed_->version : 0;
     const cluster_state& newest = sent_value();
     for (const node_id id : to) {

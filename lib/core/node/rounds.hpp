@@ -131,6 +131,7 @@ private:
 
     ballot under_{};
     nonce attempt_ = 0;
+    std::uint64_t ballot_write_ = 0;
     lease lease_;
     std::map<node_id, standby_report> reports_;
     std::optional<cluster_state> committed_;  // the newest that a majority accepted in this reign
