@@ -30,7 +30,8 @@ bool keeps_left_wal(const server_task& what) {
 task<std::optional<wal_position>> left_wal::find() {
     search_ = search_state::over;
     auto end = co_await server_.end_of_written_wal(wal_end_limit);
-    if (!end && end.error().code != errc::io) end = co_await find_on_disk();
+    const bool is_wanted = cluster_.state() != nullptr && !cluster_.state()->sync;
+    if (!end && (end.error().code == errc::refused || is_wanted)) end = co_await find_on_disk();
     if (end) {
         end_ = *end;
         co_return *end;

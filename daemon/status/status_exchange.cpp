@@ -21,6 +21,8 @@ namespace {
 // An operator waits. A member without a link costs no time, and the link to one that hangs ends
 // soon.
 constexpr duration status_answer_limit = std::chrono::milliseconds(500);
+// With the allowance for distance. After a second replctl takes this daemon for hung.
+constexpr duration status_total_limit = std::chrono::milliseconds(900);
 // An election changes the status of every node several times, and each would send it to all others
 // while clients wait. Most elections are over by then.
 constexpr duration election_first = std::chrono::milliseconds(150);
@@ -261,7 +263,9 @@ task<void> status_exchange::refresh_outdated() {
     std::vector<task<bool>> asked;
     for (const node_id id :
          sources_.board.outdated(*cluster_.state(), cluster_.id(), platform::boot_now()))
-        asked.push_back(refresh(id, status_answer_limit));
+        asked.push_back(refresh(
+            id, std::min(status_answer_limit,
+                         status_total_limit - 2 * cluster_.core().speeds().round_trip(id))));
     if (!asked.empty()) co_await all_of(std::move(asked));
 }
 

@@ -2,6 +2,7 @@
 // network and fast disks, plus an allowance from here. No safety rule depends on these figures.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <map>
 #include <utility>
@@ -43,7 +44,9 @@ public:
     // The same for the slowest member, this one included.
     [[nodiscard]] duration for_any_vote() const;
     // For a login to that node's PostgreSQL, and the first statements.
-    [[nodiscard]] duration for_login(node_id peer) const { return 6 * for_reply(peer); }
+    [[nodiscard]] duration for_login(node_id peer) const {
+        return 6 * std::min<duration>(for_reply(peer), std::chrono::seconds(2));
+    }
     // For a change of the own server's files or settings.
     [[nodiscard]] duration for_own_disk() const;
 

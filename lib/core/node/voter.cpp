@@ -582,7 +582,8 @@ void voter::grant(node_id leader, const ballot& under, round_number round, nonce
     out_.post(leader, answer, std::max({after, promise_sequence_, accepted_sequence_}));
     // R6: on a slow disk the lease would run out before that answer leaves.
     if (!stored_ || out_.is_durable(accepted_sequence_) || !out_.is_durable(promise_sequence_) ||
-        out_.write_age() < pace::slow_answer || !in_force(rule::grants_while_writing))
+        out_.write_age() < pace::slow_answer || out_.write_age() > longest_lease ||
+        !in_force(rule::grants_while_writing))
         return;
     answer.version = stored_->version;
     answer.figure = std::min(figure, stored_->grant_max);

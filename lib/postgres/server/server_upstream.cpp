@@ -105,6 +105,8 @@ constexpr duration freeze_max = 1s;
 constexpr duration freeze_limit = 2s;
 constexpr duration look_again = 1ms;
 constexpr duration wake_again = 50ms;
+// Recovery with such a backlog has yet to read the old end of WAL.
+constexpr std::uint64_t beyond_read_ahead = std::uint64_t{2} << 20U;
 
 }  // namespace
 
@@ -413,7 +415,8 @@ task<result<void>> local_server::state::take_up(wal_position before, boot_time d
             co_await statement_until("SELECT pg_last_wal_replay_lsn()::text AS replay", deadline);
         if (!rows) co_return std::move(rows).error();
         const lsn now = parse_lsn(rows->text(0, "replay")).value_or(lsn{});
-        if (now > before.end) co_return result<void>{};
+        if (now > before.end || now.value + beyond_read_ahead < before.end.value)
+            co_return result<void>{};
         if (std::exchange(replayed, now) != now) deadline = platform::boot_now() + stall_limit;
         if (passed(deadline)) co_return time_is_up("replay the salvaged WAL");
         co_await pause_for(look_again);
