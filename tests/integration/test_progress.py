@@ -122,7 +122,7 @@ def test_crash_recovery_is_not_abandoned_for_standbys_beyond_max_lag(trio, hosts
     primary.sql("select pg_logical_emit_message(true, 'lab', repeat('x', 20000000))", deadline=60)
 
     def lag():
-        return all(node["lag_bytes"] > 20000000 for node in trio.show(primary)["nodes"] if node["role"] == "standby")
+        return all((node["lag_bytes"] or 0) > 20000000 for node in trio.show(primary)["nodes"] if node["role"] == "standby")
     wait_for(lag, 20, "repld has seen the lag")
     holds_for(1, lag, "heartbeats have carried the position")
     primary.sql("checkpoint", deadline=60)
