@@ -106,11 +106,14 @@ int kill_pass(const folder_id& folder, const noted_processes& noted) noexcept {
 
 server_life look_at_server(const folder_id& folder, const noted_processes& noted) noexcept {
     bool any = false, startup = false;
-    for (std::size_t i = 0; i < noted.size(); ++i) any = any || lives(noted[i]);
+    for (std::size_t i = 0; i < noted.size(); ++i) {
+        process_line line;
+        any = any || (read_process(noted[i].pid, line) && line.name() == noted[i] && !line.exiting);
+    }
     const bool whole = for_each_process([&](pid_t pid) {
         process_line line;
         if (!stands_in(pid, folder) || !is_server_program(pid)) return;
-        if (!read_process(pid, line) || line.dead) return;
+        if (!read_process(pid, line) || line.exiting) return;
         any = true;
         startup = startup || is_startup_process(pid);
     });

@@ -38,7 +38,7 @@ private:
 [[nodiscard]] int kill_pass(const folder_id& folder, const noted_processes& noted) noexcept;
 
 enum class server_life {
-    gone,     // no process of it lives
+    gone,     // each of its processes is dead or exiting
     standby,  // a startup process is there, so it is in recovery or just leaves it
     other     // a primary, or nobody can say
 };

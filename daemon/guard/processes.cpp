@@ -83,9 +83,13 @@ bool parse_stat(std::string_view text, process_line& out) noexcept {
     if (!read_number(next_word(text), out.parent) || !read_number(next_word(text), out.group) ||
         !read_number(next_word(text), out.session))
         return false;
-    constexpr int session_field = 6, start_field = 22;
-    for (int field = session_field + 1; field < start_field; ++field)
-        static_cast<void>(next_word(text));
+    constexpr int session_field = 6, flags_field = 9, start_field = 22;
+    constexpr unsigned exiting_flag = 0x4;  // PF_EXITING
+    for (int field = session_field + 1; field < start_field; ++field) {
+        const auto word = next_word(text);
+        if (unsigned flags = 0; field == flags_field)
+            out.exiting = out.dead || (read_number(word, flags) && (flags & exiting_flag) != 0);
+    }
     return read_number(next_word(text), out.start_ticks);
 }
 

@@ -22,7 +22,8 @@ struct process_line {
     pid_t parent = 0;
     pid_t group = 0;
     pid_t session = 0;
-    bool dead = false;  // a zombie
+    bool dead = false;     // a zombie
+    bool exiting = false;  // it runs no more code, but the kernel may still be freeing its memory
     std::uint64_t start_ticks = 0;
     [[nodiscard]] process_name name() const noexcept { return {pid, start_ticks}; }
 };

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <signal.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -9,6 +10,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <fstream>
 #include <string>
 
 #include "catch.hpp"
@@ -132,6 +134,26 @@ TEST_CASE("a kill reaches who stands in the folder and who was noted, and nobody
     CHECK(kill_pass(place.id, noted) == 0);
     CHECK(look_at_server(place.id, noted) == server_life::gone);
     CHECK(lives(bystander.name()));
+}
+
+TEST_CASE("a server is gone while the kernel still frees the memory of its last process") {
+    REQUIRE(open_process_table());
+    const pid_t backend = ::fork();
+    REQUIRE(backend >= 0);
+    if (backend == 0) {
+        static_cast<void>(::mmap(nullptr, std::size_t{256} << 20, PROT_READ | PROT_WRITE,
+                                 MAP_SHARED | MAP_ANONYMOUS | MAP_POPULATE, -1, 0));
+        ::_exit(::raise(SIGSTOP));
+    }
+    ::waitpid(backend, nullptr, WUNTRACED);
+    noted_processes noted;
+    noted.note_listed(backend);
+    CHECK(look_at_server({}, noted) == server_life::other);
+    ::kill(backend, SIGKILL);
+    const std::string title = "/proc/" + std::to_string(backend) + "/cmdline";
+    while (std::ifstream(title).get() != EOF) ::usleep(100);
+    CHECK(look_at_server({}, noted) == server_life::gone);
+    ::waitpid(backend, nullptr, 0);
 }
 
 TEST_CASE("a command whose archiver the daemon has already killed is spared") {
