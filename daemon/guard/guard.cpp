@@ -170,7 +170,12 @@ void guard::begin_fire() noexcept {
                 connections_.attached() != connections::nobody
                     ? "repld did not renew the lease in time"
                     : "the lease expired while repld was not running");
+    // Exiting backends starve a guard at normal priority, so all are stopped before any is killed:
+    // the known ones at once, the rest after the search. Without a folder no kill may follow.
+    const bool kills = record_.folder.inode != 0;
+    if (kills) server_.noted.stop();
     server_.noted.note_all(server_.postmaster(record_.folder), record_.folder);
+    if (kills) server_.noted.stop();
     opening_ = 0;
     if (answer_.due() || answer_.awaited() != awaited::none) {
         answer_.stop_waiting();

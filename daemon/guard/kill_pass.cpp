@@ -80,6 +80,12 @@ void noted_processes::note_all(pid_t postmaster, const folder_id& folder) noexce
     });
 }
 
+void noted_processes::stop() const noexcept {
+    for (std::size_t i = 0; i < count_; ++i) {
+        if (lives(list_[i])) signal_process(list_[i], SIGSTOP);
+    }
+}
+
 int kill_pass(const folder_id& folder, const noted_processes& noted) noexcept {
     int found = 0;
     for (std::size_t i = 0; i < noted.size(); ++i) {

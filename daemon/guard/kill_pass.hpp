@@ -17,6 +17,8 @@ public:
     // Adds the postmaster (0: not known), all its children, and every process in the folder. Looks
     // at all processes.
     void note_all(pid_t postmaster, const folder_id& folder) noexcept;
+    // Sends SIGSTOP to all of them.
+    void stop() const noexcept;
     void clear() noexcept { count_ = 0; }
 
     [[nodiscard]] std::size_t size() const noexcept { return count_; }

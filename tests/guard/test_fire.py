@@ -1,5 +1,7 @@
 """The deadline passes: nothing of the server is left, in every state of daemon and guard."""
+import contextlib
 import os
+import select
 import shutil
 import signal
 import statistics
@@ -147,6 +149,28 @@ def test_a_busy_backend_that_outlives_its_postmaster(rig):
     assert in_folder(rig.data) == [backend], "it has outlived its postmaster"
     daemon.tell(f"arm 100 {TOKEN}")
     rig.fenced(deadline_of(rig))
+
+
+def test_no_process_is_killed_while_a_backend_still_runs(rig):
+    """Exiting backends starve a guard at normal priority. Here it gets no further than its first kill; its successor does the rest."""
+    rig.links += [(rig.connect(), None) for _ in range(50)]
+    backend = rig.run_async("DO $$ BEGIN LOOP END LOOP; END $$")
+    wait_for(lambda: rig.value(f"SELECT state FROM pg_stat_activity WHERE pid = {backend}") == "active", 10, "it runs")
+    guard, daemon = armed(rig, 60000)
+    for pid in (guard.pid, *in_folder(rig.data)):
+        with contextlib.suppress(ProcessLookupError):
+            os.sched_setaffinity(pid, {min(os.sched_getaffinity(0))})
+    postmaster = os.pidfd_open(rig.postmaster())
+    try:
+        daemon.tell(f"arm 0 {TOKEN}")
+        assert select.select([postmaster], [], [], 30)[0]
+        guard.end()
+        wait_for(lambda: processes.state(backend) in ("T", "Z", None), 10, "the backend cannot commit")
+    finally:
+        os.close(postmaster)
+        rig.guard()
+        wait_gone(rig.data, 30)
+    assert os.path.isfile(rig.path("standby.signal"))
 
 
 def test_a_promotion_under_way(rig):
