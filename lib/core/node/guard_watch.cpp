@@ -8,7 +8,8 @@ namespace repld {
 
 namespace {
 
-constexpr duration settle_interval = std::chrono::seconds(1);
+constexpr duration settle_interval = std::chrono::milliseconds(50);
+constexpr duration failed_settle_interval = std::chrono::seconds(1);
 constexpr duration unsettled_is_told_after = std::chrono::seconds(5);
 constexpr std::size_t unanswered_max = 64;
 
@@ -120,8 +121,10 @@ void guard_watch::when_disarmed(std::uint64_t after, action a) {
 // standby now. It checks the server itself before it disarms.
 void guard_watch::settle(server_state server) {
     if (!exists() || !unsettled_ || !unanswered_.empty() || out_.now() < not_before_) return;
-    if (server != server_state::standby && server != server_state::stopped) return;
-    not_before_ = out_.now() + settle_interval;
+    if (server != server_state::standby && server != server_state::stopped &&
+        server != server_state::starting)
+        return;
+    not_before_ = out_.now() + (failed_ ? failed_settle_interval : settle_interval);
     disarm();
 }
 

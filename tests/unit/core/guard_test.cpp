@@ -218,6 +218,29 @@ TEST_CASE("R30 a guard that was left armed is disarmed when its server is a stan
     CHECK_SAFE(w);
 }
 
+TEST_CASE("R30 a guard that refused to disarm is asked again before it kills the standby") {
+    const bool slow_recovery = GENERATE(false, true);
+    CAPTURE(slow_recovery);
+    script w(guarded(3, 0));
+    w.create_and_join_all();
+    if (slow_recovery) w.at(1).arranged.slow_start = 20s;
+    w.crash_postmaster(1);
+    w.at(1).arranged.guard_answers = false;
+    REQUIRE(w.run_until([&] { return w.count_said("released", 1) == 1; }, 5s));
+    const duration time_left = GENERATE(300ms, 500ms, 700ms);
+    CAPTURE(time_left / 1ms);
+    while (w.clock(1) + time_left < w.at(1).guard.armed.value()) {
+        w.guard_says(1, false);
+        w.run_for(10ms);
+    }
+    w.at(1).arranged.guard_answers = true;
+    w.guard_says(1, false);
+    w.run_for(2s);
+    CHECK_FALSE(w.at(1).guard.armed);
+    CHECK(w.at(1).guard.fired == 0);
+    CHECK_SAFE(w);
+}
+
 TEST_CASE("R31 a daemon that is asked to end leaves nothing to a guard that hangs") {
     script w(guarded(3, 0));
     w.create_and_join_all();
