@@ -2,6 +2,8 @@
 // checks.
 #include "doctor/doctor.hpp"
 
+#include <sched.h>
+
 #include <algorithm>
 
 #include "api/node_status.hpp"
@@ -90,6 +92,15 @@ api::credential_facts credentials_of(const doctor_context& c) {
     return facts;
 }
 
+// Asks the kernel, so it also works for a guard of an earlier release and after chrt.
+bool guard_has_normal_priority(const doctor_context& c) {
+    const auto guard = c.status.daemon().guard;
+    const auto pid = guard.find("pid");
+    if (pid == guard.end() || !pid->is_number()) return false;
+    const int policy = ::sched_getscheduler(pid->get<pid_t>()) & ~SCHED_RESET_ON_FORK;
+    return policy >= 0 && policy != SCHED_RR && policy != SCHED_FIFO;
+}
+
 task<api::reply<api::node_report>> make_node_report(const doctor_context& c) {
     co_await c.inquiry.check_health();
     api::node_report report{c.host.process.program_version, c.peers.own_status().guard,
@@ -103,6 +114,7 @@ task<api::reply<api::node_report>> make_node_report(const doctor_context& c) {
                                collect_connections, collect_unsaved_tables})
         collectors.push_back(collect(c, report));
     co_await all_of(std::move(collectors));
+    report.guard_normal_priority = guard_has_normal_priority(c);
     const readiness ready = c.cluster.core().report_readiness();
     report.write_ms = ready.write_ms;
     report.links = ready.links;

@@ -147,6 +147,11 @@ void check_guard(const examined_node& n, finding_sink& out) {
         out.problem("guard", n.report.guard,
                     "Run \"systemctl status repld-guard\" on that host. A node without a guard "
                     "cannot be promoted.");
+    else if (n.report.guard_normal_priority)
+        out.warning("guard",
+                    "the guard lacks real-time priority, so it may fence late on a busy host",
+                    "Run it from repld-guard.service, or start it with \"ulimit -r 1\". A "
+                    "container needs the SYS_NICE capability and an engine that runs as root.");
     else
         out.ok("guard", "attached");
 }

@@ -236,10 +236,12 @@ struct node_report {
     std::optional<std::vector<std::string>> unsaved_tables{};
     std::optional<std::uint64_t> write_ms{};  // both as in readiness
     std::vector<long_link> links{};
+    bool guard_normal_priority = false;
 
     void fields(auto& field) {
         API_FIELDS(program_version, guard, clock_jumps, state_writable, host);
-        API_FIELDS_IF_SET(tablespaces, server, unsaved_tables, write_ms, links);
+        API_FIELDS_IF_SET(tablespaces, server, unsaved_tables, write_ms, links,
+                          guard_normal_priority);
         field("troubles", problems);
         field("proofs", credentials);
         field("reached", connections);

@@ -16,6 +16,15 @@ def guard_of(host):
     return host.replctl("daemon", "status", form="json").json["guard"]
 
 
+def grant_real_time(host):
+    """Gives its guard the priority of the systemd unit. False if this machine does not allow it."""
+    try:
+        os.sched_setscheduler(guard_of(host)["pid"], os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(1))
+    except PermissionError:
+        return False
+    return True
+
+
 def wait_writes(record, host, number=50):
     before = len(record.acknowledged(host.name))
     wait_for(lambda: len(record.acknowledged(host.name)) > before + number, 20, f"writes on {host.name}")

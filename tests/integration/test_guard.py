@@ -7,9 +7,22 @@ import time
 import pytest
 
 from conftest import LEASE, with_all
-from guarded import elsewhere, guard_of, no_overlap, wait_writes
+from guarded import elsewhere, grant_real_time, guard_of, no_overlap, wait_writes
 from lab import processes
 from lab.lab import wait_for, writes_continue
+
+
+def test_doctor_warns_of_a_guard_at_normal_priority(trio):
+    host = trio.primary()
+
+    def verdicts(asked):
+        report = asked.replctl("doctor", form="json", check=False)
+        assert report.code == 0, report
+        return [row["verdict"] for row in report.json["findings"] if (row["node"], row["check"]) == (host.name, "guard")]
+    if grant_real_time(host):
+        assert verdicts(trio["w"]) == ["ok"]
+    os.sched_setscheduler(guard_of(host)["pid"], os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
+    assert verdicts(host) == verdicts(trio["w"]) == ["warning"]
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])

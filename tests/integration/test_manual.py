@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 from conftest import needs_product
+from guarded import grant_real_time
 from lab import network
 from lab.lab import REPOSITORY, Lab, NotInTime, wait_for
 
@@ -69,5 +70,9 @@ def expect_on_page(page, host, command, changes=False):
 
 def test_the_output_on_the_pages(lab):
     expect_on_page("install.md", lab["n1"], "replctl cluster show")
-    expect_on_page("install.md", lab["n1"], "replctl doctor")
+    if all(map(grant_real_time, lab.data_hosts())):
+        expect_on_page("install.md", lab["n1"], "replctl doctor")
+    else:
+        wait_for(lambda: {(row["check"], row["verdict"]) for row in lab["n1"].replctl("doctor", form="json", check=False).json["findings"]
+                          if row["verdict"] != "ok"} == {("guard", "warning")}, 30, "doctor warns of the guard's priority only")
     expect_on_page("operations.md", lab["n1"], "replctl standby switchover --to n2", changes=True)
