@@ -19,11 +19,15 @@ RUN apt-get update \
     && echo 'create_main_cluster = false' > /etc/postgresql-common/createcluster.conf \
     && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
         -o Dpkg::Options::=--force-confold \
-        postgresql-15 libpq5 libssl3 tini \
+        postgresql-15 libcap2-bin libpq5 libssl3 tini \
     && rm -rf /var/lib/apt/lists/* \
     && install -d -o postgres -g postgres -m 0700 \
         /etc/repld /run/repld /var/lib/repld /var/lib/postgresql/data
 COPY --from=build /image/usr/bin/ /usr/bin/
+RUN install -D -g postgres -m 0750 /usr/bin/chrt /usr/libexec/repld/chrt \
+    && setcap cap_sys_nice=ep /usr/libexec/repld/chrt \
+    && mv /usr/bin/repld-guard /usr/libexec/repld/
+COPY docker/guard.sh /usr/bin/repld-guard
 COPY LICENSE NOTICES /usr/share/doc/repld/
 COPY docker/entrypoint.sh /usr/local/bin/entrypoint.sh
 ENV PATH=/usr/lib/postgresql/15/bin:$PATH

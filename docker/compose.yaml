@@ -5,6 +5,8 @@ x-node: &node
     context: ..
     dockerfile: docker/Dockerfile
   restart: unless-stopped
+  # For the guard's real-time priority.
+  cap_add: [SYS_NICE]
   # Time for a fast stop of the server when the container stops.
   stop_grace_period: 90s
 
