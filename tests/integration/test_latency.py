@@ -101,6 +101,7 @@ def test_a_data_node_has_a_slow_disk(new_lab, values, slow, event):
     slow_disk.slow_fsync(lab[slow], 2)
     if event == "switchover":
         new.replctl("standby", "switchover", limit=400)
+        assert "fencing the primary" not in old.log_text()
     elif event == "crash":
         old.kill_postmaster()
         new, = wait_for(lab.primaries, 240, "a primary")

@@ -167,7 +167,8 @@ void primary::await_answer() {
     if (unknown_since_ == boot_time{}) unknown_since_ = now_;
     const auto& settings = rounds_.sent_value().settings;
     const duration patience =
-        std::max<duration>(settings.lease_duration / 2, 3 * settings.heartbeat_interval);
+        std::max<duration>(settings.lease_duration / 2, 3 * settings.heartbeat_interval) +
+        3 * out_.speeds().write_time();
     const duration waited = now_ - unknown_since_;
     if (waited < patience) return;
     // R42: killing a shutdown that advances would only add a crash recovery to the outage.

@@ -31,7 +31,8 @@ constexpr duration spare_after = 200ms;
 
 bool waits_for_disk(const std::string& sql) {
     return sql.starts_with("ALTER SYSTEM") || sql.starts_with("SELECT pg_logical_emit_message") ||
-           sql.find("_replication_slot(") != std::string::npos;
+           sql.find("_replication_slot(") != std::string::npos ||
+           sql.find("pg_control_checkpoint(") != std::string::npos;
 }
 
 // The server itself ends an attempt that does not get through authentication.

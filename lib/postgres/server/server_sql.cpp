@@ -17,6 +17,8 @@ using json = nlohmann::json;
 // other role is in a CASE. A promotion between the first and a later column can still make
 // pg_is_wal_replay_paused() fail; the caller then asks again. A session's wait event is newer
 // than its other columns, so one that seems idle is not waiting in the statement that it shows.
+// The session remembers the system identifier: pg_control_system() waits for a lock that a
+// checkpoint holds across its fsyncs.
 constexpr const char* statement = R"(
 WITH r AS MATERIALIZED (SELECT pg_is_in_recovery() AS rec),
   everybody AS MATERIALIZED (SELECT * FROM pg_stat_get_activity(NULL))
@@ -52,7 +54,8 @@ SELECT r.rec AS in_recovery,
   current_setting('max_replication_slots') AS max_replication_slots,
   current_setting('config_file') AS config_file,
   pg_size_bytes(current_setting('wal_segment_size')) AS wal_segment_size,
-  (SELECT system_identifier FROM pg_control_system()) AS system_identifier,
+  coalesce(nullif(current_setting('repld.system_id', true), ''), set_config('repld.system_id',
+    (SELECT system_identifier::text FROM pg_control_system()), false)) AS system_identifier,
   (SELECT json_agg(json_build_object('pid', p.pid, 'name', c.application_name,
       'state', p.state, 'address', c.client_addr, 'sent', p.sent_lsn, 'flush', p.flush_lsn,
       'replay', p.replay_lsn, 'sync_state', p.sync_state, 'priority', p.sync_priority,
