@@ -212,7 +212,8 @@ task<void> metadata_keeper::write() {
     }
     const auto written = co_await writer_.write(
         cluster_.id(), std::move(rows),
-        std::max<duration>(2 * cluster_.interval(), std::chrono::seconds(2)));
+        std::max<duration>(2 * cluster_.interval(), std::chrono::seconds(2)) +
+            2 * cluster_.core().speeds().write_time());
     failed_ = !written;
     events_.health.report(metadata_writing, written || recreated ? written : recreated);
 }

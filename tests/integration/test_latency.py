@@ -77,6 +77,7 @@ def test_a_node_joins_a_slow_primary_and_becomes_synchronous(new_lab):
     primary.replctl("cluster", "resume")
     primary.replctl("cluster", "settings", "synchronous", "1")
     wait_for(lambda: primary.value("select count(*) from pg_stat_replication where sync_state = 'quorum'") == 2, 180, "both confirm")
+    wait_for(lambda: primary.value("select count(*) from repld.nodes", database="repld") == 4, 60, "the schema is up to date")
     assert primary.postmaster() == server
 
 

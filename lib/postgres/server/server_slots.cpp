@@ -177,10 +177,12 @@ task<result<void>> local_server::ensure_slots(std::vector<std::string> names) {
 task<result<void>> local_server::ensure_slots(std::vector<std::string> names,
                                               std::map<std::string, lsn> advance_to) {
     const auto held = state_;
-    const boot_time deadline = platform::boot_now() + slots_limit + held->settings.disk_allowance();
+    boot_time deadline = platform::boot_now() + slots_limit + held->settings.disk_allowance();
     auto seen = co_await held->inside.answer(deadline);
     if (!seen) co_return std::move(seen).error();
     const slot_work work = plan_slots(*seen, names, advance_to);
+    // A new slot takes seven fsyncs, and the join that waits for it does not retry.
+    if (!work.create.empty()) deadline += 3 * slots_limit;
     auto statements = statements_for(work);
     if (seen->server_version >= knows_idle_slots) statements.push_back(touch_idle_slots());
     result<void> outcome;
