@@ -264,6 +264,7 @@ duration forecaster::election_time(node_id candidate) const {
     constexpr int login_trips = 12;  // until a standby streams
     constexpr int vote_writes = 3;
     constexpr int freeze_writes = 3;
+    constexpr int follow_writes = 10;
     constexpr int promotion_writes = 18;
     const auto write = [this](node_id id) { return replay_time_of(input_.nodes.at(id).write_ms); };
     const auto vote = [&](node_id id) {
@@ -277,8 +278,10 @@ duration forecaster::election_time(node_id candidate) const {
         if (id == candidate || survivor(id) == nullptr) continue;
         votes = std::max(votes, vote(id));
         confirms = std::min(confirms.value_or(duration::max()),
-                            login_trips * round_trip(candidate, id) + promotion_writes * write(id));
+                            login_trips * round_trip(candidate, id) + follow_writes * write(id));
     }
+    if (confirms && !state_.settings.strict)
+        confirms = std::min(*confirms, state_.settings.degrade_delay + votes / 2);
     return votes + promotion_writes * write(candidate) + confirms.value_or(duration::zero());
 }
 
