@@ -83,6 +83,7 @@ public:
     archive_audit(server_service& server, const fs::path& state) : server_(server), state_(state) {}
 
     task<std::vector<host_trouble>> run(audit_subject subject) {
+        if (subject.synchronous && !now_.synchronous) next_unfinished_ = {};
         now_ = std::move(subject);
         segment_size_ = server_.last().wal_segment_size;
         std::erase_if(answers_, [](const auto& each) { return !each.second.used; });

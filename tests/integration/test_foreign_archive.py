@@ -152,3 +152,12 @@ def test_a_restore_command_on_the_command_line_is_left_alone(lab):
     archive_foreign_wal(lab, recovers=False)
     wait_for(lambda: register_has(standby, "tainted"), 60, "the standby knows of the foreign files")
     holds_for(3, lambda: standby.value("select pg_conf_load_time()") == loaded, "neither a reload nor a restart")
+
+
+@with_all
+def test_synchronous_mode_brings_the_next_audit_forward(lab):
+    lab["n1"].replctl("cluster", "settings", "synchronous", "0")
+    holds_for(12, lambda: reads_archive(lab["n2"]), "an audit in asynchronous mode finds nothing")
+    lab["n1"].replctl("cluster", "settings", "synchronous", "1")
+    archive_foreign_wal(lab, recovers=False)
+    wait_for(lambda: not reads_archive(lab["n2"]), 60, "the standby has stopped reading the archive")
