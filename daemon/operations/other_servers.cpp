@@ -76,7 +76,14 @@ task<other_servers> find_other_servers(const node_services& node) {
             if (own) at.own = *own;
             at.own_is_stopped = seen.core.state == server_state::stopped;
         } else if (const node_status* status = node.peers.status(m.id)) {
-            at.own_is_stopped = node.peers.is_linked(m.id) && status->state == node_status::stopped;
+            // It may have been started since its last report.
+            if (status->state == node_status::stopped) {
+                const bool fresh =
+                    co_await node.peers.refresh_status(m.id, std::chrono::seconds(1));
+                status = node.peers.status(m.id);
+                at.own_is_stopped =
+                    fresh && status != nullptr && status->state == node_status::stopped;
+            }
         }
         addresses.push_back(std::move(at));
         probes.push_back(identify_server(conninfo->to_string()));
