@@ -21,6 +21,7 @@
     witness one process as the witness of --clusters clusters: its cost, and a failover of all of them at once
     growth  idling, `cluster show`, `doctor` and a failover at 3, 10 and 30 data nodes, and with 10 times the tables
     lost    how long saving 10,000 and 100,000 lost rows delays a rejoin, in a database of --megabytes
+    rewind_files, rewind_wal   a rejoin with 200,000 files, and after 400 MB of diverged WAL, beside one by hand
     repair  `standby clone --in-place` beside a delta restore by hand, with --megabytes of data
     major_upgrade   how long nobody can write during `cluster upgrade`, beside pg_upgrade alone on the same data
 
@@ -34,8 +35,8 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 from bench import (  # noqa: E402
-    bad_night, cost, distance, failover, fencing, floor, growth, latency, lost, major, phases, poolers, repair, slots, strings,
-    switchover, synchronous, witness)
+    bad_night, cost, distance, failover, fencing, floor, growth, latency, lost, major, phases, poolers, repair, rewind, slots,
+    strings, switchover, synchronous, witness)
 from bench.report import Report  # noqa: E402
 from lab import sandbox  # noqa: E402
 from lab.lab import Lab, find_program  # noqa: E402
@@ -47,9 +48,10 @@ MEASURES = {"floor": floor.crash, "by_hand": floor.by_hand, "kill": failover.kil
             "proxy": poolers.behind_haproxy, "silent_host": strings.silent_host,
             "show": latency.show, "idle": cost.idle, "witness": witness.many, "growth": growth.growth,
             "major_upgrade": major.upgrade, "slots": slots.hundred, "lost": lost.delay, "repair": repair.in_place,
-            "bad_night": None, "distance": None, "side_by_side": None}
+            "rewind_files": rewind.many_files, "rewind_wal": rewind.much_wal, "bad_night": None, "distance": None, "side_by_side": None}
 # They make their own servers.
-WITHOUT_CLUSTER = {"floor", "by_hand", "kill_large", "witness", "growth", "major_upgrade", "lost", "repair"}
+WITHOUT_CLUSTER = {"floor", "by_hand", "kill_large", "witness", "growth", "major_upgrade", "lost", "repair",
+                   "rewind_files", "rewind_wal"}
 # These measure their floor themselves, in turn with each run: a machine's speed changes from minute to minute.
 FLOORS = {"kill": "floor", "switchover": "by_hand"}
 SETTINGS = fencing.settings("2s")
