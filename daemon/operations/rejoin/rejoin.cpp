@@ -150,8 +150,7 @@ task<api::lost_wal> count_lost_wal(server_service& server, rejoin_outlook found)
     const wal_position from{found.own.timeline, found.branch.end};
     const postgres::server_settings& s = server.instance().settings();
     const std::filesystem::path wal = s.data_directory / "pg_wal";
-    const auto counted =
-        co_await postgres::count_wal(s.bin_directory, wal, from, segment, count_limit);
+    const auto counted = co_await postgres::count_wal(wal, from, segment, count_limit);
     // A count that stopped at a gap in the WAL would be too low.
     if (counted && !counted->missing &&
         counted->end.value + postgres::wal_page_size >= found.own.end.value)

@@ -48,7 +48,6 @@ void check_for_gap(lost_wal& lost, lsn fork, lsn end) {
 task<lost_wal> count_lost_wal(local_server& server, wal_fork fork, timeline_id last,
                               boot_time deadline) {
     const fs::path data = server.settings().data_directory;
-    const fs::path bin = server.settings().bin_directory;
     const boot_time end_of_count = std::min(deadline, platform::boot_now() + count_limit);
     lost_wal lost;
     lsn end = fork.fork;
@@ -64,7 +63,7 @@ task<lost_wal> count_lost_wal(local_server& server, wal_fork fork, timeline_id l
             begin = passed_over.value_or(*own);
             if (!passed_over && end.value + wal_page_size < own->value) lost.incomplete = true;
         }
-        auto counted = co_await count_wal(bin, data / "pg_wal", wal_position{t, begin},
+        auto counted = co_await count_wal(data / "pg_wal", wal_position{t, begin},
                                           fork.segment_size, until(end_of_count));
         if (!counted) co_return lost;
         // There must be WAL of its own, or nothing would be lost. So it could not be read.

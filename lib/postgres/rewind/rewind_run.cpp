@@ -1,12 +1,18 @@
 #include "postgres/rewind/rewind_run.hpp"
 
+#include <fcntl.h>
 #include <spdlog/fmt/fmt.h>
+#include <unistd.h>
 
+#include <cerrno>
 #include <charconv>
 
+#include "async/disk_worker.hpp"
+#include "platform/boottime.hpp"
+#include "platform/unique_fd.hpp"
 #include "postgres/datadir/layout.hpp"
 #include "postgres/format/wal_file.hpp"
-#include "postgres/server/server_position.hpp"
+#include "postgres/format/wal_scan.hpp"
 #include "process/runner.hpp"
 
 namespace repld::postgres {
@@ -19,6 +25,40 @@ std::optional<lsn> lsn_after(std::string_view line, std::string_view mark) {
     if (at == std::string_view::npos) return std::nullopt;
     line.remove_prefix(at + mark.size());
     return parse_lsn(line.substr(0, line.find_first_not_of("0123456789ABCDEF/")));
+}
+
+bool commits_transaction(const wal_record& record) {
+    constexpr std::uint8_t transaction_manager = 1;
+    const unsigned operation = record.info & 0x70U;  // XLOG_XACT_OPMASK
+    // XLOG_XACT_COMMIT and XLOG_XACT_COMMIT_PREPARED
+    return record.manager == transaction_manager && (operation == 0x00 || operation == 0x30);
+}
+
+result<wal_count> count_records(const std::filesystem::path& directory, wal_position from,
+                                std::uint64_t segment_size, boot_time deadline) {
+    wal_count out{.missing = true};
+    platform::unique_fd file;
+    wal_segment opened{};
+    const wal_pages pages = [&](lsn at, wal_page& into) {
+        if (const auto wanted = segment_of(from.timeline, at, segment_size); wanted != opened) {
+            if (platform::boot_now() >= deadline) return false;
+            const auto path = directory / segment_name(wanted, segment_size);
+            file = platform::unique_fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+            opened = wanted;
+            if (file.valid() || errno != ENOENT) out.missing = false;
+        }
+        return ::pread(file.get(), into.data(), into.size(),
+                       static_cast<off_t>(at.value % segment_size)) == ssize_t{wal_page_size};
+    };
+    read_records(pages, from, segment_size, [&](const wal_record& record) {
+        if (record.start < from.end) return true;
+        if (commits_transaction(record)) ++out.commits;
+        out.end = record.end;
+        return true;
+    });
+    if (platform::boot_now() >= deadline)
+        return error{errc::timed_out, "could not count the divergent WAL in time"};
+    return out;
 }
 
 }  // namespace
@@ -109,40 +149,13 @@ task<result<rewind_outcome>> run_pg_rewind(std::filesystem::path bin_directory,
     co_return out;
 }
 
-task<result<wal_count>> count_wal(std::filesystem::path bin_directory,
-                                  std::filesystem::path wal_directory, wal_position from,
+task<result<wal_count>> count_wal(std::filesystem::path wal_directory, wal_position from,
                                   std::uint64_t segment_size, duration limit) {
-    // Counted by awk and not here, since a segment can have more than a hundred thousand records.
-    // The segments are named. Otherwise pg_waldump learns the segment size from the first file that
-    // it finds, and fails if that has no header yet. It also fails at the end of the WAL, so its
-    // exit code says nothing. It prints a logical message whole, and mawk needs minutes for such a
-    // line.
-    constexpr int no_segment = 3;
-    constexpr const char* script =
-        "cd \"$2\" && [ -f \"$4\" ] || exit 3\n"
-        "last=$(ls | grep \"^${4%????????????????}[0-9A-F]\\{16\\}\\$\" | tail -n 1)\n"
-        "\"$1\" -p . -s \"$3\" \"$4\" \"$last\" 2>/dev/null | cut -c 1-500 | "
-        "awk '/desc: COMMIT/{c++} {l=$0} END{print c+0; print l}'";
-    const auto first = segment_of(from.timeline, from.end, segment_size);
-    process::command what({"/bin/sh", "-c", script, "sh", (bin_directory / "pg_waldump").string(),
-                           wal_directory.string(), to_string(from.end),
-                           segment_name(first, segment_size)});
-    what.extra_env = {{"LC_ALL", "C"}};
-    auto ran = co_await process::run_command(std::move(what), limit);
-    if (ran && ran->exit_code == no_segment) co_return wal_count{.missing = true};
-    auto done = process::require_success(std::move(ran), "count the divergent WAL");
-    if (!done) co_return std::move(done).error();
-    const std::string& text = done->output;
-    wal_count out;
-    const auto read = std::from_chars(text.data(), text.data() + text.size(), out.commits);
-    const auto next = text.find('\n');
-    if (read.ec != std::errc() || next == std::string::npos) {
-        co_return error{errc::io, "could not count the divergent WAL", text};
-    }
-    std::string line = text.substr(next + 1);
-    line.resize(std::min(line.size(), line.find('\n')));
-    if (const auto end = end_of_waldump_line(line, segment_size)) out.end = *end;
-    co_return out;
+    // A thread of its own: a fence must not queue behind the scan, nor the loop wait for its end.
+    async::disk_worker worker(duration::zero());
+    const boot_time deadline = platform::boot_now() + limit;
+    co_return co_await worker.run(
+        async::job(count_records, wal_directory, from, segment_size, deadline), limit);
 }
 
 }  // namespace repld::postgres

@@ -1,4 +1,4 @@
-// The two programs that a rewind runs, and the meaning of their output.
+// The two programs that a rewind runs, and the meaning of their output. Also counts WAL.
 #pragma once
 
 #include <cstdint>
@@ -50,9 +50,8 @@ struct wal_count {
     lsn end{};             // of the last valid record; invalid: there was none
     bool missing = false;  // the segment in which it would begin is not there
 };
-// Counts the WAL of one timeline from a position on. Errors: io (no shell), timed_out.
-[[nodiscard]] task<result<wal_count>> count_wal(std::filesystem::path bin_directory,
-                                                std::filesystem::path wal_directory,
+// Counts the WAL of one timeline from a position on. Errors: timed_out.
+[[nodiscard]] task<result<wal_count>> count_wal(std::filesystem::path wal_directory,
                                                 wal_position from, std::uint64_t segment_size,
                                                 duration limit);
 

@@ -256,15 +256,13 @@ TEST_CASE("lost commits are counted beside segments that nobody has written yet"
         std::ofstream(empty).flush();
         fs::resize_file(empty, segment);
     }
-    const fs::path& bin = a->server().settings().bin_directory;
-    const auto count =
-        must(group.loop().run(postgres::count_wal(bin, wal, {1, from}, segment, 20s)));
+    const auto count = must(group.loop().run(postgres::count_wal(wal, {1, from}, segment, 20s)));
     CHECK(count.commits == 5);
     CHECK(count.end > from);
     CHECK_FALSE(count.missing);
     // Not "none": missing WAL cannot be counted.
     const auto beyond = must(group.loop().run(
-        postgres::count_wal(bin, wal, {1, lsn{from.value + 5 * segment}}, segment, 20s)));
+        postgres::count_wal(wal, {1, lsn{from.value + 5 * segment}}, segment, 20s)));
     CHECK(beyond.missing);
 }
 
