@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include <array>
+#include <cerrno>
 #include <cstdint>
 #include <map>
 #include <nlohmann/json.hpp>
@@ -42,6 +43,7 @@ fs::path undone_in(const fs::path& state) {
 // Every file that has relations, by its path in the data directory.
 result<lengths> data_files(const fs::path& data) {
     lengths found;
+    const std::size_t prefix = (data / "").native().size();
     for (const char* folder : data_folders) {
         std::error_code failed;
         // Tablespaces are links.
@@ -49,10 +51,12 @@ result<lengths> data_files(const fs::path& data) {
             data / folder, fs::directory_options::follow_directory_symlink, failed);
         for (const fs::recursive_directory_iterator end; !failed && it != end;
              it.increment(failed)) {
-            const bool regular = it->symlink_status(failed).type() == fs::file_type::regular;
-            if (failed || !regular) continue;
-            const std::uintmax_t size = it->file_size(failed);
-            if (!failed) found[it->path().lexically_relative(data).string()] = size;
+            const std::string& path = it->path().native();
+            struct stat info {};
+            if (::lstat(path.c_str(), &info) != 0)
+                return platform::path_error("stat file", path, errno);
+            if (S_ISREG(info.st_mode))
+                found[path.substr(prefix)] = static_cast<std::uintmax_t>(info.st_size);
         }
         if (failed) return platform::path_error("read directory", data / folder, failed);
     }
