@@ -58,6 +58,7 @@ foreach(topic
     partition
     lost
     lost_oracles
+    far_rejoin
     synchronous
     health
     hints

@@ -1,16 +1,17 @@
 #include "postgres/rewind/rewind_branch.hpp"
 
 #include <fcntl.h>
+#include <openssl/evp.h>
 #include <spdlog/fmt/fmt.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
-#include <cstring>
-#include <memory>
 #include <optional>
 
 #include "async/disk_worker.hpp"
+#include "core/hex.hpp"
 #include "platform/os_error.hpp"
 #include "platform/unique_fd.hpp"
 #include "postgres/client/connection.hpp"
@@ -58,37 +59,73 @@ std::vector<std::string> names_of(const wal_piece& piece, const std::vector<time
     return names;
 }
 
-// The first existing one of these segments. The first segment of a later timeline begins with a
-// copy of the WAL before its fork.
-task<result<bytes_if_there>> piece_here(local_server& server, wal_piece piece,
-                                        std::vector<std::string> names, std::uint64_t segment_size,
-                                        boot_time deadline) {
-    const auto found = std::make_shared<bytes_if_there>();
-    std::function<result<void>()> look = [data = server.settings().data_directory, found, piece,
-                                          segment_size, held = std::move(names)]() -> result<void> {
-        for (const auto& name : held) {
-            auto bytes =
-                read_piece(data / "pg_wal" / name, piece.from.value % segment_size, piece.bytes);
-            if (!bytes) return std::move(bytes).error();
-            *found = std::move(*bytes);
-            if (*found) break;
-        }
-        return {};
-    };
-    if (auto looked = co_await server.on_disk(std::move(look), until(deadline)); !looked)
-        co_return std::move(looked).error();
-    co_return std::move(*found);
+// For each page of a piece, or part of a page, in hexadecimal: the bytes at the place of
+// xlp_pageaddr, then the beginning of its SHA-256. Empty: that WAL is not there.
+using page_digests = std::vector<std::string>;
+constexpr std::size_t page_address_offset = 8;
+constexpr std::size_t page_digest_bytes = 8;
+
+std::vector<wal_piece> split_into_pages(const wal_piece& piece) {
+    std::vector<wal_piece> pages;
+    const std::uint64_t end = piece.from.value + piece.bytes;
+    for (std::uint64_t at = piece.from.value; at < end; at += pages.back().bytes)
+        pages.push_back({lsn{at}, std::min(page_bytes - at % page_bytes, end - at)});
+    return pages;
 }
 
-task<result<bytes_if_there>> piece_there(connection& source, wal_piece piece,
+std::string hex_of_memory(const void* bytes, std::size_t size) {
+    return to_hex({static_cast<const std::uint8_t*>(bytes), size});
+}
+
+// From the first existing one of these segments. The first segment of a later timeline begins with
+// a copy of the WAL before its fork.
+result<page_digests> digests_here(const fs::path& data, const wal_piece& piece,
+                                  const std::vector<std::string>& names,
+                                  std::uint64_t segment_size) {
+    page_digests found;
+    for (const auto& name : names) {
+        const auto bytes =
+            read_piece(data / "pg_wal" / name, piece.from.value % segment_size, piece.bytes);
+        if (!bytes) return bytes.error();
+        if (!*bytes) continue;
+        for (const wal_piece& each : split_into_pages(piece)) {
+            const auto page =
+                std::string_view(**bytes).substr(each.from.value - piece.from.value, each.bytes);
+            std::array<std::uint8_t, EVP_MAX_MD_SIZE> sum{};
+            if (EVP_Digest(page.data(), page.size(), sum.data(), nullptr, EVP_sha256(), nullptr) !=
+                1)
+                return error{errc::internal, "could not compute SHA-256"};
+            const auto address =
+                page.substr(std::min(page_address_offset, page.size()), sizeof each.from.value);
+            found.push_back(hex_of_memory(address.data(), address.size()) +
+                            hex_of_memory(sum.data(), page_digest_bytes));
+        }
+        break;
+    }
+    return found;
+}
+
+task<result<page_digests>> digests_there(connection& source, wal_piece piece,
                                          std::vector<std::string> names, std::uint64_t segment_size,
                                          boot_time deadline) {
-    for (const auto& name : names) {
-        auto bytes = co_await read_source_wal(source, name, piece.from.value % segment_size,
-                                              piece.bytes, deadline);
-        if (!bytes || bytes->has_value()) co_return bytes;
-    }
-    co_return bytes_if_there();
+    for (std::string& name : names)
+        name = fmt::format("NULLIF(pg_catalog.pg_read_binary_file({}, start, size, true), '')",
+                           quote_literal("pg_wal/" + name));
+    const std::uint64_t offset = piece.from.value % segment_size;
+    std::string sql = fmt::format(
+        "SELECT pg_catalog.encode(pg_catalog.substr(page, {4} + 1, 8) || "
+        "pg_catalog.substr(pg_catalog.sha256(page), 1, {5}), 'hex') AS digest "
+        "FROM pg_catalog.generate_series({0} / {2} * {2}, {1} - 1, {2}) n, GREATEST(n, {0}) start, "
+        "LEAST(n + {2} - start, {1} - start) size, COALESCE({3}) page "
+        "WHERE pg_catalog.length(page) = size ORDER BY n",
+        offset, offset + piece.bytes, page_bytes, fmt::join(names, ", "), page_address_offset,
+        page_digest_bytes);
+    const auto rows = co_await source.query_simple(std::move(sql), until(deadline));
+    if (!rows) co_return rows.error();
+    page_digests found;
+    if (rows->size() == split_into_pages(piece).size())
+        for (std::size_t i = 0; i < rows->size(); ++i) found.push_back(rows->text(i, "digest"));
+    co_return found;
 }
 
 error cannot_tell(lsn end, bool here) {
@@ -114,19 +151,18 @@ error another_branch(timeline_id timeline, const std::string& detail) {
 
 // A standby may replay a WAL switch before it has received the zeros that fill the segment. Pages
 // of the recycled file then remain there.
-void blank_stale_pages(const wal_piece& piece, std::string& bytes) {
-    constexpr std::size_t address_offset = 8;  // xlp_pageaddr
-    for (std::size_t at = (page_bytes - piece.from.value % page_bytes) % page_bytes;
-         at + page_bytes <= bytes.size(); at += page_bytes) {
-        std::uint64_t address = 0;
-        std::memcpy(&address, bytes.data() + at + address_offset, sizeof address);
-        if (address != piece.from.value + at) bytes.replace(at, page_bytes, page_bytes, '\0');
-    }
+bool is_stale_page(const wal_piece& page, const std::string& digest) {
+    return page.bytes == page_bytes &&
+           !digest.starts_with(hex_of_memory(&page.from.value, sizeof page.from.value));
 }
 
-lsn first_difference(const wal_piece& piece, const std::string& a, const std::string& b) {
-    const auto at = std::mismatch(a.begin(), a.end(), b.begin(), b.end()).first;
-    return lsn{piece.from.value + static_cast<std::uint64_t>(at - a.begin())};
+std::optional<lsn> first_difference(const wal_piece& piece, const page_digests& a,
+                                    const page_digests& b) {
+    const auto pages = split_into_pages(piece);
+    for (std::size_t i = 0; i < pages.size(); ++i)
+        if (a[i] != b[i] && !(is_stale_page(pages[i], a[i]) && is_stale_page(pages[i], b[i])))
+            return pages[i].from;
+    return std::nullopt;
 }
 
 task<result<void>> compare(local_server& server, connection& source, shared_wal shared, bool unique,
@@ -135,26 +171,27 @@ task<result<void>> compare(local_server& server, connection& source, shared_wal 
     bool missing_here = true;
     for (const auto& piece : pieces_to_compare(shared, segment_size)) {
         auto names = names_of(piece, shared.own, segment_size);
-        auto ours = co_await piece_here(server, piece, std::move(names), segment_size, deadline);
+        auto ours = co_await server.read_disk(
+            async::job(digests_here, server.settings().data_directory, piece, names, segment_size),
+            until(deadline));
         if (!ours) co_return std::move(ours).error();
         // A source that restored the next timeline's segment has only part of the earlier one.
         names = names_of(piece, {shared.source.rbegin(), shared.source.rend()}, segment_size);
-        auto theirs = co_await piece_there(source, piece, std::move(names), segment_size, deadline);
+        result<page_digests> theirs = page_digests();
+        if (!ours->empty())
+            theirs =
+                co_await digests_there(source, piece, std::move(names), segment_size, deadline);
         if (!theirs) co_return std::move(theirs).error();
-        if (!*ours || !*theirs) {
-            if (compared == 0) missing_here = !*ours;
+        if (theirs->empty()) {
+            if (compared == 0) missing_here = ours->empty();
             // Either side may lack older WAL. The fork depends on the newest.
             if (piece.from.value + piece.bytes == shared.end.value) break;
             continue;
         }
-        blank_stale_pages(piece, **ours);
-        blank_stale_pages(piece, **theirs);
-        if (**ours != **theirs) {
-            co_return another_branch(
-                shared.own.front(),
-                fmt::format("The WAL differs at {}, before {}.",
-                            to_string(first_difference(piece, **ours, **theirs)),
-                            to_string(shared.end)));
+        if (const auto at = first_difference(piece, *ours, *theirs)) {
+            co_return another_branch(shared.own.front(),
+                                     fmt::format("The WAL differs in the page at {}, before {}.",
+                                                 to_string(*at), to_string(shared.end)));
         }
         compared += piece.bytes;
     }

@@ -1,0 +1,35 @@
+"""A rejoin, its lost rows and a clone over a long link. Two data nodes and a witness."""
+import os
+
+from conftest import needs_product
+from lab.loss import Loss
+
+PASSWORD = {"hba": "host all,replication repld {net} scram-sha-256\n"}
+MB = 2**20
+
+
+def build(new_lab, options=None, **settings):
+    needs_product()
+    # Small segments: pg_rewind and pg_basebackup copy whole ones.
+    options = {"initdb": ["--wal-segsize=1"], "postgres": {"min_wal_size": "2MB"}, **(options or {})}
+    return new_lab().build(data=2, settings_=settings, options=options)
+
+
+def test_comparing_wal_does_not_download_it(new_lab):
+    lab = build(new_lab, {"postgres": {"wal_keep_size": "64MB"}})
+    lab.primary().sql("select pg_logical_emit_message(true, 'lab', repeat('x', %s))", (16 * MB,), deadline=60)
+    lab.primary().sql("select pg_switch_wal()")
+    lab.primary().sql("select pg_logical_emit_message(true, 'lab', '')")
+    switched = lab.primary().value("select pg_walfile_name(pg_switch_wal())")
+    loss = Loss(lab)
+    # Pages of a recycled file may remain after a WAL switch. They are no difference.
+    with open(os.path.join(loss.old.data, "pg_wal", switched), "r+b") as segment:
+        segment.seek(MB - 8192)
+        segment.write(b"x" * 8192)
+    loss.old.sql("create table orders as select 1 as id")
+    loss.fail_over()
+    before, _ = lab.network.traffic(loss.old.name)
+    loss.rejoin()
+    received, _ = lab.network.traffic(loss.old.name)
+    copied_by_pg_rewind = loss.new.value("select sum(size) from pg_ls_waldir()")
+    assert received - before < copied_by_pg_rewind + 8 * MB
