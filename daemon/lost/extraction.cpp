@@ -23,7 +23,7 @@ namespace fs = std::filesystem;
 
 // If the extraction itself brings the daemon down, the rejoin must still get past it.
 constexpr int attempts_max = 2;
-constexpr duration history_limit = std::chrono::seconds(5);
+constexpr duration history_limit = std::chrono::seconds(10);
 // A row takes about this much in memory, and more in the report.
 constexpr std::uint64_t bytes_per_entry = 100;
 constexpr std::uint64_t entries_least = 100'000;

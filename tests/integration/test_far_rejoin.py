@@ -1,7 +1,10 @@
 """A rejoin, its lost rows and a clone over a long link. Two data nodes and a witness."""
 import os
 
-from conftest import needs_product
+import pytest
+
+from conftest import needs_product, with_all
+from lab import slow_link
 from lab.loss import Loss
 
 PASSWORD = {"hba": "host all,replication repld {net} scram-sha-256\n"}
@@ -33,3 +36,20 @@ def test_comparing_wal_does_not_download_it(new_lab):
     received, _ = lab.network.traffic(loss.old.name)
     copied_by_pg_rewind = loss.new.value("select sum(size) from pg_ls_waldir()")
     assert received - before < copied_by_pg_rewind + 8 * MB
+
+
+@with_all
+@pytest.mark.parametrize("round_trip, share_lost", [(0.5, 0), (0.08, 0.01)])
+def test_a_rewind_and_a_clone_log_in_from_afar(new_lab, round_trip, share_lost):
+    lab = build(new_lab, PASSWORD)
+    lab.primary().sql("create table orders (id int primary key, body text);"
+                      "insert into orders select n, repeat('x', 500) from generate_series(1, 2000) n")
+    loss = Loss(lab, 180)
+    loss.old.sql("delete from orders")
+    loss.fail_over()
+    slow_link.set_distance(lab, round_trip, share_lost)
+    loss.rejoin()
+    incident = loss.incident(loss.old)
+    assert (incident["status"], len(incident["rows"])) == ("complete", 2000)
+    loss.old.replctl("standby", "clone", "--yes", limit=600)
+    assert lab.wait_healthy(180) is loss.new

@@ -8,6 +8,7 @@
 #include <cerrno>
 
 #include "platform/os_error.hpp"
+#include "platform/parse_number.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/session_settings.hpp"
 #include "postgres/client/silence.hpp"
@@ -70,7 +71,9 @@ result<program_conninfo> for_program(const std::string& conninfo_text) {
         parsed->set("service", "repld");
     }
     parsed->set_default("dbname", "postgres");
-    parsed->set_default("connect_timeout", "10");
+    // A login with TLS and a password takes six round trips. 0 means no limit.
+    const auto limit = platform::parse_number<int>(parsed->get("connect_timeout").value_or("1"));
+    if (limit && *limit > 0 && *limit < 10) parsed->set("connect_timeout", "10");
     settle_program(*parsed);
     // This node votes for no other while such a program runs.
     out.text = with_bounded_host_silence(std::move(*parsed)).to_string();

@@ -41,7 +41,7 @@ task<result<timeline_id>> wait_for_timeline(std::string conninfo_text, timeline_
     timeline_id seen = 0;
     for (;;) {
         auto opened =
-            co_await connection::open(conninfo_text, std::min<duration>(until(deadline), 5s));
+            co_await connection::open(conninfo_text, std::min<duration>(until(deadline), 10s));
         // A person has to mend that. It is told at once, and tried again later.
         if (!opened && sqlstate_of(opened.error()).starts_with(refused_login))
             co_return std::move(opened).error();
