@@ -24,6 +24,8 @@ namespace fs = std::filesystem;
 // If the extraction itself brings the daemon down, the rejoin must still get past it.
 constexpr int attempts_max = 2;
 constexpr duration history_limit = std::chrono::seconds(10);
+// Times lost_rows_timeout: the bound of the whole, including the transfer of rows.
+constexpr int transfer_factor = 10;
 // A row takes about this much in memory, and more in the report.
 constexpr std::uint64_t bytes_per_entry = 100;
 constexpr std::uint64_t entries_least = 100'000;
@@ -416,6 +418,7 @@ private:
         c.first_unshared_xid = changes_.first_unshared_xid;
         c.bytes_max = std::min(settings_.lost_rows_max_bytes, *room);
         c.deadline = deadline_;
+        c.last_deadline = begun_ + transfer_factor * settings_.lost_rows_timeout;
         c.primary_unusable = co_await why_no_old_versions();
         row_collector collector(std::move(c), reader);
         for (const api::relation_file& file : tables) {

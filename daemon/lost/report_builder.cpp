@@ -135,10 +135,14 @@ void row_collector::omit(omission_kind kind, std::span<const row_change> rows,
 task<result<api::row_versions_response>> row_collector::read_piece(
     side which, const api::row_versions_request& wanted) {
     if (which == side::after) co_return co_await former_primary_.read_versions(wanted);
-    const duration limit =
-        std::min(api::row_versions_request::command.limit, postgres::until(c_.deadline));
-    auto answer = co_await c_.peers.call(c_.primary, wanted, limit);
-    if (answer) co_return std::move(*answer);
+    // The primary limits its own query, and the link ends when no bytes arrive.
+    const boot_time asked = platform::boot_now();
+    auto answer = co_await c_.peers.call(c_.primary, wanted, postgres::until(c_.last_deadline));
+    if (answer) {
+        c_.deadline = std::min(c_.last_deadline, c_.deadline + (platform::boot_now() - asked));
+        former_primary_.set_deadline(c_.deadline);
+        co_return std::move(*answer);
+    }
     no_old_versions_ = fmt::format("could not read it on the primary: {}", answer.error().message);
     if (!answer.answered) c_.primary_unusable = no_old_versions_;
     api::row_versions_response none;

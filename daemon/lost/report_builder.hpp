@@ -41,7 +41,8 @@ public:
         node_id primary = 0;
         transaction_id first_unshared_xid = 0;
         std::uint64_t bytes_max = 0;
-        boot_time deadline{};
+        boot_time deadline{};            // postponed by the time that each answer with rows takes
+        boot_time last_deadline{};       // but not beyond this
         std::string primary_unusable{};  // why it is not asked for old versions; empty: it is
     };
     row_collector(context c, table_reader& former_primary)

@@ -21,6 +21,8 @@ public:
           metadata_database_(std::move(metadata_database)),
           deadline_(deadline) {}
 
+    void set_deadline(boot_time deadline) { deadline_ = deadline; }
+
     // Precondition: the files are of one database.
     task<result<std::vector<api::relation_identity>>> identify(
         std::vector<api::relation_file> files);

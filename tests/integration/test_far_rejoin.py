@@ -53,3 +53,17 @@ def test_a_rewind_and_a_clone_log_in_from_afar(new_lab, round_trip, share_lost):
     assert (incident["status"], len(incident["rows"])) == ("complete", 2000)
     loss.old.replctl("standby", "clone", "--yes", limit=600)
     assert lab.wait_healthy(180) is loss.new
+
+
+@with_all
+def test_lost_rows_arrive_for_longer_than_the_timeout(new_lab):
+    tables = [f"orders{number}" for number in range(50)]   # a round trip for each
+    lab = build(new_lab, lost_rows_timeout="20s")
+    lab.primary().sql("".join(f"create table {name} (id int primary key); insert into {name} values (1);" for name in tables))
+    loss = Loss(lab, 180)
+    loss.old.sql("".join(f"delete from {name};" for name in tables))
+    loss.fail_over()
+    slow_link.set_distance(lab, 0.5)
+    loss.rejoin()
+    incident = loss.incident(loss.old)
+    assert (incident["status"], len(incident["rows"])) == ("complete", len(tables))
