@@ -13,7 +13,6 @@ namespace repld {
 namespace {
 
 constexpr duration cut_off_limit = std::chrono::seconds(2);
-constexpr duration lost_wal_limit = std::chrono::seconds(60);
 constexpr duration stop_for_copy_limit = std::chrono::seconds(60);
 constexpr duration rewind_step_limit = std::chrono::minutes(60);
 // A rewind keeps the WAL that is not archived after this time. It is archived afterwards.
@@ -83,7 +82,7 @@ task<std::optional<postgres::lost_wal>> server_rejoin::set_wal_aside(rejoin_serv
     if (!t.fork.valid() || t.own.end <= t.fork) co_return std::nullopt;
     std::filesystem::path aside = context_.host.config.paths.state / "divergent";
     co_return co_await postgres::set_lost_wal_aside(server_, t.fork, t.own, std::move(aside),
-                                                    lost_wal_limit);
+                                                    rewind_step_limit);
 }
 
 task<std::vector<std::string>> server_rejoin::save_lost_data(rejoin_server t) {
