@@ -41,7 +41,6 @@ void standing::settle() {
     failed_ = 0;
     deferred_ = 0;
     yields_until_ = {};
-    goes_first_ = {};
     fetched_from_rival_ = stopped_fetching_ = false;
     reason_.clear();
     failure_.clear();

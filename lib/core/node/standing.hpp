@@ -28,9 +28,7 @@ public:
     void give_way();
 
     // --- when it stands
-    [[nodiscard]] bool waits() const { return out_.now() < waits_until(); }
-    // R38: for as long as the target of a switchover is measurably slow.
-    void let_go_first(node_id target) { goes_first_ = {target, out_.now()}; }
+    [[nodiscard]] bool waits() const { return out_.now() < not_before_; }
     void wait(duration length) { not_before_ = out_.now() + length; }
     void wait_at_least(duration length) {
         not_before_ = std::max(not_before_, out_.now() + length);
@@ -105,22 +103,16 @@ public:
     [[nodiscard]] duration failovers_rest() const;
     [[nodiscard]] std::size_t failovers_lately() const;
 
-    void wake(alarm& next) const { next.at(waits_until()); }
+    void wake(alarm& next) const { next.at(not_before_); }
 
 private:
     enum class role { follower, candidate, elected, leader };
     static constexpr duration patience = std::chrono::seconds(10);
     static constexpr unsigned fetches_max = 3;  // without progress
 
-    [[nodiscard]] boot_time waits_until() const {
-        return std::max(not_before_,
-                        goes_first_.second + 2 * out_.speeds().for_vote(goes_first_.first));
-    }
-
     outbox& out_;
     role is_ = role::follower;
     boot_time not_before_{}, yields_until_{};
-    std::pair<node_id, boot_time> goes_first_{};
     unsigned failed_ = 0, deferred_ = 0;
     boot_time asked_until_{}, patient_until_{};
     bool with_loss_ = false, insists_ = false, waives_ = false;

@@ -32,10 +32,10 @@ void successor::hear(const release& m) {
     released_until_ = now_ + successor_first;
     expected_ = false;
     if (m.successor == 0) return;
-    standing_.let_go_first(m.successor);
     // The old primary names the next leader. The others stand for election if that one fails.
     if (m.successor != durable_.id)
-        return standing_.wait(successor_first + out_.jitter(successor_first / 2));
+        return standing_.wait(successor_first + 2 * out_.speeds().for_vote(m.successor) +
+                              out_.jitter(successor_first / 2));
     // A person asked for the switchover, so this node stands even where it would not by itself.
     consented_until_ = now_ + successor_first + out_.speeds().for_own_disk();
     standing_.ask_until(std::max(standing_.asked_until(),
