@@ -1,5 +1,6 @@
 #include "decisions.hpp"
 
+#include <bitset>
 #include <boost/pfr.hpp>
 #include <type_traits>
 #include <variant>
@@ -88,7 +89,25 @@ private:
     std::uint64_t mark_ = 0xCBF29CE484222325ULL;
 };
 
+template <class T>
+void list_unset(const T& value, std::vector<bool>& unset) {
+    if constexpr (std::is_aggregate_v<T>)
+        boost::pfr::for_each_field(value, [&](const auto& field) { list_unset(field, unset); });
+    else if constexpr (std::is_same_v<T, duration>)
+        unset.push_back(value == duration::zero());
+    else
+        unset.push_back(is_unset(value));
+}
+
 }  // namespace
+
+std::uint64_t fields_set(const server_observation& seen) {
+    std::vector<bool> unset;
+    list_unset(seen, unset);
+    std::bitset<64> bits;
+    for (std::size_t i = 0; i < unset.size(); ++i) bits.set(i, unset[i]);
+    return ~bits.to_ullong();
+}
 
 std::uint64_t mark_of(const std::vector<action>& actions, const node& after, boot_time now) {
     field_marks all;

@@ -12,4 +12,8 @@ namespace repld::sim {
 [[nodiscard]] std::uint64_t mark_of(const std::vector<action>& actions, const node& after,
                                     boot_time now);
 
+// One bit for each field, in their order and with those of `archive` in its place. Spare bits are
+// set.
+[[nodiscard]] std::uint64_t fields_set(const server_observation& seen);
+
 }  // namespace repld::sim

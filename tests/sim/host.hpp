@@ -132,6 +132,7 @@ struct host {
     std::set<std::pair<ballot, round_number>> asked_closed;
     duration observe_interval{};
     arrangement arranged;
+    std::map<quirk, duration> quirk_ends;
     random_stream client;
 };
 

@@ -2,6 +2,7 @@
 // a task began or ended, or before the postmaster died, does not count and is repeated.
 #include <algorithm>
 
+#include "decisions.hpp"
 #include "world.hpp"
 
 namespace repld::sim {
@@ -44,6 +45,7 @@ void world::has_seen(host& h, const entry& e) {
     if (h.daemon.leads && seen.state == server_state::primary) audit_archive(h);
     seen.archive = h.archiver.audited;
     if (seen.state != server_state::primary) seen.archive.tainted.reset();
+    if (kept_.decisions) result_.observed |= fields_set(seen);
     feed(h, server_seen{std::move(seen)});
     if (!h.daemon.core || h.daemon.task.active || h.pg.is != condition::standby || hung(h)) return;
     avoid_archive(h);
@@ -119,16 +121,16 @@ server_observation world::look_at(host& h) {
     seen.upstream = pg.upstream;
     if (pg.upstream != 0) h.daemon.upstream_seen = pg.upstream;
     seen.streaming = pg.receiver != nothing;
-    seen.restores = seen.state == server_state::standby && h.arranged.restores;
+    seen.replays_stream = seen.streaming && pg.replayed == pg.place.end && !pg.foreign && !pg.torn;
+    seen.may_have_restored = pg.reads_archive && wal_.at(pg.place.branch).from_archive;
     if (h.arranged.delayed) seen.held_back = "its replay is delayed";
-    seen.cannot_follow = h.arranged.cannot_follow;
+    seen.cannot_follow.insert(h.arranged.cannot_follow.begin(), h.arranged.cannot_follow.end());
     seen.commits_wait = !pg.names.empty();
     if (pg.is != condition::primary) return seen;
     seen.rule = commit_rule{{}, pg.names.hold ? 0 : pg.names.needed, pg.names.hold};
     for (node_id id = 1; id <= machines_max; ++id)
         if (pg.names.has(id)) seen.rule->standbys.insert(id);
-    if (h.arranged.remote_apply && !pg.waiting.empty())
-        seen.longest_commit_wait = now_ - pg.waiting_since;
+    if (!pg.waiting.empty()) seen.longest_commit_wait = now_ - pg.waiting_since;
     for (const std::uint32_t i : pg.senders) {
         const wal_stream& s = streams_[i];
         if (s.live && s.name != 0)

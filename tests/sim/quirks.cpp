@@ -29,6 +29,18 @@ void world::begin_quirk(host& h, quirk which, duration end) {
             pg.deferred_until = end;
             pg.keeps_role_until = end + std::chrono::seconds(2);
             return begin_fast_stop(h);
+        case quirk::stalled_flush:
+            pg.disk_full_until = std::max(pg.disk_full_until, end);
+            pg.stalled_since = now_ + std::chrono::seconds(1) - what_.settings.recovery_limit;
+            [[fallthrough]];
+        case quirk::older_copy:
+            // The model keeps its WAL, so P2 would demand commits whose every copy is gone.
+            if (pg.is != condition::primary || what_.settings.synchronous > 0) return;
+            [[fallthrough]];
+        case quirk::delayed:
+        case quirk::restores:
+        case quirk::refused_as_standby:
+        case quirk::address_taken: h.quirk_ends[which] = end; return;
         case quirk::count_: return;
     }
 }
@@ -38,6 +50,15 @@ void world::see_quirks(const host& h, server_observation& seen) const {
     const server_model& pg = h.pg;
     const auto lasts = [this](duration end) { return !calm_ && now_ < end; };
     seen.borrowed = lasts(pg.borrowed_until);
+    seen.operation_runs |= seen.borrowed;
+    const auto has = [&](quirk q) { return h.quirk_ends.contains(q) && lasts(h.quirk_ends.at(q)); };
+    if (has(quirk::stalled_flush) && pg.writes()) seen.flush_stall = now_ - pg.stalled_since;
+    seen.outdated = has(quirk::older_copy);
+    if (seen.outdated) seen.system_identifier = h.disk.content.system_identifier;
+    seen.holds_pause |= has(quirk::address_taken);
+    for (const host& other : hosts_)
+        if (has(quirk::refused_as_standby) && other.setup.data && other.id > h.id)
+            seen.cannot_follow.insert(other.id);
     seen.without_session = lasts(pg.shut_out_until);
     seen.start_deferred = lasts(pg.deferred_until);
     seen.keeps_role = lasts(pg.keeps_role_until);
@@ -52,6 +73,8 @@ void world::see_quirks(const host& h, server_observation& seen) const {
         seen.slot_readiness = h.id;
     }
     if (pg.is != condition::standby) return;
+    seen.restores = h.arranged.restores || has(quirk::restores);
+    if (has(quirk::delayed)) seen.held_back = "its replay is delayed";
     if (pg.stuck) seen.start_again = "its replay is stuck";
     seen.keeps_timeline = pg.pinned;
     if (pg.upstream == 0 || pg.receiver != nothing) return;
@@ -59,7 +82,7 @@ void world::see_quirks(const host& h, server_observation& seen) const {
     const timeline_id own = wal_.at(pg.place.branch).number;
     for (const host& up : hosts_)
         if (const timeline_id theirs = wal_.at(up.pg.place.branch).number;
-            pg.pinned && !up.is_copy && up.id == pg.upstream && theirs > own)
+            (pg.pinned || seen.wal_gone) && !up.is_copy && up.id == pg.upstream && theirs > own)
             seen.heard_of.push_back(theirs);
 }
 

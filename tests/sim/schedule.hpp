@@ -111,7 +111,13 @@ enum class quirk {
     stopped_by_hand,
     shut_out,  // repld cannot log in
     unfit,
-    unit_restart,  // of a primary that has no fit successor
+    unit_restart,   // of a primary that has no fit successor
+    stalled_flush,  // of a primary, for almost recovery_limit already
+    older_copy,     // a primary's mark says so
+    delayed,
+    restores,
+    refused_as_standby,
+    address_taken,  // by another database
     count_
 };
 
@@ -220,6 +226,7 @@ struct outcome {
     std::uint64_t fingerprint = 0;
     // With recording::decisions: all that the cores have decided, in one number.
     std::uint64_t decisions = 0;
+    std::uint64_t observed = 0;  // likewise: fields_set() of all observations
     // With recording::story: sentences, in order of time.
     struct line {
         duration at{};

@@ -139,6 +139,7 @@ struct server_model : data_image {
     duration slow_until{};
     duration shut_out_until{};
     duration borrowed_until{};
+    duration stalled_since{};
 
     [[nodiscard]] bool writes() const {
         return is == condition::primary || is == condition::orphaned;

@@ -60,6 +60,19 @@ TEST_CASE("every kind of fault has a sentence, and a random one somewhere") {
     }
 }
 
+TEST_CASE("random schedules set every field of the observation") {
+    std::bitset<64> observed;
+    std::vector<mix> mixes = origin_mixes();
+    mixes.push_back(*find_mix("quirks"));
+    for (std::uint64_t seed = 1; seed <= 500 && !observed.all(); ++seed)
+        for (const mix& m : mixes)
+            observed |= run(random_schedule(seed, m), {.decisions = true}).observed;
+    for (std::size_t field = 0; field < observed.size(); ++field) {
+        CAPTURE(field);
+        CHECK(observed.test(field));
+    }
+}
+
 TEST_CASE("a reader says what it expected") {
     const auto message = [](const char* text) {
         const auto read = read_schedule(text);

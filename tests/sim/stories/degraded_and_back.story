@@ -13,34 +13,35 @@ expect lost 0
 ----
    0.000s  world the schedule begins; n1 leads
    2.000s  world n2 is cut off from everybody
-   2.830s  n1    failover needs both n1 and n2 to respond
-   2.833s  n1    no synchronous standby is available; commits are asynchronous and automatic failover is disabled until one returns
-   2.833s  n1    commits wait for no standby
+   2.516s  n1    failover needs both n1 and n2 to respond
+   2.518s  n1    no synchronous standby is available; commits are asynchronous and automatic failover is disabled until one returns
+   2.518s  n1    commits wait for no standby
    3.299s  n2    not promoting this node yet: no majority (1 of 3 voters agree)
-   5.485s  n1    failover needs both n1 and n2 to respond
-   5.487s  n1    commits wait for n2
-   5.813s  n1    synchronous replication is active: commits wait for n2
+   5.497s  n1    failover needs both n1 and n2 to respond
+   5.498s  n1    commits wait for n2
+   5.824s  n1    synchronous replication is active: commits wait for n2
    8.000s  world n1 is cut off from everybody
-   8.596s  n1    fencing the primary: the lease could not be renewed; no response from "n2", "n3"
-   8.696s  n1    its guard fires: the deadline has passed
-   8.702s  n1    released the lease of term 1: the lease could not be renewed; no response from "n2", "n3"
-   8.702s  n1    PostgreSQL is not running; starting it as a standby
-   8.843s  n2    requesting votes for term 2 with WAL up to 0/30CDF5E on timeline 1
-   8.847s  n2    "n2" was elected primary for term 2 because the lease of "n1" ran out after it had been unreachable for 1.0 s
-   8.865s  n2    promoting PostgreSQL to timeline 2
-   8.948s  n2    PostgreSQL accepts writes on 0/30CDFAE on timeline 2
-   8.950s  n2    this node is now the primary on timeline 2, which begins at 0/30CDF5E
-   8.958s  n2    archives 00000002.history
-   9.381s  n1    not promoting this node yet: no majority (1 of 3 voters agree)
-   9.451s  n2    failover needs both n1 and n2 to respond
-   9.454s  n2    no synchronous standby is available; commits are asynchronous and automatic failover is disabled until one returns
-   9.454s  n2    commits wait for no standby
-  12.212s  n1    rejoining this node: its WAL (0/30D6528 on timeline 1) has diverged from the cluster at 0/30CDF5E on timeline 1
-  12.872s  n1    throws away its WAL from 0/30D6528 on timeline 1, is now at 0/313098B on timeline 2
-  12.955s  n1    was rewound
+   8.500s  n1    failover needs both n1 and n2 to respond
+   8.607s  n1    fencing the primary: the lease could not be renewed; no response from "n2", "n3"
+   8.707s  n1    its guard fires: the deadline has passed
+   8.713s  n1    released the lease of term 1: the lease could not be renewed; no response from "n2", "n3"
+   8.713s  n1    PostgreSQL is not running; starting it as a standby
+   8.854s  n2    requesting votes for term 2 with WAL up to 0/30D59B7 on timeline 1
+   8.858s  n2    "n2" was elected primary for term 2 because the lease of "n1" ran out after it had been unreachable for 1.0 s
+   8.876s  n2    promoting PostgreSQL to timeline 2
+   8.959s  n2    PostgreSQL accepts writes on 0/30D5A07 on timeline 2
+   8.961s  n2    this node is now the primary on timeline 2, which begins at 0/30D59B7
+   8.969s  n2    archives 00000002.history
+   9.392s  n1    not promoting this node yet: no majority (1 of 3 voters agree)
+   9.462s  n2    failover needs both n1 and n2 to respond
+   9.465s  n2    no synchronous standby is available; commits are asynchronous and automatic failover is disabled until one returns
+   9.465s  n2    commits wait for no standby
+  12.223s  n1    rejoining this node: its WAL (0/30E06C4 on timeline 1) has diverged from the cluster at 0/30D59B7 on timeline 1
+  12.481s  n1    throws away its WAL from 0/30E06C4 on timeline 1, is now at 0/312EF06 on timeline 2
+  12.524s  n1    was rewound
+  12.725s  n2    failover needs both n1 and n2 to respond
+  12.728s  n2    commits wait for n1
+  12.969s  n2    synchronous replication is active: commits wait for n1
   13.000s  world all faults end
-  13.288s  n2    failover needs both n1 and n2 to respond
-  13.292s  n2    commits wait for n1
-  13.642s  n2    synchronous replication is active: commits wait for n1
-  15.200s  world healed
+  14.700s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 0
