@@ -39,6 +39,7 @@ add_library(repld_sim_engine STATIC
   script_faults.cpp
   server.cpp
   setup.cpp
+  slowness.cpp
   story.cpp
   streaming.cpp
   tasks.cpp
@@ -72,6 +73,7 @@ add_library(repld_sim_search STATIC
   generate_mixes.cpp
   generate_mixes_aimed.cpp
   generate_origins.cpp
+  generate_slow.cpp
   fingerprints.cpp
   runner.cpp
   shrink.cpp
@@ -103,7 +105,7 @@ add_test(NAME sim.determinism COMMAND repld_sim --from 1 --seconds 4 --check-det
 add_test(NAME sim.schedules COMMAND repld_sim --from 1 --schedules $<IF:$<BOOL:${REPLD_TEST_VERSIONS}>,15000,5000> --quiet)
 add_test(NAME sim.disasters
   COMMAND repld_sim --from 1 --schedules $<IF:$<BOOL:${REPLD_TEST_VERSIONS}>,5000,2000> --mix disasters --quiet)
-foreach(mix sites site_outage drained_outage)
+foreach(mix sites site_outage drained_outage slow_failover slow_changes too_slow)
   add_test(NAME sim.${mix} COMMAND repld_sim --from 1 --schedules 1000 --mix ${mix} --quiet)
 endforeach()
 foreach(name fast_clock_waits strict_off_in_a_restart two_winners_one_number)
@@ -114,6 +116,7 @@ add_test(NAME sim.fingerprints
   COMMAND repld_sim --fingerprints ${CMAKE_CURRENT_SOURCE_DIR}/fingerprints)
 add_test(NAME sim.selection COMMAND repld_sim --seconds 10 --quiet)
 add_test(NAME sim.mutants COMMAND repld_sim --from 1 --mutants --quiet)
-foreach(test fingerprints stories determinism schedules disasters sites site_outage drained_outage selection mutants)
+foreach(test fingerprints stories determinism schedules disasters sites site_outage drained_outage
+    slow_failover slow_changes too_slow selection mutants)
   set_tests_properties(sim.${test} PROPERTIES LABELS sim TIMEOUT 600 RUN_SERIAL TRUE)
 endforeach()

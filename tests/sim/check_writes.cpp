@@ -78,6 +78,8 @@ void world::check_hold(host& h) {
     if (!h.daemon.core || !h.daemon.leads || h.clock_gap || now_ < h.daemon.paused_until ||
         now_ < h.pg.slow_reload_until + h.pg.slow_reload_by || !h.daemon.core->state())
         return;
+    // The hold is an ALTER SYSTEM.
+    if (now_ < h.pg.alters_until + hold_patience) return;
     const cluster_state& value = *h.daemon.core->state();
     if (value.paused) h.paused_at = now_;
     const auto end = h.daemon.core->lease_end();

@@ -51,6 +51,7 @@ void world::start_daemon(host& h) {
     }
     h.daemon.core =
         std::make_unique<node>(config, h.disk.content, clock(h) - h.arranged.begins_after);
+    push(happening::measures, now_ + milliseconds(1000), h.index, 0, h.daemon.serial);
     std::vector<action> first = h.daemon.core->start(clock(h));
     note_decisions(h, first);
     perform(h, std::move(first));
@@ -151,6 +152,7 @@ void world::perform(host& h, std::vector<action> actions) {
     for (action& a : actions) {
         if (ended_ || h.daemon.serial != instance) return;
         if (direction_ != nullptr) direction_->acts(h.id, a);
+        if (steady_) check_steady(h, a);
         if (auto* p = std::get_if<persist>(&a)) {
             write_state(h, std::move(*p));
         } else if (auto* s = std::get_if<send>(&a)) {

@@ -21,7 +21,7 @@ void world::begin_write(host& h) {
         h.setup.disk_delay / 2 + h.chance.between(duration::zero(), h.setup.disk_delay);
     if (now_ < h.disk.slow_until) takes += h.chance.between(h.disk.slow_by / 2, h.disk.slow_by);
     h.disk.writing = h.disk.asked.size();
-    push(happening::disk_writes, now_ + takes, h.index, 0, h.daemon.serial);
+    push(happening::disk_writes, now_ + takes + fsyncs(h, 2), h.index, 0, h.daemon.serial);
 }
 
 void world::state_written(host& h, const entry& e) {

@@ -97,6 +97,10 @@ void world::fault_begins(std::uint32_t index) {
         case fault_kind::stop_drained: return stop_drained(f);
         case fault_kind::outage: return begin_outage(f);
         case fault_kind::lost_hosts_boot: lost_boot_ = &f; return;
+        case fault_kind::far_host:
+        case fault_kind::slow_fsync: return slow_down(f);
+        case fault_kind::older_peers: older_peers_ = true; return;
+        case fault_kind::expect_steady: steady_ = true; return;
         case fault_kind::count_: return;
     }
 }

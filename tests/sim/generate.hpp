@@ -49,6 +49,7 @@ struct mix {
 [[nodiscard]] std::vector<mix> disaster_mixes();  // the part that loses hosts for good
 [[nodiscard]] std::vector<mix> member_mixes();    // locations, drained nodes, changed attributes
 [[nodiscard]] std::vector<mix> origin_mixes();    // WAL that is not the cluster's
+[[nodiscard]] std::vector<mix> slow_mixes();      // long links and slow disks
 [[nodiscard]] const mix* find_mix(std::string_view name);
 // For "all": the mix that this seed takes.
 [[nodiscard]] const mix& mix_of_seed(std::uint64_t seed);

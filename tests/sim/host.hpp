@@ -65,6 +65,8 @@ struct running_task {
     std::uint32_t serial = 0;  // of its steps
     duration since{};
     lsn mark{};
+    duration allowance{};  // for its disk, when it began
+    duration advanced_at{};
     std::uint32_t waits_for = 0;  // settings version
     clone_origin cloned = clone_origin::none;
 };
@@ -92,6 +94,14 @@ struct daemon_room {
     bool has_left_wal = false;            // of a former primary, to hand out
     unsigned needed = 0;                  // by the last commit rule that it set
     bool is_degraded = false;             // as it has announced
+    node_set linked;
+};
+
+struct slowness {
+    duration most{};
+    duration until = never;
+
+    [[nodiscard]] duration at(duration now) const { return now < until ? most : duration::zero(); }
 };
 
 struct host {
@@ -113,6 +123,8 @@ struct host {
     random_stream chance;
     std::vector<entry> stalled;  // events for something that is stopped
     disk_room disk;
+    slowness round_trip;
+    slowness fsync;
     guard_room guard;
     daemon_room daemon;
     server_model pg;

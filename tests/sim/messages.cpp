@@ -14,6 +14,7 @@ void world::send_message(host& from, send s) {
         if (auto* m = std::get_if<promise_answer>(&s.body)) m->origin.reset();
         if (auto* m = std::get_if<grant_answer>(&s.body)) m->shown.reset();
     }
+    if (older_peers_) s.from.write_ms = 0;
     std::size_t receivers = 0;
     for (const host& to : hosts_) receivers += to.id == s.to && to.on ? 1 : 0;
     for (host& to : hosts_) {
@@ -27,8 +28,8 @@ void world::send_message(host& from, send s) {
             const bool last = receivers == 1 && i + 1 == fate.copies;
             auto parcel = last ? message_received{std::move(s.from), std::move(s.body)}
                                : message_received{s.from, s.body};
-            push(happening::message_arrives, now_ + fate.after[i], to.index,
-                 messages_.put({from.index, std::move(parcel)}));
+            push(happening::message_arrives, now_ + fate.after[i] + round_trip(from, to) / 2,
+                 to.index, messages_.put({from.index, std::move(parcel)}));
         }
     }
 }

@@ -25,6 +25,7 @@ enum class happening : std::uint8_t {
     // a daemon
     daemon_starts,
     tick,
+    measures,
     message_arrives,
     disk_writes,
     looks,

@@ -23,7 +23,8 @@ enum class purpose : std::uint64_t {
     client,
     node_seed,
     faults,
-    people
+    people,
+    pace
 };
 
 [[nodiscard]] constexpr std::uint64_t seed_of(std::uint64_t seed, purpose p, std::uint64_t a = 0,

@@ -97,6 +97,11 @@ enum class fault_kind {
     drill,           // a leaves, is promoted, and joins after `lasts`; `amount` 1: with the archive
     torn_record,     // a will skip the beginning of its next timeline
     repairs_diverge,  // a's clones from a backup; `amount` 1: all repairs, until an operator acts
+    // R53. Without `lasts` the first two go on through the calm.
+    far_host,       // round trips to a take up to `amount` ms more
+    slow_fsync,     // each one on a takes up to `amount` ms
+    older_peers,    // from now on nobody learns round trips, or the write times of others
+    expect_steady,  // from now on no running primary may be fenced, and no switchover may fail
     count_
 };
 

@@ -55,8 +55,8 @@ void world::start_server(host& h) {
                                    : h.chance.between(milliseconds(30), milliseconds(120));
     // The daemon needs that long to tell a closed standby from one that is about to open.
     const duration closed = pg.overflowed && pg.standby_signal ? milliseconds(1000) : duration{};
-    push(happening::server_up, now_ + takes + closed + h.arranged.slow_start, h.index, 0,
-         pg.serial);
+    push(happening::server_up, now_ + takes + closed + h.arranged.slow_start + fsyncs(h, 4),
+         h.index, 0, pg.serial);
     look_soon(h, milliseconds(1));
 }
 
@@ -80,6 +80,7 @@ void world::server_up(host& h, const entry& e) {
         }
         pg.needs_source = pg.lacks_wal = false;
     }
+    pg.alters_until = {};
     pg.settings_version = 0;
     pg.checkpointer_seen = 0;
     pg.commits_wait = !pg.names.empty();
@@ -152,7 +153,7 @@ void world::begin_promotion(host& h, timeline_id number, bool by_hand) {
     pg.promotion_since = now_;
     end_receiver(h);
     ++pg.connect_serial;
-    duration takes = h.chance.between(milliseconds(25), milliseconds(120));
+    duration takes = h.chance.between(milliseconds(25), milliseconds(120)) + fsyncs(h, 25);
     if (pg.slow_promotion > duration::zero()) takes += pg.slow_promotion;
     pg.slow_promotion = {};
     push(happening::promotion_done, now_ + takes, h.index, 0, pg.serial);

@@ -111,6 +111,7 @@ struct server_model : data_image {
     std::deque<lsn> waiting;   // commits of clients that wait for standbys
     duration waiting_since{};  // the oldest, or a later one
     lsn released{};
+    duration alters_until{};  // the end of an ALTER SYSTEM on a slow disk
     bool stop_checkpoint_written = false;
     lsn stop_checkpoint{};
     duration survivor_until{};  // a backend that nobody waited for still commits

@@ -10,6 +10,7 @@ namespace {
 using std::chrono::microseconds;
 using std::chrono::milliseconds;
 
+constexpr int login_trips = 8;
 constexpr duration retry_interval = milliseconds(300);
 constexpr duration resend_interval = milliseconds(100);
 
@@ -24,7 +25,7 @@ bool world::wal_linked(const host& a, const host& b) const {
 }
 
 duration world::stream_delay(const host& from, const host& to) {
-    return network_.wal_delay(from.index, to.index, quiet_network_);
+    return network_.wal_delay(from.index, to.index, quiet_network_) + round_trip(from, to) / 2;
 }
 
 void world::connect_later(host& h, duration after) {
@@ -252,7 +253,9 @@ void world::apply_upstream(host& h) {
         end_receiver(h);
     }
     ++pg.connect_serial;
-    if (pg.upstream != 0) connect_later(h, h.chance.between(milliseconds(3), milliseconds(20)));
+    if (const host* up = machine_of(pg.upstream))
+        connect_later(h, h.chance.between(milliseconds(3), milliseconds(20)) +
+                             login_trips * round_trip(h, *up));
 }
 
 }  // namespace repld::sim

@@ -16,7 +16,8 @@ void world::begin_task(host& h, const run_server_task& t) {
     task.number = t.task;
     task.what = t.what;
     task.active = true;
-    task.since = now_;
+    task.since = task.advanced_at = now_;
+    task.allowance = h.daemon.core->speeds().for_own_disk();
     task.cloned = clone_origin::none;
     next_stage(h, 0, h.chance.between(microseconds(30), microseconds(300)));
 }
@@ -50,8 +51,30 @@ void world::finish_task(host& h, bool ok, std::string text, std::optional<wal_po
     feed(h, done);
 }
 
+void world::time_out(host& h, const std::string& text) {
+    server_task_done done{h.daemon.task.number, false, text, std::nullopt};
+    done.failure = error{errc::timed_out, text};
+    end_task(h);
+    feed(h, done);
+}
+
+// For this task's statement, or for one that an earlier task has left behind.
+bool world::awaits_disk(host& h) {
+    if (now_ > h.pg.alters_until) return false;
+    next_stage(h, h.daemon.task.stage, milliseconds(20));
+    return true;
+}
+
 void world::send_statement(host& h, statement s) {
-    const duration takes = h.chance.between(microseconds(200), milliseconds(2));
+    duration takes = h.chance.between(microseconds(200), milliseconds(2));
+    const bool alters = s.what == statement::kind::set_upstream
+                            ? s.upstream != h.pg.upstream
+                            : s.what == statement::kind::set_names && s.names != h.pg.names;
+    if (alters && h.fsync.at(now_) > duration::zero()) {
+        takes += fsyncs(h, 5);
+        h.pg.alters_until = now_ + takes;
+        s.slow_of = h.daemon.serial;
+    }
     push(happening::statement_works, now_ + takes, h.index, statements_.put(std::move(s)),
          h.pg.serial);
 }
@@ -60,6 +83,7 @@ void world::statement_works(host& h, const entry& e) {
     const statement s = statements_.take(e.slot);
     const bool stale = e.serial == nothing;
     if ((e.serial != h.pg.serial && !stale) || !h.pg.runs()) return;
+    if (s.slow_of != nothing && s.slow_of != h.daemon.serial) return;  // R31
     if (stale) tell(h.name, "a statement of its former daemon is carried out");
     switch (s.what) {
         case statement::kind::set_upstream:

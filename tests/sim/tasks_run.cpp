@@ -12,6 +12,7 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 constexpr duration answer_limit = seconds(2);
+constexpr duration follow_limit = seconds(10);
 constexpr duration receiver_patience = milliseconds(20);
 constexpr int nothing_follows = -1;
 // How long before the deadline of a fence the fast stop is given up.
@@ -30,7 +31,7 @@ void world::go_on(host& h, const freeze_server& t) {
 void world::freeze(host& h, int then) {
     server_model& pg = h.pg;
     running_task& task = h.daemon.task;
-    const bool late = now_ - task.since > answer_limit;
+    const bool late = now_ - task.since > answer_limit + task.allowance;
     if (task.stage == 10) {
         if (pg.is != condition::stopped && pg.is != condition::absent)
             return finish_task(h, false, "PostgreSQL was started meanwhile");
@@ -39,10 +40,11 @@ void world::freeze(host& h, int then) {
                            pg.is == condition::stopped ? position_of(h) : std::nullopt);
     }
     if (pg.is == condition::stopped || pg.is == condition::absent)
-        return next_stage(h, 10, milliseconds(3));
+        return next_stage(h, 10, milliseconds(3) + fsyncs(h, pg.upstream != 0 ? 2 : 0));
     if (pg.is != condition::standby)
         return finish_task(h, false, "the server is not a running standby");
-    if (late) return finish_task(h, false, "PostgreSQL did not answer in time");
+    if (late) return time_out(h, "PostgreSQL did not answer in time");
+    if (awaits_disk(h)) return;
     if (hung(h)) return next_stage(h, task.stage, milliseconds(50));
     switch (task.stage) {
         case 0:
@@ -99,6 +101,8 @@ void world::go_on(host& h, const fence_server& t) {
     // Written again: a promotion under way may have removed it.
     pg.standby_signal = true;
     if (!gone) return next_stage(h, 2, milliseconds(1));
+    if (task.stage == 9 && h.fsync.at(now_) > duration::zero())
+        return next_stage(h, 10, fsyncs(h, 2));
     h.daemon.has_left_wal = pg.was_primary && pg.is == condition::stopped;
     finish_task(h, true, "",
                 h.daemon.has_left_wal ? std::optional(wal_.position(pg.place)) : std::nullopt);
@@ -198,8 +202,11 @@ void world::go_on(host& h, const promote_server& t) {
 void world::go_on(host& h, const follow_upstream& t) {
     server_model& pg = h.pg;
     running_task& task = h.daemon.task;
-    if (pg.is != condition::standby || now_ - task.since > answer_limit)
+    if (pg.is != condition::standby)
         return finish_task(h, false, "the server is not a running standby");
+    if (now_ - task.since > (hung(h) ? answer_limit : follow_limit + task.allowance))
+        return time_out(h, "PostgreSQL did not answer in time");
+    if (awaits_disk(h)) return;
     if (hung(h)) return next_stage(h, task.stage, milliseconds(50));
     if (task.stage == 0) {
         send_statement(h, {.what = statement::kind::set_upstream,

@@ -57,6 +57,7 @@ void world::go_on(host& h, const salvage_wal& t) {
     if (task.stage == frozen) {
         const duration takes = milliseconds(missing / bytes_per_millisecond) +
                                salvage_source(h, t)->arranged.hands_out_in +
+                               4 * round_trip(h, *salvage_source(h, t)) + fsyncs(h, 2) +
                                h.chance.between(milliseconds(3), milliseconds(20));
         return next_stage(h, frozen + 2, takes);
     }

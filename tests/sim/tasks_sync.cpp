@@ -32,8 +32,8 @@ void world::go_on(host& h, const set_commit_rule& t) {
     const names_setting wanted = setting_of(t.rule);
     if (pg.is != condition::primary && pg.is != condition::standby)
         return finish_task(h, false, "the server does not run");
-    if (clock(h) >= t.deadline)
-        return finish_task(h, false, "the setting did not come into effect in time");
+    if (clock(h) >= t.deadline) return time_out(h, "the setting did not come into effect in time");
+    if (awaits_disk(h)) return;
     h.daemon.quick_until = std::max(h.daemon.quick_until, now_ + milliseconds(1000));
     if (hung(h)) return next_stage(h, task.stage, milliseconds(20));
     const auto send = [&](const names_setting& names, int then) {
@@ -79,6 +79,11 @@ void world::go_on(host& h, const catch_up& t) {
     if (pg.is != condition::standby)
         return finish_task(h, false, "the server is not a running standby");
     if (hung(h)) return next_stage(h, task.stage, milliseconds(20));
+    if (awaits_disk(h)) return;
+    if (pg.receiver != nothing && streams_[pg.receiver].under_way &&
+        streams_[pg.receiver].unreachable_since == never)
+        task.advanced_at = now_;
+    const boot_time deadline = std::min(t.latest, t.deadline + (task.advanced_at - task.since));
     const auto position = position_of(h);
     const bool there = position && !(*position < t.target);
     switch (task.stage) {
@@ -88,7 +93,7 @@ void world::go_on(host& h, const catch_up& t) {
                                .under_own_name = false});
             return next_stage(h, 1, milliseconds(5));
         case 1:
-            if (!there && clock(h) < t.deadline) return next_stage(h, 1, milliseconds(5));
+            if (!there && clock(h) < deadline) return next_stage(h, 1, milliseconds(5));
             send_statement(h, {.what = statement::kind::set_upstream});
             return next_stage(h, 2, milliseconds(20));
         case 2:
@@ -107,7 +112,8 @@ void world::go_on(host& h, const checkpoint_server& t) {
         return finish_task(h, false, "the server did not write a checkpoint in time");
     if (hung(h)) return next_stage(h, 0, milliseconds(20));
     if (task.stage == 0)
-        return next_stage(h, 1, h.chance.between(milliseconds(5), milliseconds(60)));
+        return next_stage(h, 1,
+                          h.chance.between(milliseconds(5), milliseconds(60)) + fsyncs(h, 10));
     finish_task(h, true, "");
 }
 
@@ -133,7 +139,7 @@ void world::go_on(host& h, const stop_server& t) {
 
 void world::go_on(host& h, const seal_server&) {
     if (h.daemon.task.stage == 0)
-        return next_stage(h, 1, h.chance.between(milliseconds(1), milliseconds(4)));
+        return next_stage(h, 1, h.chance.between(milliseconds(1), milliseconds(4)) + fsyncs(h, 2));
     h.pg.standby_signal = true;
     const bool stopped = h.pg.is == condition::stopped || h.pg.is == condition::absent;
     finish_task(h, stopped, stopped ? "" : "the server runs");

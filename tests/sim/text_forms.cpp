@@ -82,6 +82,10 @@ constexpr std::array<fault_form, static_cast<std::size_t>(k::count_)> forms{{
     {k::drill, "drill", o::node, o::none, m::number, true},
     {k::torn_record, "torn_record", o::node, o::none, m::none, false},
     {k::repairs_diverge, "repairs_diverge", o::node, o::none, m::number, false},
+    {k::far_host, "far_host", o::node, o::none, m::milliseconds, true},
+    {k::slow_fsync, "slow_fsync", o::node, o::none, m::milliseconds, true},
+    {k::older_peers, "older_peers", o::none, o::none, m::none, false},
+    {k::expect_steady, "expect_steady", o::none, o::none, m::none, false},
 }};
 
 constexpr bool in_order() {

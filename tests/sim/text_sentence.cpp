@@ -93,6 +93,10 @@ std::string machines(const fault& f) {
             return "a copy of the machine of " + a + " is started beside it";
         case fault_kind::wall_jump:
             return "the wall clock of " + a + " jumps by " + ms_text(f.amount);
+        case fault_kind::far_host: return "round trips to " + a + " take " + ms_text(f.amount);
+        case fault_kind::slow_fsync: return "an fsync on " + a + " takes " + ms_text(f.amount);
+        case fault_kind::older_peers: return "peers report no speeds";
+        case fault_kind::expect_steady: return "a healthy primary must keep its lease";
         case fault_kind::disk_fails: return "writes to the state file of " + a + " fail";
         case fault_kind::disk_slow:
             return "writes to the state file of " + a + " take " + ms_text(f.amount);

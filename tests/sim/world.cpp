@@ -29,6 +29,7 @@ actor actor_of(happening kind) {
         case happening::guard_starts:
         case happening::server_boots: return actor::machine;
         case happening::tick:
+        case happening::measures:
         case happening::message_arrives:
         case happening::disk_writes:
         case happening::looks:
@@ -187,6 +188,7 @@ void world::dispatch_daemon(const entry& e, host& h) {
         case happening::disk_writes:
             if (same) state_written(h, e);
             return;
+        case happening::measures: return same ? measure_links(h) : void();
         case happening::looks: return looks(h, e);
         case happening::has_seen: return has_seen(h, e);
         case happening::guard_answers: {

@@ -48,6 +48,7 @@ struct statement {
     bool under_own_name = true;
     names_setting names{};
     timeline_id timeline = 0;
+    std::uint32_t slow_of = nothing;  // the daemon that sent it, if it waits for the disk
 };
 
 class world {
@@ -120,6 +121,14 @@ private:
     void message_arrives(host& to, const entry& e);
     void check_answer(host& h, const message& body);
     void note_round(host& to, const message& body);
+
+    // --- slowness.cpp
+    void slow_down(const fault& f);
+    [[nodiscard]] duration draw_up_to(duration most);
+    [[nodiscard]] duration fsyncs(const host& h, int count);
+    [[nodiscard]] duration round_trip(const host& a, const host& b);
+    void measure_links(host& h);
+    void check_steady(const host& h, const action& a);
 
     // --- guard.cpp
     void order_guard(host& h, const guard_order& order);
@@ -215,6 +224,8 @@ private:
     void finish_task(host& h, bool ok, std::string text,
                      std::optional<wal_position> position = std::nullopt, bool untouched = false,
                      std::uint64_t salvaged = 0);
+    void time_out(host& h, const std::string& text);
+    [[nodiscard]] bool awaits_disk(host& h);
     void next_stage(host& h, int stage, duration after);
     void send_statement(host& h, statement s);
     void statement_works(host& h, const entry& e);
@@ -349,6 +360,8 @@ private:
     network network_;
     random_stream people_{};
     random_stream wal_chance_{};
+    random_stream pace_chance_{seed_of(what_.seed, purpose::pace)};
+    bool older_peers_ = false;
 
     slot_pool<std::pair<std::uint8_t, message_received>> messages_;   // with the sending machine
     slot_pool<std::pair<server_observation, std::uint32_t>> sights_;  // with daemon_room::changes
@@ -368,6 +381,8 @@ private:
     // checkers
     register_watch register_;
     unsigned leading_ = 0;
+    bool steady_ = false;
+    node_id successor_ = 0;  // of the last release
     branch_id last_answered_branch_ = 0;
     bool protected_ = false;  // P2 holds at present
     bool copied_ = false;     // a copied host took part

@@ -12,34 +12,26 @@ calm at 8s
    0.011s  n5    now following "n1"
    2.000s  world n1 reboots; it is back after 5s
    2.000s  world a storm on the network: 30% of the messages are lost, others late or twice
-   3.178s  n2    not promoting this node yet: no majority (1 of 5 voters agree): "n3": the lease of "n1" is valid for another 70 ms; "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E405 on timeline 1)
-   3.239s  n5    not promoting this node yet: no majority (1 of 5 voters agree)
-   3.284s  n4    not promoting this node yet: no majority (1 of 5 voters agree): "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E953 on timeline 1)
-   3.289s  n3    not promoting this node yet: no majority (1 of 5 voters agree)
-   3.574s  n2    not promoting this node yet: no majority (2 of 5 voters agree): "n4": it has more WAL (0/303E953 on timeline 1) than the candidate (0/303E405 on timeline 1); "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E405 on timeline 1)
-   3.602s  n5    not promoting this node yet: no majority (2 of 5 voters agree)
-   3.661s  n4    not promoting this node yet: no majority (2 of 5 voters agree): "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E953 on timeline 1)
-   4.082s  n5    not promoting this node yet: no majority (1 of 5 voters agree)
-   4.608s  n5    requesting votes for term 2 with WAL up to 0/303F696 on timeline 1
-   4.803s  n2    not promoting this node yet: no majority (1 of 5 voters agree): "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E405 on timeline 1)
-   5.409s  n5    not promoting this node yet: the election for term 2 failed: no majority
-   5.412s  n4    not promoting this node yet: no majority (1 of 5 voters agree)
-   5.613s  n2    not promoting this node yet: no majority (2 of 5 voters agree)
-   6.145s  n4    not promoting this node yet: waiting for a better candidate: "n5" has more WAL (0/303F696 on timeline 1; this node has 0/303E953 on timeline 1)
-   6.550s  n5    requesting votes for term 3 with WAL up to 0/303F696 on timeline 1
-   6.780s  n5    "n5" was elected primary for term 3 because the lease of "n1" ran out after it had been unreachable for 4.8 s
-   6.908s  n5    promoting PostgreSQL to timeline 2
+   3.478s  n2    not promoting this node yet: no majority (1 of 5 voters agree): "n3": the lease of "n1" is valid for another 70 ms; "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E405 on timeline 1)
+   3.539s  n5    not promoting this node yet: no majority (1 of 5 voters agree)
+   3.584s  n4    not promoting this node yet: no majority (1 of 5 voters agree): "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E953 on timeline 1)
+   3.589s  n3    not promoting this node yet: no majority (1 of 5 voters agree): "n2": it has more WAL (0/303E405 on timeline 1) than the candidate (0/303B7E3 on timeline 1)
+   3.874s  n2    not promoting this node yet: no majority (2 of 5 voters agree): "n4": it has more WAL (0/303E953 on timeline 1) than the candidate (0/303E405 on timeline 1); "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E405 on timeline 1)
+   4.202s  n5    not promoting this node yet: no majority (2 of 5 voters agree)
+   4.897s  n5    requesting votes for term 2 with WAL up to 0/303F696 on timeline 1
+   5.922s  n5    "n5" was elected primary for term 2 because the lease of "n1" ran out after it had been unreachable for 4.0 s
+   6.136s  n5    promoting PostgreSQL to timeline 2
+   6.223s  n5    PostgreSQL accepts writes on 0/303F6E6 on timeline 2
+   6.226s  n5    this node is now the primary on timeline 2, which begins at 0/303F696
+   6.233s  n5    archives 00000002.history
+   6.273s  n2    now following "n5"
+   6.285s  n4    now following "n5"
+   6.364s  n3    now following "n5"
    7.000s  n1    the machine is up again
-   7.027s  n5    PostgreSQL accepts writes on 0/303F6E6 on timeline 2
-   7.028s  n5    this node is now the primary on timeline 2, which begins at 0/303F696
-   7.037s  n5    archives 00000002.history
-   7.080s  n2    now following "n5"
-   7.091s  n4    now following "n5"
-   7.109s  n3    now following "n5"
    7.385s  n1    PostgreSQL is not running; starting it as a standby
+   7.526s  n1    rejoining this node: its WAL (0/3040E56 on timeline 1) has diverged from the cluster at 0/303F696 on timeline 1
    8.000s  world all faults end
-   8.598s  n1    rejoining this node: its WAL (0/3040E56 on timeline 1) has diverged from the cluster at 0/303F696 on timeline 1
-   8.943s  n1    throws away its WAL from 0/3040E56 on timeline 1, is now at 0/30711DC on timeline 2
-   9.026s  n1    was rewound
-  11.200s  world healed
-healed; elections 2, promotions 1, acknowledged writes lost 6
+   8.042s  n1    throws away its WAL from 0/3040E56 on timeline 1, is now at 0/306E799 on timeline 2
+   8.085s  n1    was rewound
+   9.700s  world healed
+healed; elections 1, promotions 1, acknowledged writes lost 6

@@ -25,7 +25,7 @@ expect lost 0
    3.148s  n1    PostgreSQL accepts writes on 0/3041BBA on timeline 2
    3.149s  n1    this node is now the primary on timeline 2, which begins at 0/3041B6A
    3.158s  n1    archives 00000002.history
-   3.291s  n2    not promoting this node yet: no majority (1 of 3 voters agree)
+   3.292s  n2    not promoting this node yet: no majority (1 of 3 voters agree)
    6.184s  n2    now following "n1"
    7.000s  world all faults end
    8.600s  world healed
