@@ -52,14 +52,14 @@ bool standing::is_polite() const {
 
 bool standing::yield(node_id to, duration time, bool fetches) {
     if (yields_until_ == boot_time{}) yields_until_ = out_.now() + time;
-    if (out_.now() >= yields_until_) return false;
-    if (fetches) yields_until_ = std::max(yields_until_, out_.now() + time / 2);
-    // This replaces the deferrals to an equal node, and adds nothing to the backoff.
-    deferred_ = polite_deferrals_max;
+    if (out_.now() >= yields_until_ && !fetches) return false;
+    // This replaces the deferrals to an equal node, unless a fetch is about to make it equal. It
+    // adds nothing to the backoff.
+    deferred_ = fetches ? 0 : polite_deferrals_max;
     const unsigned failed = failed_;
     fail("waiting for a better candidate to catch up", out_.durable().name_of(to), time / 10);
     failed_ = failed;
-    not_before_ = std::min(out_.now() + time / 10, yields_until_);
+    not_before_ = std::min(out_.now() + time / 10, fetches ? boot_time::max() : yields_until_);
     return true;
 }
 

@@ -18,6 +18,7 @@ add_executable(unit_core
   create_test.cpp
   failover_test.cpp
   few_rounds_test.cpp
+  fitness_test.cpp
   force_test.cpp
   forecast_test.cpp
   era_test.cpp
