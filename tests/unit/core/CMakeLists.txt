@@ -24,6 +24,7 @@ add_executable(unit_core
   era_test.cpp
   release_test.cpp
   remedy_test.cpp
+  pace_test.cpp
   partition_test.cpp
   restart_test.cpp
   policy_test.cpp

@@ -148,3 +148,25 @@ TEST_CASE("summary: no loss is claimed only with proof") {
         }
     }
 }
+
+TEST_CASE("forecast: a slow member that the election needs adds to the downtime") {
+    script w({.data = 2, .witnesses = 1});
+    w.create_and_join_all();
+    CHECK(forecast_loss(readiness_of_all(w), {1}).slowness == 0s);
+    const node_id slow = GENERATE(2U, 3U);
+    w.at(slow).fsync = {1s};
+    w.at(3).round_trip = {500ms};
+    REQUIRE(w.set("max_lag", "32MB"));
+    w.run_for(15s);
+    forecast_input input = readiness_of_all(w);
+    const forecast predicted = forecast_loss(input, {1});
+    REQUIRE(predicted.verdict == loss_verdict::automatic);
+    w.power_off(1);
+    const auto is_replaced = [&w] { return w.leader() == 2; };
+    CHECK_FALSE(w.run_until(is_replaced, 6s + predicted.slowness / 2));
+    CHECK(w.run_until(is_replaced, predicted.slowness * 3 / 4));
+
+    input.nodes[2].links = {{3, 4000}};
+    CHECK(forecast_loss(input, {1}).verdict == loss_verdict::unknown);
+    CHECK(forecast_loss(input, {1}).obstacle == loss_obstacle::slow_link);
+}
