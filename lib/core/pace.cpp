@@ -41,9 +41,10 @@ void pace::note_timeout(duration waited) {
     timeout_ = {std::max(current(timeout_), significant(waited)), now_};
 }
 
+// Only the first answer counts: a request is repeated for as long as another node is slow.
 void pace::measure(sample& into, nonce attempt) const {
     for (const auto& [asked, at] : questions_)
-        if (asked == attempt) into = {significant(now_ - at), now_};
+        if (asked == attempt && into.at < at) into = {significant(now_ - at), now_};
 }
 
 duration pace::current(const sample& taken) const {
