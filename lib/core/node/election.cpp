@@ -31,6 +31,14 @@ bool still_receives(const voter& votes, const server_observation& server) {
     return votes.freezes_early() && server.streaming;
 }
 
+// R53: how long the others leave to a slow target. It is zero once that node's link is down.
+duration target_allowance(const pace& speeds, const switchover_plan& plan) {
+    const duration vote = speeds.for_vote(plan.to);
+    if (plan.at != switchover_plan::phase::handing_over || vote == duration::zero()) return {};
+    // The release has waited for the old primary's disk.
+    return promise_limit + 2 * vote + speeds.for_vote(plan.from);
+}
+
 }  // namespace
 
 election::election(const node_config& config, outbox& out, standing& role, own_server& postgres,
@@ -452,6 +460,10 @@ void election::go_first_or_defer(candidacy& c, const cluster_state& known, bool 
     };
     if (!late && !known.sync && std::ranges::any_of(unanswered(c), is_under_way)) return;
     if (!late && preference_.misses_last_primary(c, known)) return;
+    if (known.switchover && !standing_.is_asked() && durable_.is_closed(others_.newest().under) &&
+        others_.without_leader() < target_allowance(out_.speeds(), *known.switchover))
+        return standing_.fail("waiting for the target of the switchover",
+                              durable_.name_of(known.switchover->to), first_wait);
     if (const node_id other =
             better_after_fetch(known, preference_.contenders(c, known), config_.id);
         other != 0 && !standing_.is_asked() &&

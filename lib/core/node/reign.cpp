@@ -141,7 +141,7 @@ void reign::end(std::string why, node_id successor, std::optional<wal_position> 
     waiting_.clear();
     standing_.follow();
     standing_.wait(std::chrono::milliseconds(successor != 0 ? 900 : 300) +
-                   (successor != 0 ? 2 * out_.speeds().for_any_vote() : duration::zero()) +
+                   (successor != 0 ? out_.speeds().for_own_disk() : duration::zero()) +
                    out_.jitter(std::chrono::milliseconds(200)));
     standing_.explain(why);
     out_.say(severity::notice, "released",

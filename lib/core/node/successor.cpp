@@ -34,8 +34,11 @@ void successor::hear(const release& m) {
     if (m.successor == 0) return;
     // The old primary names the next leader. The others stand for election if that one fails.
     if (m.successor != durable_.id)
-        return standing_.wait(successor_first + 2 * out_.speeds().for_vote(m.successor) +
-                              out_.jitter(successor_first / 2));
+        return standing_.wait(successor_first + out_.jitter(successor_first / 2));
+    // R53: standbys do not otherwise hear from each other. The envelope has the write time.
+    if (out_.speeds().write_time() > duration::zero())
+        for (const member& other : durable_.state()->members)
+            if (other.id != durable_.id) out_.post(other.id, answer_to({received_, {}}));
     // A person asked for the switchover, so this node stands even where it would not by itself.
     consented_until_ = now_ + successor_first + out_.speeds().for_own_disk();
     standing_.ask_until(std::max(standing_.asked_until(),
