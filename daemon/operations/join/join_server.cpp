@@ -317,7 +317,7 @@ task<result<bool>> verify_wal_up_to(server_service& server, const api::admission
     if (end.timeline == 0 || !end.end.valid()) co_return false;
     const auto same = co_await postgres::has_same_wal(
         server.instance(), postgres::under_name(conninfo, postgres::copy_name), end,
-        admitted.history.front().timeline, platform::boot_now() + disk_limit);
+        admitted.history.front().timeline, platform::boot_now() + wal_search_limit);
     if (same.value_or(true)) co_return same.has_value();
     run.needs_wal = false;
     co_return error{
