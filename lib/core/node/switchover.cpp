@@ -184,7 +184,8 @@ void switchover::drive() {
                 postgres_.run(stop_server{work_.latest, false, plan.to});
             } else {
                 work_.latest = boot_time::max();
-                postgres_.run(stop_server{now_ + stop_stall_limit, true, plan.to});
+                postgres_.run(stop_server{now_ + stop_stall_limit + out_.speeds().for_own_disk(),
+                                          true, plan.to});
             }
             return;
         case switchover_plan::phase::handing_over:

@@ -90,6 +90,12 @@ bool work_meter::advanced(server_work work, server_activity sample) {
         });
         if (before == last_.end()) continue;
         any = any || has_advanced(*before, now);
+        // Some file systems sleep interruptibly in fsync(). PostgreSQL's own polls are shorter than
+        // a sample, except in a recovery conflict.
+        now.blocked =
+            !now.idle && now.sleeps == before->sleeps && now.role != server_role::archiver;
+        any = any ||
+              (before->blocked && now.sleeps > before->sleeps && work != server_work::promotion);
         // Retries alternate between two names.
         now.segment = std::max(now.segment, before->segment);
     }

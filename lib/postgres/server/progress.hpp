@@ -26,6 +26,7 @@ struct process_activity {
     std::uint64_t sleeps = 0;  // voluntary context switches
     bool idle = false;         // waits for a latch, a socket or a child
     bool in_disk_wait = false;
+    bool blocked = false;   // in one and the same call since the sample before
     std::string segment{};  // the WAL file that its title names; empty: none
 };
 using server_activity = std::vector<process_activity>;

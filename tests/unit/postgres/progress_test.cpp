@@ -65,6 +65,15 @@ TEST_CASE("recovery advances by reads and by fsync, unless it waits for WAL") {
     CHECK_FALSE(advances(server_work::recovery, before, after));
 }
 
+TEST_CASE("a long call counts as progress when it returns, and not while it hangs") {
+    work_meter meter;
+    process_activity p = worker(server_role::checkpointer);
+    for (int sample = 0; sample < 3; ++sample)
+        CHECK_FALSE(meter.advanced(server_work::shutdown, {p}));
+    ++p.sleeps;
+    CHECK(meter.advanced(server_work::shutdown, {p}));
+}
+
 TEST_CASE("only a WAL segment that is higher than all before is progress") {
     work_meter meter;
     const auto shows = [&](const char* title) {
