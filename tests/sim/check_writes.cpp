@@ -158,7 +158,15 @@ bool world::could_have_given(const host& old) const {
         if (std::find(harmless.begin(), harmless.end(), f.kind) == harmless.end()) return false;
     }
     if (in_order && old.off_at < elected_at_) return true;
-    return old.on && old.daemon.core && old.daemon.able_since + first_answer < elected_at_;
+    // It has to answer the pre-vote. Three round trips, a freeze and two writes may pass until the
+    // win.
+    duration trip{}, fsync{};
+    for (const host& h : hosts_) {
+        trip = std::max(trip, h.round_trip.most);
+        fsync = std::max(fsync, h.fsync.most);
+    }
+    return old.on && old.daemon.core &&
+           old.daemon.able_since + first_answer + 3 * trip + 9 * fsync < elected_at_;
 }
 
 // Since the last heartbeat that a voter may have heard. Commits are held two of them later, or
