@@ -59,6 +59,7 @@ void mandate::request(std::uint64_t id, const stand_for_election& r) {
     if (durable_.other_era)
         return refuse(fmt::format("This node is not eligible: {}.", describe_other_era(durable_)),
                       "See \"replctl cluster explain\".");
+    const bool repeats = standing_.waives_missing_wal() && !forces_quorum();
     end();
     hear_newest(r.newest);
     standing_.ask_until(now_ + stand_limit + 4 * out_.speeds().for_any_vote());
@@ -75,7 +76,8 @@ void mandate::request(std::uint64_t id, const stand_for_election& r) {
                 ? "If no other data node will return, run \"replctl standby promote --force\"."
                 : "See \"replctl cluster explain\".");
     }
-    if (r.accept_data_loss) standing_.give_way();  // a running candidacy lacks the waiver
+    if (r.accept_data_loss && !repeats)
+        standing_.give_way();  // a running candidacy lacks the waiver
     standing_.wait({});
     const char* text = "an operator requested promotion of this node";
     if (r.accept_data_loss)
@@ -102,6 +104,8 @@ void mandate::request(std::uint64_t id, const acknowledge_failovers&) {
 
 void mandate::request(std::uint64_t id, const force_quorum& r) {
     if (auto why = why_not(r)) return out_.put(reply{id, std::move(*why)});
+    const std::optional<waiver> before =
+        forces_quorum() && lost_ == r.lost ? waived() : std::nullopt;
     standing_.ask_until(now_ + stand_limit + 4 * out_.speeds().for_any_vote());
     standing_.waive();
     hear_newest(r.newest);
@@ -122,7 +126,7 @@ void mandate::request(std::uint64_t id, const force_quorum& r) {
              fmt::format("{} declared {} permanently lost and requested promotion of this node",
                          r.by.empty() ? "an operator" : r.by, names));
     // Restarts a running candidacy: it asked for votes before the quorum was forced.
-    standing_.give_way();
+    if (waived() != before) standing_.give_way();
     standing_.wait({});
     out_.put(reply{id, {}});
 }
