@@ -391,6 +391,7 @@ bool voter::raise_promise(const message_received& cause, const ballot& to, nonce
             refused_ = {cause, now_};
             return refuse(std::move(*refusal));
         }
+        // A catch-up may last minutes, and its election is lost.
         const bool in_vain = rejoins_in_vain(leader) || postgres_.doing<catch_up>() != nullptr;
         if (in_force(rule::no_thaw) && postgres_.pointed_at_by_task() != 0 &&
             postgres_.pointed_at_by_task() != leader && !in_vain)
