@@ -74,7 +74,8 @@ std::optional<guard_watch::answer> guard_watch::hear(const guard_done& e, bool l
         unsettled_ = false;
     } else {
         ordered_.reset();  // told again with the next answer
-        if (!armed_until && !unsettled_) unsettled_since_ = out_.now();
+        if (!armed_until && (!unsettled_ || unsettled_since_ == boot_time{}))
+            unsettled_since_ = out_.now();
         if (!armed_until) unsettled_ = true;
         // After a switchover, processes of the old server may still be ending. The guard disarms
         // only when they are gone.
