@@ -476,19 +476,25 @@ task<result<bool>> archive_keeper::keep_if_half(std::string name, archived_copy 
 // and removes WAL whether it was archived or not.
 
 task<std::string> archive_keeper::finish(duration limit) {
-    const boot_time deadline = platform::boot_now() + limit;
+    constexpr int periods_max = 4;
+    boot_time deadline = platform::boot_now() + limit;
     while (busy_ && !stopped_) {
         asio::steady_timer pause(executor_, 20ms);
         co_await pause.async_wait(as_result);
     }
     const turn mine(*this);
-    co_await archive_leftovers(deadline);
+    for (int period = 0; period < periods_max; ++period) {
+        const duration pause = co_await archive_leftovers(deadline);
+        const bool advances = pause == soon;
+        if (!advances || !is_over(deadline)) break;
+        deadline += limit;
+    }
     const auto left = co_await server_.read_disk(
         async::job(postgres::waiting_for_archiver, server_.settings().data_directory), look_limit);
     if (!left || left->empty() || facts_.mode.empty() || facts_.mode == "off") co_return "";
     say(severity::warning, "not_archived",
-        fmt::format("could not archive {} before changing the data directory; archiving will "
-                    "be retried after a rewind",
+        fmt::format("could not archive {} before changing the data directory; after a rewind, "
+                    "archiving is retried for all but the diverged WAL",
                     in_list(*left)));
     co_return fmt::format("could not archive {}; the archive may be left with a gap",
                           in_list(*left));

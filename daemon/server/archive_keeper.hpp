@@ -54,7 +54,8 @@ public:
 
     // Before pg_wal is changed: archives the WAL that a former primary has not archived yet, and
     // reports files that it could not archive. Returns by the limit plus that of one
-    // archive_command, and none runs then. The result names those files; empty: there are none.
+    // archive_command, and none runs then. An archive that keeps taking files gets up to four times
+    // the limit. The result names those files; empty: there are none.
     task<std::string> finish(duration limit);
 
 private:

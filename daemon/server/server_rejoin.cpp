@@ -15,7 +15,7 @@ namespace {
 constexpr duration cut_off_limit = std::chrono::seconds(2);
 constexpr duration stop_for_copy_limit = std::chrono::seconds(60);
 constexpr duration rewind_step_limit = std::chrono::minutes(60);
-// A rewind keeps the WAL that is not archived after this time. It is archived afterwards.
+// A rewind keeps unarchived WAL from before the fork, which is archived afterwards.
 constexpr duration archive_before_rewind = std::chrono::seconds(3);
 constexpr duration archive_before_clone = std::chrono::seconds(20);
 

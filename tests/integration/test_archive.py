@@ -89,6 +89,24 @@ def test_a_restore_after_a_promotion_that_fails(trio, archive):
     assert archive.restored_rows() == list(range(1, last + 1))
 
 
+@with_all
+def test_a_slow_archive_gets_diverged_wal_before_the_rewind(trio, archive):
+    archive.add_row()
+    archive.stop()
+    old = trio.primary()
+    command = old.value("show archive_command")
+    old.replctl("cluster", "settings", "max_lag", "128MB")
+    for (pid,) in old.sql("select pid from pg_stat_replication"):
+        processes.send(pid, signal.SIGSTOP)
+    missing = [archive.add_row(wait=False)[1] for _ in range(4)]
+    old.sql(f"alter system set archive_command = 'sleep 1.5; {command}'")
+    lose_and_return(trio, old, archive.go_on_with_a_row)
+    old.sql("alter system reset archive_command")
+    old.sql("select pg_reload_conf()")
+    trio.primary().replctl("cluster", "settings", "max_lag", "16MB")
+    assert [name for name in missing if not archived.has_segment(archive.path, name)] == []
+
+
 def told_of_half(host, since, name, there):
     wait_for(lambda: f'"{name}" is truncated' in host.log_text()[since:], 60, "it is told")
     kept = re.search(rf'"([^"]*/unarchived/{name})"', host.log_text()[since:]).group(1)
