@@ -10,6 +10,7 @@
 #include "checks/reach.hpp"
 #include "checks/server_disks.hpp"
 #include "core/server.hpp"
+#include "core/units.hpp"
 #include "security/certificates.hpp"
 #include "status/root_causes.hpp"
 #include "version/version.hpp"
@@ -184,7 +185,9 @@ void check_clock_rate(const examined_node& n, finding_sink& out) {
 void check_latency(const examined_node& n, finding_sink& out) {
     if (!n.report.write_ms) return;
     const cluster_settings& s = n.state().settings;
-    const duration budget = s.usable(s.lease_duration) - s.demote_margin() - s.heartbeat_interval;
+    const auto budget_of = [](const cluster_settings& c) {
+        return c.usable(c.lease_duration) - c.demote_margin() - c.heartbeat_interval;
+    };
     const auto matters = [&](node_id id) {
         const member* m = n.state().find(id);
         return m != nullptr && (m->electable() || n.state().is_voter(id));
@@ -196,19 +199,31 @@ void check_latency(const examined_node& n, finding_sink& out) {
     const duration write = replay_time_of(*n.report.write_ms);
     std::vector<std::string> figures;
     if (write > duration::zero())
-        figures.push_back(
-            fmt::format("the last write to the state directory took {} ms", *n.report.write_ms));
+        figures.push_back(fmt::format(
+            "the last write to the state directory (two fsyncs) took {} ms", *n.report.write_ms));
     if (longest.to != 0)
         figures.push_back(fmt::format("the round trip to {} is {} ms",
                                       quoted_name(&n.state(), longest.to), longest.round_trip_ms));
     if (figures.empty()) return out.ok("latency", "no slow disk or long link");
     const std::string text = fmt::format("{}", fmt::join(figures, ", and "));
-    if (!matters(n.node.id) || (8 * trip + 4 * write <= budget && 2 * trip <= s.heartbeat_interval))
+    const duration needed = 8 * trip + 4 * write;
+    if (!matters(n.node.id) || (needed <= budget_of(s) && 2 * trip <= s.heartbeat_interval))
         return out.ok("latency", text);
+    using namespace std::chrono_literals;
+    cluster_settings enough = s;
+    enough.heartbeat_interval =
+        std::max<duration>(s.heartbeat_interval, std::chrono::ceil<std::chrono::seconds>(2 * trip));
+    enough.lease_duration = std::max(s.lease_duration, 3 * enough.heartbeat_interval);
+    while (budget_of(enough) < needed && enough.lease_duration <= 1min) enough.lease_duration += 1s;
+    std::string hint = "If that persists, use a faster disk or link.";
+    if (enough.lease_duration <= 1min)
+        hint += fmt::format(
+            " Or set lease_duration to {} and heartbeat_interval to {} with \"replctl cluster "
+            "settings\"; a failover after a lost host then waits for the longer lease.",
+            format_duration(enough.lease_duration), format_duration(enough.heartbeat_interval));
     out.warning("latency",
                 text + "; a restart of repld or a further delay could cost the primary its lease",
-                "If that persists, use a faster disk or link, or raise lease_duration and "
-                "heartbeat_interval with \"replctl cluster settings\".");
+                hint);
 }
 
 void check_disks(const examined_node& n, finding_sink& out) {

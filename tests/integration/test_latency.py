@@ -1,4 +1,6 @@
 """Slow disks and long links delay a change of primary, and never prevent it (R53). The timings are the defaults."""
+import re
+
 import pytest
 from conftest import PATIENT, with_all
 from hosts import events
@@ -51,6 +53,16 @@ def test_the_deciding_voter_has_a_slow_disk(new_lab):
     server = new.postmaster()
     new.replctl("cluster", "settings", "max_lag", "32MB")
     assert new.postmaster() == server and not events(new, "commits_held")
+
+
+@with_all
+def test_the_suggested_lease_ends_the_latency_warning(new_lab):
+    lab = build(new_lab)
+    slow_disk.slow_fsync(lab["w"], 1)
+    wait_for(lambda: ("w", "latency") in findings(lab["n1"], "warning"), 40, "doctor warns")
+    lease = re.search(r"lease_duration to (\w+)", lab["n1"].replctl("doctor", form="json", check=False).out).group(1)
+    lab["n1"].replctl("cluster", "settings", "lease_duration", lease)
+    wait_for(lambda: ("w", "latency") in findings(lab["n1"], "ok"), 40, "the warning ends")
 
 
 @with_all
