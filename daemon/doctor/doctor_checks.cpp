@@ -9,6 +9,7 @@
 
 #include "checks/reach.hpp"
 #include "checks/server_disks.hpp"
+#include "core/quorum.hpp"
 #include "core/server.hpp"
 #include "core/units.hpp"
 #include "security/certificates.hpp"
@@ -50,7 +51,9 @@ void check_voters(const doctor_view& view, finding_sink& out) {
                 "with fewer than 3 voters the cluster cannot survive the loss of a host; it has {}",
                 all),
             data_nodes < 2 ? R"(Add a standby with "replctl node join".)"
-                           : R"(Add a witness with "replctl witness join".)");
+            : wanted_voters(state).size() >= 3
+                ? "New members get their votes once they are reachable and up to date."
+                : R"(Add a witness with "replctl witness join".)");
     else if (2 * (answering - 1) > all)
         out.ok("voters", fmt::format("{} of {} voters are reachable", answering, all));
 }

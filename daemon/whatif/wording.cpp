@@ -112,6 +112,8 @@ void row_writer::explain_majority() {
             detail(fmt::format("{} cannot vote: {}.", name(id), ready.cannot_vote));
     if (suggest_return(state_.voters)) return;
     if (is_location()) return suggest_placement();
+    if (wanted_voters(state_).size() > state_.voters.size())
+        return suggest("Wait until the new members have their votes.");
     suggest(state_.voters.size() < 3 ? "Add a witness with \"replctl witness join\"."
                                      : "Add voters: it takes five to survive the loss of two.");
 }
