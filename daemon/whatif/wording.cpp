@@ -225,7 +225,8 @@ void row_writer::explain_obstacle() {
                 fmt::format("{} is too far from the remaining voters to hold a lease.", involved));
             return suggest("Raise lease_duration with \"replctl cluster settings\".");
         case loss_obstacle::missing_link:
-            detail(fmt::format("The daemons of {} cannot reach each other.", involved));
+            detail(fmt::format(
+                "The daemons of {} cannot reach each other, or one is slow to respond.", involved));
             return suggest("Run \"replctl cluster matrix\" to see the failing connections.");
         case loss_obstacle::outdated_release:
             detail(
@@ -372,6 +373,15 @@ api::whatif_response describe_cluster(const forecast_input& input) {
         return response;
     }
     response.primary = api::name_or_id(state, state.leader);
+    node_set not_running;
+    for (const auto& [id, ready] : input.nodes)
+        if (const member* m = state.find(id); m != nullptr && m->electable() && !ready.position)
+            not_running.insert(id);
+    if (!not_running.empty())
+        response.notes.push_back(
+            fmt::format("Not counted as a standby now: {}. If a node is starting or rejoining, try "
+                        "again afterwards.",
+                        quoted_names(state, not_running)));
     if (obstacle == loss_obstacle::stale_state)
         response.notes.emplace_back(
             "No prediction is possible, because this node's cluster state is out of date. Try "
