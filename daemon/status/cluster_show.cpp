@@ -506,10 +506,13 @@ api::cluster_report describe_cluster(const status_board& board, const cluster_st
         is_leader ? view.has_quorum : primary != nullptr && primary->leads && primary->has_quorum;
     std::int64_t lease_left_ms = view.lease_left / std::chrono::milliseconds(1);
     if (lease_left_ms == 0 && primary != nullptr) lease_left_ms = primary->lease_left_ms;
+    // A node that has just been elected waits for its first lease. It has not lost one.
+    const bool awaits_lease =
+        is_leader && !has_quorum && !view.writable && !c.state.paused && lease_left_ms == 0;
     report.quorum = {voters,
-                     is_leader ? std::min(view.reached, reached) : reached,
+                     is_leader && !awaits_lease ? std::min(view.reached, reached) : reached,
                      report.leader && has_quorum,
-                     report.leader,
+                     awaits_lease ? std::nullopt : report.leader,
                      lease_left_ms,
                      view.state};
     return report;

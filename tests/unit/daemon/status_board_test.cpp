@@ -252,6 +252,15 @@ TEST_CASE("a dead standby is one warning with its impact, and its lag grows") {
         CHECK(report.warnings[0].detail.find(impact) != std::string::npos);
 }
 
+TEST_CASE("a new leader that waits for a slow voter has not lost its quorum") {
+    node_view view;
+    view.leader = 1;
+    view.reached = 1;
+    const auto shown = show(healthy(boot_time{14s}), three(), view, 1, boot_time{14s});
+    CHECK(shown.body["quorum"]["reached"] == 3);
+    CHECK(shown.body["quorum"]["holder"].is_null());
+}
+
 TEST_CASE("a lost primary keeps its role until it has a successor") {
     status_board board = healthy(boot_time{14s});
     board.put(*board.find(1), boot_time{10s});
