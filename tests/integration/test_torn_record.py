@@ -9,7 +9,23 @@ from conftest import SETTINGS, with_all
 from hosts import events, folder
 from lab.lab import holds_for, wait_for
 
-FILL_SEGMENT = "set synchronous_commit = local; select pg_logical_emit_message(true, 'lab', repeat('x', 1 << 20))"
+FILL_SEGMENT = "set synchronous_commit = local; select pg_current_wal_insert_lsn(), pg_logical_emit_message(true, 'lab', repeat('x', 1 << 20))"
+
+
+def write_unsent_record(primary, standbys):
+    """Returns the names of the record's two segments, or None if other unsent WAL, such as a status update, precedes it."""
+    primary.sql("select pg_switch_wal()")
+    mark = primary.value("select pg_logical_emit_message(true, 'lab', '')")
+    wait_for(lambda: all(host.value("select pg_last_wal_replay_lsn() >= %s", [mark]) for host in standbys), 30, "both are in the new segment")
+    senders = primary.sql("select pid from pg_stat_replication")
+    for pid, in senders:
+        os.kill(pid, signal.SIGSTOP)
+    (start, end), = primary.sql(FILL_SEGMENT)
+    if all(host.value("select pg_last_wal_receive_lsn()") == start for host in standbys):
+        return primary.sql("select pg_walfile_name(%s), pg_walfile_name(%s)", [start, end])[0]
+    for pid, in senders:
+        os.kill(pid, signal.SIGCONT)
+    return None
 
 
 def fail_inside_a_record(lab, from_archive=False):
@@ -21,13 +37,8 @@ def fail_inside_a_record(lab, from_archive=False):
     lab.build(data=3, settings_={**SETTINGS, "synchronous": "1", "strict": "on"}, options={"initdb": ["--wal-segsize=1"], "postgres": server})
     old, new, other = lab.data_hosts()
     old.replctl("node", "set", "n3", "priority=0")
-    old.sql("select pg_switch_wal()")
     old.sql("create table kept (n int)")
-    wait_for(lambda: new.sql("select * from kept") == other.sql("select * from kept"), 30, "both are in the new segment")
-    first = old.value("select pg_walfile_name(pg_current_wal_insert_lsn())")
-    for pid, in old.sql("select pid from pg_stat_replication"):
-        os.kill(pid, signal.SIGSTOP)
-    rest = old.value("select pg_walfile_name(%s)", [old.value(FILL_SEGMENT)])
+    first, rest = wait_for(lambda: write_unsent_record(old, [new, other]), 90, "one record is all that is unsent")
     lab.network.cut_port("n3", "n2", new.port)
     old.power_off()
     os.unlink(os.path.join(old.data, "pg_wal", rest))
