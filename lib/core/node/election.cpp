@@ -458,7 +458,11 @@ void election::go_first_or_defer(candidacy& c, const cluster_state& known, bool 
         return m != nullptr && m->role == node_role::data && id != known.leader &&
                out_.speeds().round_trip(id) > duration::zero();
     };
-    if (!late && !known.sync && std::ranges::any_of(unanswered(c), is_under_way)) return;
+    const auto& unsent = others_.unsent();
+    const bool gets_all_wal = unsent && unsent->at == known.leader &&
+                              (c.position >= unsent->end || eligibility_.worth_salvaging());
+    if (!late && !known.sync && !gets_all_wal && std::ranges::any_of(unanswered(c), is_under_way))
+        return;
     if (!late && preference_.misses_last_primary(c, known)) return;
     if (known.switchover && !standing_.is_asked() && durable_.is_closed(others_.newest().under) &&
         others_.without_leader() < target_allowance(out_.speeds(), *known.switchover))
