@@ -18,20 +18,20 @@ calm at 8s
    3.589s  n3    not promoting this node yet: no majority (1 of 5 voters agree): "n2": it has more WAL (0/303E405 on timeline 1) than the candidate (0/303B7E3 on timeline 1)
    3.874s  n2    not promoting this node yet: no majority (2 of 5 voters agree): "n4": it has more WAL (0/303E953 on timeline 1) than the candidate (0/303E405 on timeline 1); "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E405 on timeline 1)
    4.202s  n5    not promoting this node yet: no majority (2 of 5 voters agree)
-   4.897s  n5    requesting votes for term 2 with WAL up to 0/303F696 on timeline 1
-   5.922s  n5    "n5" was elected primary for term 2 because the lease of "n1" ran out after it had been unreachable for 4.0 s
-   6.136s  n5    promoting PostgreSQL to timeline 2
-   6.223s  n5    PostgreSQL accepts writes on 0/303F6E6 on timeline 2
-   6.226s  n5    this node is now the primary on timeline 2, which begins at 0/303F696
-   6.233s  n5    archives 00000002.history
-   6.273s  n2    now following "n5"
-   6.285s  n4    now following "n5"
-   6.364s  n3    now following "n5"
+   5.004s  n5    requesting votes for term 2 with WAL up to 0/303F696 on timeline 1
+   6.029s  n5    "n5" was elected primary for term 2 because the lease of "n1" ran out after it had been unreachable for 4.1 s
+   6.224s  n5    promoting PostgreSQL to timeline 2
+   6.311s  n5    PostgreSQL accepts writes on 0/303F6E6 on timeline 2
+   6.314s  n5    this node is now the primary on timeline 2, which begins at 0/303F696
+   6.321s  n5    archives 00000002.history
+   6.362s  n2    now following "n5"
+   6.391s  n3    now following "n5"
+   6.395s  n4    now following "n5"
    7.000s  n1    the machine is up again
    7.385s  n1    PostgreSQL is not running; starting it as a standby
-   7.526s  n1    rejoining this node: its WAL (0/3040E56 on timeline 1) has diverged from the cluster at 0/303F696 on timeline 1
+   7.709s  n1    rejoining this node: its WAL (0/3040E56 on timeline 1) has diverged from the cluster at 0/303F696 on timeline 1
+   7.891s  n1    throws away its WAL from 0/3040E56 on timeline 1, is now at 0/3068349 on timeline 2
+   7.964s  n1    was rewound
    8.000s  world all faults end
-   8.042s  n1    throws away its WAL from 0/3040E56 on timeline 1, is now at 0/306E799 on timeline 2
-   8.085s  n1    was rewound
    9.700s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 6

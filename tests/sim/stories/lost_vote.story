@@ -33,15 +33,15 @@ calm at 7s
    5.094s  n2    this node cannot be promoted: its WAL position is unknown: replay has not reached the end of its WAL
    5.105s  n3    this node has been readmitted and is voting again
    5.230s  n3    requesting votes for term 3 with WAL up to 0/3051738 on timeline 2
-   5.261s  n3    "n3" was elected primary for term 3 because the cluster had no primary
+   5.260s  n3    "n3" was elected primary for term 3 because the cluster had no primary
    5.266s  n3    promoting PostgreSQL to timeline 3
-   5.312s  n3    PostgreSQL accepts writes on 0/3051788 on timeline 3
-   5.314s  n3    this node is now the primary on timeline 3, which begins at 0/3051738
-   5.318s  n1    rejoining this node: its WAL (0/304F90B on timeline 1) has diverged from the cluster at 0/3040E56 on timeline 1
-   5.322s  n3    archives 00000003.history
-   5.510s  n2    now following "n3"
-   5.563s  n1    throws away its WAL from 0/304F90B on timeline 1, is now at 0/3058AA5 on timeline 3
-   5.686s  n1    was rewound
+   5.351s  n3    PostgreSQL accepts writes on 0/3051788 on timeline 3
+   5.353s  n3    this node is now the primary on timeline 3, which begins at 0/3051738
+   5.356s  n1    rejoining this node: its WAL (0/304F90B on timeline 1) has diverged from the cluster at 0/3040E56 on timeline 1
+   5.361s  n3    archives 00000003.history
+   5.509s  n2    now following "n3"
+   5.601s  n1    throws away its WAL from 0/304F90B on timeline 1, is now at 0/3058AA5 on timeline 3
+   5.724s  n1    was rewound
    7.000s  world all faults end
    8.600s  world healed
 healed; elections 2, promotions 2, acknowledged writes lost 35
