@@ -109,7 +109,7 @@ foreach(mix sites site_outage drained_outage slow_failover slow_changes too_slow
   add_test(NAME sim.${mix} COMMAND repld_sim --from 1 --schedules 1000 --mix ${mix} --quiet)
 endforeach()
 foreach(name fast_clock_waits force_quorum_repeated leader_during_catch_up promotion_repeated
-    strict_off_in_a_restart two_winners_one_number)
+    known_leader_during_catch_up strict_off_in_a_restart two_winners_one_number)
   add_test(NAME sim.${name} COMMAND repld_sim --schedule ${CMAKE_CURRENT_SOURCE_DIR}/schedules/${name}.txt)
   set_tests_properties(sim.${name} PROPERTIES LABELS sim TIMEOUT 60)
 endforeach()

@@ -175,6 +175,11 @@ void keeper::time_passes() {
     finish_leaving();
     if (fence_marked() || durable_.has_left() || leaving_.has_left()) return;
     if (config_.role != node_role::data || !durable_.in_cluster() || standing_.leads()) return;
+    // R16: a catch-up may last minutes, and its election is lost once another node has the lease.
+    if (postgres_.doing<catch_up>() != nullptr && voter_.lease_granted()) {
+        standing_.give_way();
+        postgres_.run(freeze_server{});
+    }
     if (postgres_.is_busy() && server_.state != server_state::primary && !waits_in_vain()) return;
     if (server_.state == server_state::standby && successor_.makes_room())
         return successor_.freeze();
