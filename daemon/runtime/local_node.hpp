@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "archive/archive_keeper.hpp"
 #include "async/asio.hpp"
 #include "config/host_config.hpp"
 #include "config/upgraded_values.hpp"
@@ -18,7 +19,6 @@
 #include "lost/extraction.hpp"
 #include "net/peer_mesh.hpp"
 #include "security/proofs.hpp"
-#include "server/archive_keeper.hpp"
 #include "server/server_host.hpp"
 #include "service_adapters.hpp"
 #include "services/join_state.hpp"

@@ -2,11 +2,11 @@
 // has.
 #include "api/failover.hpp"
 #include "api/upgrade.hpp"
+#include "archive/foreign_timeline.hpp"
 #include "local_node.hpp"
 #include "operations/upgrade/new_home.hpp"
 #include "postgres/format/programs.hpp"
 #include "protocol/base64.hpp"
-#include "server/foreign_timeline.hpp"
 #include "server/own_server.hpp"
 #include "status/guarantees.hpp"
 

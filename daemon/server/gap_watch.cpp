@@ -1,12 +1,12 @@
 #include "server/gap_watch.hpp"
 
+#include "archive/archived_copy.hpp"
 #include "async/disk_worker.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/client/silence.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/torn_record.hpp"
-#include "server/archived_copy.hpp"
 #include "services/limits.hpp"
 
 namespace repld {

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "archive/foreign_timeline.hpp"
 #include "async/delay.hpp"
 #include "async/disk_worker.hpp"
 #include "async/spawn.hpp"
@@ -21,7 +22,6 @@
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/start_gate.hpp"
 #include "postgres/server/wal_salvage.hpp"
-#include "server/foreign_timeline.hpp"
 #include "services/limits.hpp"
 
 namespace repld {

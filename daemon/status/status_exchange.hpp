@@ -5,9 +5,9 @@
 #include <functional>
 #include <vector>
 
+#include "archive/archive_keeper.hpp"
 #include "commands/table.hpp"
 #include "security/proofs.hpp"
-#include "server/archive_keeper.hpp"
 #include "server/server_host.hpp"
 #include "services/join_state.hpp"
 #include "services/services.hpp"

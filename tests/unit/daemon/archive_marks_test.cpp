@@ -1,4 +1,4 @@
-#include "server/archive_marks.hpp"
+#include "archive/archive_marks.hpp"
 
 #include <fstream>
 

@@ -1,13 +1,13 @@
-#include "server/foreign_timeline.hpp"
+#include "archive/foreign_timeline.hpp"
 
 #include <algorithm>
 #include <utility>
 
+#include "archive/archived_copy.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/server/server_archive.hpp"
 #include "postgres/server/server_files.hpp"
-#include "server/archived_copy.hpp"
 #include "services/gather.hpp"
 
 namespace repld {

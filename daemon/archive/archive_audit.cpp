@@ -1,4 +1,4 @@
-#include "server/archive_audit.hpp"
+#include "archive/archive_audit.hpp"
 
 #include <spdlog/fmt/fmt.h>
 
@@ -10,13 +10,13 @@
 #include <utility>
 #include <vector>
 
+#include "archive/archived_copy.hpp"
 #include "async/disk_worker.hpp"
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/server/server_files.hpp"
-#include "server/archived_copy.hpp"
 
 namespace repld {
 namespace {

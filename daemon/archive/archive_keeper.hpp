@@ -10,6 +10,11 @@
 #include <string>
 #include <vector>
 
+#include "archive/archive_audit.hpp"
+#include "archive/archive_marks.hpp"
+#include "archive/archive_round.hpp"
+#include "archive/archived_copy.hpp"
+#include "archive/foreign_timeline.hpp"
 #include "async/asio.hpp"
 #include "core/action.hpp"
 #include "core/cluster_state.hpp"
@@ -17,11 +22,6 @@
 #include "core/types.hpp"
 #include "postgres/archive/archive_order.hpp"
 #include "postgres/server/server.hpp"
-#include "server/archive_audit.hpp"
-#include "server/archive_marks.hpp"
-#include "server/archive_round.hpp"
-#include "server/archived_copy.hpp"
-#include "server/foreign_timeline.hpp"
 #include "services/cluster.hpp"
 #include "services/events.hpp"
 #include "services/host.hpp"

@@ -1,4 +1,4 @@
-#include "server/archive_keeper.hpp"
+#include "archive/archive_keeper.hpp"
 
 #include <spdlog/fmt/fmt.h>
 #include <nlohmann/json.hpp>

@@ -1,4 +1,4 @@
-#include "server/archive_round.hpp"
+#include "archive/archive_round.hpp"
 
 #include <sys/stat.h>
 

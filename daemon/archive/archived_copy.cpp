@@ -1,4 +1,4 @@
-#include "server/archived_copy.hpp"
+#include "archive/archived_copy.hpp"
 
 #include <spdlog/fmt/fmt.h>
 
