@@ -167,11 +167,14 @@ private:
                 static_cast<void>(removed.has_value());  // the next run tries again
                 continue;
             }
+            const char* const condition =
+                said.there == archived_copy::half
+                    ? "Replace it"
+                    : "The archive's file may be the good one; if a test restore shows that, "
+                      "delete the saved copy. Otherwise keep both, and try again";
             found_.push_back(unsafe_restore(
                 name, said.there,
-                fmt::format(
-                    "Move \"{}\" from that node into the archive, replacing the file there.",
-                    file.string())));
+                fmt::format(R"({} with the copy "{}" on that node.)", condition, file.string())));
         }
     }
 
@@ -197,7 +200,7 @@ private:
         if (said.damaged() && *name != history)
             found_.push_back(unsafe_restore(
                 *name, said.there,
-                "Remove it from the archive, and make sure that no other server archives there. "
+                "Move it out of the archive, and make sure that no other server archives there. "
                 "Archiving is blocked until then.",
                 "archive"));
         if (said.there == archived_copy::same && *name != history &&
@@ -212,7 +215,7 @@ private:
         if (now_.restore_command.empty() && *name == history && said.repeated)
             found_.push_back(unsafe_restore(
                 *name, said.there,
-                "The archive rejects this server's file. If it has one of that name, remove it. "
+                "The archive rejects this server's file. If it has one of that name, move it away. "
                 "Set restore_command so that repld can compare them."));
     }
 

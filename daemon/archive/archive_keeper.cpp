@@ -466,9 +466,8 @@ task<result<bool>> archive_keeper::keep_if_half(std::string name, archived_copy 
         co_return kept.error();
     }
     say(severity::error, "archive_refused",
-        fmt::format(
-            "the archived copy of \"{}\" {}. Compare it with \"{}\" and replace it if they differ",
-            name, problem, kept->string()));
+        fmt::format("the archived copy of \"{}\" {}. This server's copy is saved as \"{}\"", name,
+                    problem, kept->string()));
     co_return true;
 }
 
@@ -631,7 +630,7 @@ task<void> archive_keeper::settle_last(std::vector<std::string> refused, bool un
             say(severity::warning, "not_archived",
                 fmt::format("could not archive \"{}\", left over from this node's time as primary. "
                             "If the archive has a file of that name, compare it with the one in "
-                            "pg_wal and replace it if they differ",
+                            "pg_wal, and keep both if they differ",
                             name));
     }
 }

@@ -14,6 +14,7 @@
 #include "platform/boottime.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/archive/archive_fetch.hpp"
+#include "postgres/format/segment_check.hpp"
 
 namespace repld {
 namespace {
@@ -102,18 +103,24 @@ result<archived_copy> compare_copies(const fs::path& own, const fs::path& archiv
     if (!theirs) return platform::path_error("read", archived, errno);
     std::array<char, 64 * 1024> mine{};
     std::array<char, 64 * 1024> other{};
-    for (;;) {
+    const postgres::segment_contents records = postgres::check_segment(own);
+    bool differs = false;
+    for (std::uint64_t offset = 0;; offset += mine.size()) {
         ours.read(mine.data(), mine.size());
         theirs.read(other.data(), other.size());
         const auto wanted = static_cast<std::size_t>(ours.gcount());
         const auto got = static_cast<std::size_t>(theirs.gcount());
         if (ours.bad() || theirs.bad()) return platform::path_error("compare", own, EIO);
-        const std::string_view begin(other.data(), got);
-        if (got > wanted || !std::string_view(mine.data(), wanted).starts_with(begin))
-            return archived_copy::other;
+        const auto equal = static_cast<std::size_t>(
+            std::mismatch(other.begin(), other.begin() + got, mine.begin()).first - other.begin());
+        const bool matters = records.valid_bytes == 0 || offset + equal < records.valid_bytes;
+        if (got > wanted || (equal < got && matters)) return archived_copy::other;
         if (got < wanted) return archived_copy::half;
-        if (wanted < mine.size()) return archived_copy::same;
+        differs = differs || equal < got;
+        if (wanted < mine.size()) break;
     }
+    return !differs || postgres::check_segment(archived).complete ? archived_copy::same
+                                                                  : archived_copy::other;
 }
 
 task<archived_copy> compare_with_archive(postgres::local_server& server,

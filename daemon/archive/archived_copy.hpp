@@ -24,7 +24,8 @@ enum class archived_copy {
     other
 };
 
-// Blocks on the disk. Errors: io.
+// A complete segment is the same if it has every valid record of `own`. Blocks on the disk. Errors:
+// io.
 [[nodiscard]] result<archived_copy> compare_copies(const std::filesystem::path& own,
                                                    const std::filesystem::path& archived);
 
