@@ -13,12 +13,14 @@
 #include "parameters/hba_comparison.hpp"
 #include "parameters/parameter_policy.hpp"
 #include "platform/parse_number.hpp"
+#include "postgres/archive/archive_command.hpp"
 
 namespace repld {
 
 namespace {
 
 using impact = api::difference::impact;
+using postgres::is_placeholder;
 using difference_list = std::vector<api::difference>;
 
 const api::parameter_state* find_parameter(const api::node_configuration& node,
@@ -53,15 +55,6 @@ std::string without_own_names(std::string text, const api::node_configuration& n
             if (!is_word_at(at - 1) && !is_word_at(at + name.size()))
                 text.replace(at, name.size(), "\n");
     return text;
-}
-
-// A command that stands in for archiving, so that it can be switched on without a restart.
-bool is_placeholder(const std::string& command) {
-    constexpr std::array<std::string_view, 6> idle{"", "true", "false", ":", "cd", "exit"};
-    const std::string program = command.substr(0, command.find(' '));
-    const std::string_view name = std::string_view(program).substr(program.rfind('/') + 1);
-    return command.find_first_of(";&|") == std::string::npos && !command.starts_with(' ') &&
-           std::find(idle.begin(), idle.end(), name) != idle.end();
 }
 
 bool archives(const api::node_configuration& node) {
@@ -194,6 +187,16 @@ public:
                               impact::blocking,
                               "no standby could follow it",
                               R"(Run "replctl doctor" to see which login fails, and why.)"});
+        if (!standby_.missing_archiver.empty() && archives(primary_) && archives(standby_) &&
+            primary_.missing_archiver != standby_.missing_archiver)
+            found_.push_back({{},
+                              "software",
+                              "program " + standby_.missing_archiver,
+                              "installed",
+                              "missing",
+                              impact::blocking,
+                              "WAL archiving would stop",
+                              "Install it on the standby; archive_command needs it."});
         if (primary_.version != standby_.version)
             found_.push_back({{}, "version", "PostgreSQL", primary_.version, standby_.version});
         return std::move(found_);

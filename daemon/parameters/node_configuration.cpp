@@ -4,6 +4,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <clocale>
 
@@ -11,6 +12,7 @@
 #include "config/endpoint.hpp"
 #include "parameters/hba_comparison.hpp"
 #include "platform/boottime.hpp"
+#include "postgres/archive/archive_command.hpp"
 
 namespace repld {
 
@@ -71,6 +73,8 @@ SELECT 'extension ' || extname AS item FROM pg_extension
 UNION SELECT 'library ' || regexp_replace(probin, '^.*/|\.so$', '', 'g') FROM pg_proc
   WHERE probin IS NOT NULL
 UNION SELECT 'library ' || plugin FROM pg_get_replication_slots() WHERE plugin IS NOT NULL
+UNION SELECT 'library ' || regexp_replace(setting, '^.*/|\.so$', '', 'g') FROM pg_settings
+  WHERE name = 'archive_library' AND setting <> ''
 UNION SELECT 'locale ' || unnest(ARRAY[datcollate, datctype]) FROM db
 UNION SELECT 'collation icu' FROM collations WHERE provider = 'i'
 UNION SELECT 'collation libc' FROM collations
@@ -174,6 +178,13 @@ task<result<void>> collect_software(const node_services& node, postgres::connect
                                                      deadline - platform::boot_now());
     if (!locales) co_return locales.error();
     for (const std::string& name : *locales) into.software["locale " + name] = "installed";
+    const auto command =
+        std::ranges::find(into.parameters, "archive_command", &api::parameter_state::name);
+    if (command == into.parameters.end()) co_return result<void>{};
+    const auto missing = co_await node.host.disk.run(
+        async::job(postgres::missing_program, command->value, node.server->last().postmaster),
+        deadline - platform::boot_now());
+    into.missing_archiver = missing.value_or("");
     co_return result<void>{};
 }
 

@@ -58,11 +58,12 @@ struct node_configuration {
     std::string hba_error{};           // the first line that keeps pg_hba.conf from loading
     std::string settings_error{};      // "FILE:LINE" that PostgreSQL cannot parse
     bool refuses_standbys = false;     // no other data node could stream from it
+    std::string missing_archiver{};    // a program that archive_command needs
 
     void fields(auto& field) {
         API_FIELDS(parameters, hba, ident, software, version, own_names, accepted);
         API_FIELDS_IF_SET(software_in_use, with_unlogged_tables, hba_error, settings_error,
-                          refuses_standbys);
+                          refuses_standbys, missing_archiver);
     }
 };
 
