@@ -16,7 +16,6 @@
 #include "platform/files.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/format/wal_file.hpp"
-#include "postgres/server/server_files.hpp"
 
 namespace repld {
 namespace {
@@ -31,29 +30,21 @@ constexpr duration suspect_interval = 9s;
 constexpr duration sound_interval = 2min;
 constexpr duration search_limit = 30s;
 constexpr std::size_t kept_reported_max = 3;
-constexpr std::size_t timelines_searched = 3;
-constexpr postgres::segment_number segments_searched = 32;
 
 bool is_damaged(archived_copy there) {
     return there == archived_copy::half || there == archived_copy::other;
 }
 
 // The oldest files in `folder`, without a copy in progress.
-result<std::vector<std::string>> kept_files(const fs::path& folder) {
+result<std::vector<std::string>> kept_files(const fs::path& folder, timeline_id from) {
     std::vector<std::string> names;
     std::error_code failed;
     for (fs::directory_iterator it(folder, failed), end; !failed && it != end; it.increment(failed))
         if (it->path().extension() != ".new") names.push_back(it->path().filename().string());
+    std::erase_if(names, [&](const auto& name) { return postgres::timeline_of_file(name) < from; });
     std::sort(names.begin(), names.end());
     names.resize(std::min(names.size(), kept_reported_max));
     return names;
-}
-
-result<archived_copy> judge_size(std::uintmax_t size, const fs::path& got) {
-    std::error_code failed;
-    const std::uintmax_t found = fs::file_size(got, failed);
-    if (failed) return archived_copy::unknown;
-    return found < size ? archived_copy::half : archived_copy::same;
 }
 
 // For a segment that is still being written. A backup server that streams WAL may serve its
@@ -89,17 +80,14 @@ public:
         std::erase_if(answers_, [](const auto& each) { return !each.second.used; });
         for (auto& each : answers_) each.second.used = false;
         if (std::exchange(reign_, now_.timeline) != now_.timeline) {
-            truncated_.clear();
             unfinished_.clear();
-            next_search_ = next_unfinished_ = {};
-            search_pause_ = suspect_interval;
+            next_unfinished_ = {};
         }
         co_await check_kept();
         foreign_ = false;
         if (now_.timeline != 0 && segment_size_ != 0) {
             co_await check_rejected();
             co_await check_timeline();
-            co_await check_ancestors();
         }
         co_return std::exchange(found_, {});
     }
@@ -107,6 +95,9 @@ public:
     // Of the last run. An archive that is down has not been cleaned up.
     task<audit_verdict> verdict() {
         audit_verdict found{now_.timeline};
+        for (const auto& [own, said] : answers_)
+            if (said.used && said.damaged() && own == in_wal(own.filename()))
+                found.wrong[own.filename()] = said.checksum;
         if (foreign_) found.tainted = true;
         const bool answered_before = std::exchange(answered_, false);
         if (foreign_ || !now_.tainted) co_return found;
@@ -125,6 +116,7 @@ private:
         archived_copy there = archived_copy::same;
         bool repeated = false;  // the first fetch may have met a copy in progress
         std::optional<boot_time> at{};
+        std::uint32_t checksum = 0;
         bool used = true;  // in this run
         [[nodiscard]] bool damaged() const { return repeated && is_damaged(there); }
     };
@@ -133,7 +125,7 @@ private:
         return server_.instance().settings().data_directory / "pg_wal" / name;
     }
 
-    task<archived_copy> fetch(std::string name, copy_judge judge) {
+    task<examined_copy> fetch(std::string name, copy_judge judge) {
         return examine_archived(server_.instance(), now_.restore_command, std::move(name),
                                 segment_size_, state_ / "audited-copy", std::move(judge));
     }
@@ -146,8 +138,9 @@ private:
         const bool may_clear = now_.tainted && last.there == archived_copy::unknown;
         if (last.at && platform::boot_now() < *last.at + interval && !may_clear) co_return last;
         if (!judge) judge = std::bind_front(compare_copies, own);
-        const archived_copy there = co_await fetch(own.filename().string(), std::move(judge));
-        last.repeated = std::exchange(last.there, there) == there;
+        const examined_copy copy = co_await fetch(own.filename().string(), std::move(judge));
+        last.repeated = std::exchange(last.there, copy.is) == copy.is;
+        last.checksum = copy.checksum;
         last.at = platform::boot_now();
         co_return last;
     }
@@ -155,8 +148,8 @@ private:
     // The keeper has given up on these, and saved this server's copy.
     task<void> check_kept() {
         const fs::path folder = state_ / "unarchived";
-        const auto names =
-            co_await server_.instance().read_disk(async::job(kept_files, folder), audit_disk_limit);
+        const auto names = co_await server_.instance().read_disk(
+            async::job(kept_files, folder, now_.acknowledged), audit_disk_limit);
         if (!names) co_return;
         for (const std::string& name : *names) {
             const fs::path file = folder / name;
@@ -277,56 +270,6 @@ private:
         return often ? std::min(100 * took, sound_interval) : sound_interval;
     }
 
-    // A primary whose host is lost cannot report the file that it was archiving.
-    task<void> check_ancestors() {
-        if (now_.timeline > 1 && platform::boot_now() >= next_search_) {
-            const bool answered = co_await search_ancestors();
-            next_search_ = answered ? boot_time::max() : platform::boot_now() + search_pause_;
-            search_pause_ *= 2;
-        }
-        for (const std::string& name : truncated_) {
-            copy_judge judge = std::bind_front(judge_size, segment_size_);
-            const answer said = co_await ask(in_wal(name), sound_interval, std::move(judge));
-            if (said.damaged())
-                found_.push_back(unsafe_restore(
-                    name, said.there,
-                    "Replace it with the former primary's file, from pg_wal or from \"unarchived\" "
-                    "in its state directory. If that host is lost, remove it from the archive and "
-                    "take a new base backup."));
-        }
-    }
-
-    // Segments are archived in order, so only the last one of a timeline can be truncated. False:
-    // the archive gave out none.
-    task<bool> search_ancestors() {
-        const boot_time deadline = platform::boot_now() + search_limit;
-        const auto history = co_await server_.instance().read_disk(
-            async::job(postgres::timeline_history, server_.instance().settings().data_directory,
-                       now_.timeline),
-            audit_disk_limit);
-        if (!history) co_return false;
-        bool answered = history->empty();
-        for (std::size_t back = 1; back <= std::min(history->size(), timelines_searched); ++back) {
-            const std::size_t at = history->size() - back;
-            const auto last =
-                postgres::segment_of((*history)[at].timeline, (*history)[at].end, segment_size_);
-            const auto first = at == 0 ? 0 : (*history)[at - 1].end.value / segment_size_;
-            const auto count = std::min(last.number - first + 1, segments_searched);
-            for (postgres::segment_number n = 0; n < count && platform::boot_now() < deadline;
-                 ++n) {
-                const std::string name =
-                    postgres::segment_name({last.timeline, last.number - n}, segment_size_);
-                copy_judge judge = std::bind_front(judge_size, segment_size_);
-                const archived_copy there = co_await fetch(name, std::move(judge));
-                if (there == archived_copy::unknown) continue;
-                if (there == archived_copy::half) truncated_.push_back(name);
-                answered = true;
-                break;
-            }
-        }
-        co_return answered;
-    }
-
     [[nodiscard]] bool is_reported(const std::string& name) const {
         return std::ranges::any_of(
             found_, [&](const host_trouble& t) { return t.text.find(name) != std::string::npos; });
@@ -344,9 +287,6 @@ private:
     timeline_id reign_ = 0;  // the members below are for this timeline
     std::string unfinished_{};
     boot_time next_unfinished_{};
-    std::vector<std::string> truncated_{};
-    boot_time next_search_{};
-    duration search_pause_ = suspect_interval;
 };
 
 }  // namespace

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 
@@ -21,13 +22,15 @@ struct audit_subject {
     std::string restore_command{};
     std::string archived{};  // a file that the archive is known to have
     bool synchronous = false;
-    bool tainted = false;  // according to the register
+    bool tainted = false;          // according to the register
+    timeline_id acknowledged = 0;  // no backup needs the timelines before it
 };
 
-// R26: whether the archive has another server's files of that timeline. Nothing: unknown.
 struct audit_verdict {
     timeline_id timeline = 0;
+    // R26: whether the archive has another server's files of that timeline. Nothing: unknown.
     std::optional<bool> tainted{};
+    std::map<std::string, std::uint32_t> wrong{};  // the checksums of damaged and foreign files
 };
 
 // Runs until the daemon stops.

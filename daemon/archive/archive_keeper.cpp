@@ -10,6 +10,7 @@
 #include <optional>
 #include <utility>
 
+#include "archive/archive_ledger.hpp"
 #include "async/disk_worker.hpp"
 #include "async/spawn.hpp"
 #include "platform/boottime.hpp"
@@ -35,6 +36,7 @@ constexpr duration shared_link_limit = 1s;
 constexpr const char* archiver_question = R"(
 SELECT json_build_object('mode', current_setting('archive_mode'),
   'command', current_setting('archive_command'),
+  'cleanup', current_setting('archive_cleanup_command'),
   'failed_on', CASE WHEN last_failed_time > coalesce(last_archived_time, '-infinity')
     THEN last_failed_wal ELSE '' END,
   'archived', coalesce(last_archived_wal, ''), 'failures', failed_count,
@@ -84,17 +86,17 @@ std::string in_list(const std::vector<std::string>& names) {
 
 }  // namespace
 
-archive_keeper::archive_keeper(cluster_service& cluster, server_service& server,
-                               event_service& events, host_service& host)
-    : cluster_(cluster),
-      local_(server),
-      events_(events),
-      host_(host),
-      server_(server.instance()),
-      executor_(host.loop.get_executor()),
+archive_keeper::archive_keeper(const node_services& node)
+    : cluster_(node.cluster),
+      local_(*node.server),
+      events_(node.events),
+      host_(node.host),
+      server_(local_.instance()),
+      executor_(host_.loop.get_executor()),
       wake_(executor_),
-      attempts_(host.config.paths.state),
-      marks_(server_.settings().data_directory, host.config.paths.state) {}
+      attempts_(host_.config.paths.state),
+      marks_(server_.settings().data_directory, host_.config.paths.state),
+      store_(node) {}
 
 bool archive_keeper::serves_writes() const {
     const cluster_state* const state = cluster_.state();
@@ -121,19 +123,6 @@ timeline_maker archive_keeper::origin_of(timeline_id timeline) const {
 
 void archive_keeper::start() {
     async::spawn(executor_, loop());
-    const auto subject = [this]() -> task<audit_subject> {
-        audit_subject now;
-        now.restore_command = co_await restore_command();
-        if (serves_writes() && local_.last().archive_mode != "off")
-            now.timeline = local_.last().timeline;
-        now.failed_on = facts_.failed_on;
-        if (now.timeline == 0) co_return now;
-        now.archived = observation().newest;
-        now.synchronous = cluster_.state()->sync.has_value();
-        now.tainted = cluster_.state()->tainted == now.timeline;
-        co_return now;
-    };
-    async::spawn(executor_, audit_archive(local_, events_, host_, subject, audited_));
 }
 
 void archive_keeper::stop() {
@@ -160,10 +149,8 @@ task<bool> archive_keeper::complete(duration limit) {
 
 archive_observation archive_keeper::observation() const {
     archive_observation seen{.foreign = foreign_.highest()};
-    if (audited_.tainted && serves_writes() && audited_.timeline == local_.last().timeline)
-        seen.tainted = audited_.tainted;
     if (local_.last().archive_mode == "off") return seen;
-    if (reign_ == local_.last().timeline && fetchable_with_ == facts_.command)
+    if (reign_ == local_.last().timeline && is_readable())
         seen.newest = fetchable_name(facts_.archived);
     if (const auto& written = cluster_.durable().written; seen.newest.empty() && written)
         seen.newest = written->archived;
@@ -235,10 +222,10 @@ task<bool> archive_keeper::ask() {
     const auto failures = told.find("failures");
     const bool counted = failures != told.end() && failures->is_number_unsigned();
     facts_ = {
-        text("mode"),         text("command"),
-        text("failed_on"),    works != told.end() && works->is_boolean() && works->get<bool>(),
-        text("archived"),     counted ? failures->get<std::uint64_t>() : 0,
-        text("counted_since")};
+        text("mode"),          text("command"),
+        text("failed_on"),     works != told.end() && works->is_boolean() && works->get<bool>(),
+        text("archived"),      counted ? failures->get<std::uint64_t>() : 0,
+        text("counted_since"), !text("cleanup").empty()};
     co_return true;
 }
 
@@ -306,8 +293,8 @@ task<duration> archive_keeper::serve_primary() {
 // archive_command may discard its files, or store them where restore_command does not look.
 task<void> archive_keeper::prove_fetchable() {
     std::string name = fetchable_name(facts_.archived);
-    if (fetchable_with_ == facts_.command || name.empty() || platform::boot_now() < fetch_again_)
-        co_return;
+    if (name.empty() && reign_ > 1) name = postgres::history_name(reign_);
+    if (is_readable() || name.empty() || platform::boot_now() < fetch_again_) co_return;
     std::string command = co_await restore_command();
     const auto there = co_await archive_has(server_, std::move(command), std::move(name),
                                             host_.config.paths.state, look_limit);
@@ -488,6 +475,7 @@ task<std::string> archive_keeper::finish(duration limit) {
         if (!advances || !is_over(deadline)) break;
         deadline += limit;
     }
+    co_await store_.advance_own();
     const auto left = co_await server_.read_disk(
         async::job(postgres::waiting_for_archiver, server_.settings().data_directory), look_limit);
     if (!left || left->empty() || facts_.mode.empty() || facts_.mode == "off") co_return "";
@@ -512,7 +500,12 @@ task<duration> archive_keeper::archive_leftovers(boot_time deadline) {
         async::job(postgres::waiting_for_archiver, server_.settings().data_directory), look_limit);
     if (!waiting || waiting->empty()) co_return seldom;
     co_await ask();
-    if (facts_.mode != "on" || facts_.command.empty()) co_return seldom;
+    if (facts_.mode != "on") co_return seldom;
+    if (facts_.command.empty()) {  // an archive_library
+        for (const std::string& name : *waiting)
+            if (!is_over(deadline)) co_await skip_if_filled(name);
+        co_return seldom;
+    }
     co_await leave_out_foreign(*waiting);
     if (waiting->empty()) co_return seldom;
     // With a deadline this is the last chance.
@@ -522,6 +515,8 @@ task<duration> archive_keeper::archive_leftovers(boot_time deadline) {
     while (!is_over(deadline)) {
         const auto name = round.next();
         if (!name) break;
+        const bool skipped = co_await skip_if_filled(*name);
+        if (skipped) continue;
         const archive_answer answer = co_await archive_one(*name);
         round.answered(*name, answer);
     }
@@ -566,6 +561,20 @@ task<void> archive_keeper::leave_out_foreign(std::vector<std::string>& waiting) 
         say(severity::warning, "not_archived",
             fmt::format("not archiving {}: this server was promoted to that timeline outside repld",
                         in_list(left_out)));
+}
+
+// A later primary has archived its copy, which archive_command would overwrite or reject.
+task<bool> archive_keeper::skip_if_filled(std::string name) {
+    const std::uint64_t size = local_.last().wal_segment_size;
+    const auto segment = size != 0 ? postgres::parse_segment_name(name, size) : std::nullopt;
+    const api::archive_ledger& ledger = store_.now().ledger;
+    if (!segment || !has_segment(ledger.filled, *segment)) co_return false;
+    if (has_segment(ledger.unverified, *segment)) {
+        const auto there = co_await compare(name);
+        if (there != archived_copy::same) co_return false;
+    }
+    static_cast<void>(co_await keep_if_half(name, archived_copy::same));
+    co_return co_await mark(std::move(name), archive_state::done);
 }
 
 task<archive_answer> archive_keeper::archive_one(std::string name) {

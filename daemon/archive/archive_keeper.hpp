@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "archive/archive_audit.hpp"
 #include "archive/archive_marks.hpp"
+#include "archive/archive_record.hpp"
 #include "archive/archive_round.hpp"
 #include "archive/archived_copy.hpp"
 #include "archive/foreign_timeline.hpp"
@@ -22,17 +22,13 @@
 #include "core/types.hpp"
 #include "postgres/archive/archive_order.hpp"
 #include "postgres/server/server.hpp"
-#include "services/cluster.hpp"
-#include "services/events.hpp"
-#include "services/host.hpp"
-#include "services/server.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
 class archive_keeper {
 public:
-    archive_keeper(cluster_service& cluster, server_service& server, event_service& events,
-                   host_service& host);
+    explicit archive_keeper(const node_services& node);
     void start();
     void stop();
     // Call this when something has changed: a new primary has its files archived at once.
@@ -58,7 +54,6 @@ public:
     // the limit. The result names those files; empty: there are none.
     task<std::string> finish(duration limit);
 
-private:
     // The server's settings and statistics of archiving.
     struct archiver_facts {
         std::string mode{};
@@ -68,7 +63,19 @@ private:
         std::string archived{};
         std::uint64_t failures = 0;
         std::string counted_since{};
+        bool cleans_up = false;  // archive_cleanup_command is set
     };
+    [[nodiscard]] const archiver_facts& facts() const { return facts_; }
+    task<bool> ask();
+    // restore_command has fetched a file of the present archive_command.
+    [[nodiscard]] bool is_readable() const { return fetchable_with_ == facts_.command; }
+    task<std::string> restore_command();
+    task<bool> mark(std::string name, postgres::archive_state wanted);
+    // The server is the cluster's writable primary, and nobody is about to stop it.
+    [[nodiscard]] bool serves_writes() const;
+    [[nodiscard]] archive_store& store() { return store_; }
+
+private:
     // Only one of loop() and finish() works on pg_wal at a time, also when the caller is ended.
     struct turn {
         explicit turn(archive_keeper& k) : keeper(k) { keeper.busy_ = true; }
@@ -84,15 +91,12 @@ private:
     static constexpr duration seldom = std::chrono::seconds(5);
     static constexpr duration down_pause = std::chrono::seconds(10);
 
-    // The server is the cluster's writable primary, and nobody is about to stop it.
-    [[nodiscard]] bool serves_writes() const;
     // Nothing is being done to the server.
     [[nodiscard]] bool is_idle() const;
     [[nodiscard]] timeline_maker origin_of(timeline_id timeline) const;
 
     task<void> recall();
     task<void> loop();
-    task<bool> ask();
     task<duration> serve_primary();
     task<void> prove_fetchable();
     duration patience_for(const postgres::archive_step& step);
@@ -104,9 +108,8 @@ private:
     task<void> settle_refused(std::vector<std::string> refused, boot_time deadline);
     task<void> settle_last(std::vector<std::string> refused, bool undecided, boot_time deadline);
     task<bool> settle(std::string name, archived_copy there);
-    task<bool> mark(std::string name, postgres::archive_state wanted);
     task<archived_copy> compare(std::string name);
-    task<std::string> restore_command();
+    task<bool> skip_if_filled(std::string name);
     task<std::optional<bool>> inquire(std::string name);
     task<bool> give_marks_back();
     task<void> settle_same(std::string name, bool tell);
@@ -123,6 +126,7 @@ private:
     asio::steady_timer wake_;
     archive_attempts attempts_;
     archive_marks marks_;
+    archive_store store_;
     archive_trials trials_{};
     archiver_facts facts_{};
     postgres::archive_order order_{};
@@ -131,7 +135,6 @@ private:
     std::uint64_t known_of_ = 0;  // its data
     copy_inquiry inquiry_{};
     foreign_timeline foreign_{};
-    audit_verdict audited_{};
     std::optional<std::string>
         fetchable_with_{};  // a file of this archive_command was fetched back
     boot_time fetch_again_{};

@@ -15,6 +15,7 @@
 #include "platform/os_error.hpp"
 #include "postgres/archive/archive_fetch.hpp"
 #include "postgres/format/segment_check.hpp"
+#include "postgres/format/wal_scan.hpp"
 
 namespace repld {
 namespace {
@@ -55,6 +56,17 @@ result<std::uintmax_t> size_of_file(const fs::path& file) {
     const std::uintmax_t size = fs::file_size(file, failed);
     if (failed) return platform::path_error("read file", file, failed);
     return size;
+}
+
+result<examined_copy> examine_copy(const copy_judge& judge, const fs::path& got) {
+    const auto is = judge(got);
+    if (!is) return is.error();
+    std::uint32_t checksum = 1;  // so that an empty file has one
+    std::ifstream file(got, std::ios::binary);
+    for (postgres::wal_page page{}; file.read(page.data(), page.size()).gcount() > 0;)
+        checksum =
+            postgres::crc32c({page.data(), static_cast<std::size_t>(file.gcount())}, checksum);
+    return examined_copy{*is, false, checksum};
 }
 
 task<void> drop_copy(postgres::local_server& server, fs::path got) {
@@ -129,22 +141,25 @@ task<archived_copy> compare_with_archive(postgres::local_server& server,
     const auto size = co_await server.read_disk(async::job(size_of_file, own), compare_limit);
     if (!size) co_return archived_copy::unknown;
     copy_judge judge = std::bind_front(compare_copies, own);
-    co_return co_await examine_archived(server, std::move(restore_command), own.filename().string(),
-                                        *size, scratch / "archived-copy", std::move(judge));
+    const examined_copy found =
+        co_await examine_archived(server, std::move(restore_command), own.filename().string(),
+                                  *size, scratch / "archived-copy", std::move(judge));
+    co_return found.is;
 }
 
-task<archived_copy> examine_archived(postgres::local_server& server, std::string restore_command,
+task<examined_copy> examine_archived(postgres::local_server& server, std::string restore_command,
                                      std::string name, std::uintmax_t size, fs::path got,
                                      copy_judge judge) {
-    if (restore_command.empty() || needs_quotes(got.string())) co_return archived_copy::unknown;
+    examined_copy found;
+    if (restore_command.empty() || needs_quotes(got.string())) co_return found;
     const auto prepared = co_await server.on_disk(async::job(make_room, size, got), compare_limit);
-    if (!prepared) co_return archived_copy::unknown;
+    if (!prepared) co_return found;
     const auto there = co_await postgres::fetch_archived(
         std::move(restore_command), server.settings().data_directory, name, got, fetch_limit);
-    auto found = archived_copy::unknown;
+    found.absent = there == false;
     if (there.value_or(false)) {
-        std::function<result<archived_copy>()> read = std::bind_front(std::move(judge), got);
-        const auto compared = co_await server.read_disk(std::move(read), compare_limit);
+        const auto compared =
+            co_await server.read_disk(async::job(examine_copy, judge, got), compare_limit);
         if (compared) found = *compared;
     }
     co_await drop_copy(server, got);

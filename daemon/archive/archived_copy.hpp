@@ -35,10 +35,16 @@ enum class archived_copy {
                                                        std::filesystem::path own,
                                                        std::filesystem::path scratch);
 
+struct examined_copy {
+    archived_copy is = archived_copy::unknown;
+    bool absent = false;  // restore_command failed, which an outage also causes
+    std::uint32_t checksum = 0;
+};
+
 // Gets the archive's file `name`, of up to `size` bytes, as `got`, and removes it after `judge` has
 // read it off the event loop.
 using copy_judge = std::function<result<archived_copy>(const std::filesystem::path& got)>;
-[[nodiscard]] task<archived_copy> examine_archived(postgres::local_server& server,
+[[nodiscard]] task<examined_copy> examine_archived(postgres::local_server& server,
                                                    std::string restore_command, std::string name,
                                                    std::uintmax_t size, std::filesystem::path got,
                                                    copy_judge judge);

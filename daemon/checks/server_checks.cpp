@@ -153,7 +153,9 @@ archiver_remark check_archiver(const api::server_facts& facts) {
                  "Fix archive_command; its error is in the PostgreSQL log. Until then pg_wal grows "
                  "and a clean shutdown is delayed."},
                 state::fails};
-    if (static_cast<double>(facts.archive_ready) > ready_segments_max)
+    // A former primary has no archiver to speed up.
+    if (static_cast<double>(facts.archive_ready) > ready_segments_max &&
+        (!facts.in_recovery || facts.archive_mode != "on"))
         return {{backlog,
                  "Speed up archive_command. It is falling behind, which delays a clean shutdown."},
                 state::slow};

@@ -57,10 +57,6 @@ SELECT json_build_object(
   'backups', (SELECT count(*) FROM pg_stat_progress_basebackup) +
      num_nonnulls((pg_stat_file('backup_label', true)).size),
   'archive_mode', current_setting('archive_mode'),
-  'archive_failing', (SELECT last_failed_time IS NOT NULL AND
-     (last_archived_time IS NULL OR last_failed_time > last_archived_time) AND
-     last_failed_wal || '.ready' IN (SELECT name FROM pg_ls_archive_statusdir())
-     FROM pg_stat_archiver),
   'archive_failed_wal', (SELECT last_failed_wal FROM pg_stat_archiver),
   'archive_ready', CASE WHEN current_setting('archive_mode') = 'off' THEN 0 ELSE
      (SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready') END,
@@ -149,7 +145,7 @@ void add_disk_facts(api::server_facts& facts, const std::filesystem::path& data_
 }
 
 task<api::server_facts> collect_instance_facts(const host_service& host, server_service& server) {
-    const auto queried = co_await query_server_facts(host.conninfo.own_session(), facts_limit);
+    auto queried = co_await query_server_facts(host.conninfo.own_session(), facts_limit);
     if (!queried) {
         const error& why = queried.error();
         api::server_facts failed;
@@ -158,6 +154,10 @@ task<api::server_facts> collect_instance_facts(const host_service& host, server_
         failed.hint = explain_login(why).hint;
         co_return failed;
     }
+    const archiving_facts archiving = co_await server.survey_archiving();
+    queried->archive_failing = !archiving.stuck_on.empty();
+    if (queried->archive_failing) queried->archive_failed_wal = archiving.stuck_on;
+    queried->archive_path = archiving.verdict;
     const auto complete = std::make_shared<api::server_facts>(*queried);
     std::function<result<void>()> job = [complete, data = host.config.postgres->data_directory] {
         add_disk_facts(*complete, data);

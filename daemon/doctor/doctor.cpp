@@ -154,6 +154,7 @@ task<api::node_status_response> run_node_status(const doctor_context& c) {
     const node_status own = c.peers.own_status();
     const node_view view = c.cluster.view();
     r.status = encode(own);
+    r.status.erase("archive");  // the verdict is among the server's facts
     r.name = c.host.config.node.name;
     r.cluster = state.cluster;
     if (const member* me = state.find(own.id)) {

@@ -50,6 +50,13 @@ void check_archiving(const examined_node& n, finding_sink& out) {
         out.warning("archive", found.text, found.hint);
     else
         out.ok("archive", found.text);
+    // A "no" is among the node's problems.
+    const auto& path = n.report.server.archive_path;
+    if (!path || path->answer == api::archive_verdict::no) return;
+    if (path->hint.empty())
+        out.ok("archive contents", path->text);
+    else
+        out.warning("archive contents", path->text, path->hint);
 }
 
 void check_replication_slots(const examined_node& n, finding_sink& out) {

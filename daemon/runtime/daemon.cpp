@@ -55,6 +55,7 @@ task<result<void>> node_daemon::start(net::control_server* startup) {
     if (auto r = node_.core.start(); !r) co_return r;
     if (node_.server) node_.server->start();
     if (node_.archive) node_.archive->start();
+    if (node_.archiving) node_.archiving->start();
     node_.start_loops();
     co_return result<void>{};
 }

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "archive/archive_keeper.hpp"
+#include "archive/archive_monitor.hpp"
 #include "async/asio.hpp"
 #include "config/host_config.hpp"
 #include "config/upgraded_values.hpp"
@@ -135,6 +135,7 @@ public:
     core_host core;
     std::optional<server_host> server;  // none: a witness
     std::optional<archive_keeper> archive;
+    std::optional<archive_monitor> archiving;
     std::optional<lost::extractor> extractor;
     net::peer_mesh mesh;
     status_board board{[this](node_id of) { return last_sign_of(of); }};

@@ -35,7 +35,7 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
         task_outcomes.see(e, platform::boot_now());
         if (auto* observed = std::get_if<server_seen>(&e)) {
             observed->seen.shutting_down = board.shutting_down(platform::boot_now());
-            observed->seen.archive = archive->observation();
+            observed->seen.archive = archiving->observation();
             complete(observed->seen);
             check_synchronous(health, leads() ? state() : nullptr, observed->seen);
             if (state() != nullptr)
@@ -81,6 +81,7 @@ void local_node::make_server(const node_hooks& hooks) {
     settings.membership = [this] { return mark_wish(); };
     settings.other_programs = [this](int version) { return program_places(version); };
     settings.archived_history = [this] { return archive->known(); };
+    settings.keep_wal_from = [this] { return archiving->keep_wal_from(); };
     settings.tainted = [this] { return is_member() ? state()->tainted : 0; };
     settings.disk_allowance = [this] { return core.core().speeds().for_own_disk(); };
     settings.dead_end = [this](std::string command, timeline_id own) -> task<timeline_id> {
@@ -91,7 +92,8 @@ void local_node::make_server(const node_hooks& hooks) {
         co_return found;
     };
     server.emplace(std::move(settings), server_context(hooks));
-    archive.emplace(services.cluster, *services.server, services.events, services.host);
+    archive.emplace(services);
+    archiving.emplace(services, *archive);
     extractor.emplace(services, server->lend_for_lost_rows());
 }
 

@@ -53,13 +53,13 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
                                  request);
           },
           log, health),
-      statuses(services,
-               {board, proofs, joining, server ? &*server : nullptr, archive ? &*archive : nullptr,
-                guard != nullptr, [this] { return asked.waiting(); },
-                [this](node_status& s) {
-                    own_fitness.describe(s);
-                    s.cannot_follow = trials.refusing();
-                }}),
+      statuses(services, {board, proofs, joining, server ? &*server : nullptr,
+                          archiving ? &*archiving : nullptr, guard != nullptr,
+                          [this] { return asked.waiting(); },
+                          [this](node_status& s) {
+                              own_fitness.describe(s);
+                              s.cannot_follow = trials.refusing();
+                          }}),
       status(services, board, joining,
              [this](api::daemon_report& report) {
                  report.http = http.describe();
@@ -201,17 +201,6 @@ std::vector<host_trouble> node_parts::host_troubles() const {
                        server->login().hint});
     if (!login.entry_trouble().empty())
         all.push_back({login.entry_trouble(), "Check repld.yaml on that node."});
-    if (const timeline_id foreign = archive ? archive->foreign() : 0; foreign != 0)
-        all.push_back(
-            {fmt::format("the archive contains timeline {} from a server that was promoted outside "
-                         "repld; a restore would follow it and miss the cluster's later writes",
-                         foreign),
-             fmt::format(
-                 "Move the cluster to a newer timeline with \"replctl standby switchover\", or "
-                 "without a standby with \"replctl node service --action restart --failover\". "
-                 "Until then, restore with recovery_target_timeline = {}.",
-                 foreign - 1),
-             "archive"});
     if (!core.core().view().state_written)
         all.push_back(
             {fmt::format("cannot write the state directory \"{}\"", config.paths.state.string()),

@@ -197,6 +197,7 @@ public:
     postgres::local_server& instance() override { return node_.server->server(); }
     task<void> checkpoint_timeline() override { return node_.server->checkpoint_timeline(); }
     task<bool> complete_archive(duration limit) override { return node_.archive->complete(limit); }
+    task<archiving_facts> survey_archiving() override { return node_.archiving->survey(); }
     std::vector<std::filesystem::path> program_places(int version) const override {
         return node_.program_places(version);
     }

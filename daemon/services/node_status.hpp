@@ -8,6 +8,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "api/archive.hpp"
 #include "core/member_role.hpp"
 #include "core/readiness.hpp"
 #include "core/result.hpp"
@@ -69,7 +70,8 @@ struct node_status {
     std::string guard;
     // The history files up to this timeline's are in the archive, as far as it knows; 0: unknown.
     timeline_id archived_history = 0;
-    std::vector<host_trouble> troubles;  // problems there that an operator has to solve
+    std::optional<api::archive_status> archive;  // nothing: archiving is off, or an older release
+    std::vector<host_trouble> troubles;          // problems there that an operator has to solve
     // The fingerprint of the certificate that it shows; empty: none, or an earlier version.
     std::string certificate;
     std::int64_t certificate_begin = 0;  // in seconds since 1970
@@ -160,6 +162,7 @@ struct node_status {
         field.if_set("configuration_stamp", configuration_stamp);
         field.if_set("why_fitness_unknown", why_fitness_unknown);
         field.if_set("cannot_follow", cannot_follow);
+        field.if_set("archive", archive);
     }
 };
 

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "api/archive.hpp"
 #include "async/asio.hpp"
 #include "config/upgraded_values.hpp"
 #include "core/event.hpp"
@@ -19,6 +20,12 @@ class server_controller;
 
 // It must own everything that it uses.
 using borrowed_step = std::function<task<result<void>>(postgres::server_controller&)>;
+
+struct archiving_facts {
+    std::optional<std::size_t> waiting{};           // files; nothing: archiving is off, or unknown
+    std::string stuck_on{};                         // the archiver fails or hangs on this file
+    std::optional<api::archive_verdict> verdict{};  // only on the primary
+};
 
 class server_service {
 public:
@@ -64,6 +71,7 @@ public:
     virtual task<void> checkpoint_timeline() = 0;
     // Completes the history files in the WAL archive. False: not within `limit`.
     virtual task<bool> complete_archive(duration limit) = 0;
+    virtual task<archiving_facts> survey_archiving() = 0;
 
     // Where the server programs of another major version may be.
     [[nodiscard]] virtual std::vector<std::filesystem::path> program_places(int version) const = 0;

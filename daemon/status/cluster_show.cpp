@@ -233,6 +233,14 @@ void warn_of_member(const cluster_picture& c, const member& m, warning_list& war
                             .hint = t.hint,
                             .advisory = t.check == "attributes",  // the cluster itself is healthy
                             .peer = t.check == "daemon" ? m.name : upstream});
+    // A "no" is among the troubles.
+    if (const auto path = s.archive && m.id == c.view.leader ? s.archive->verdict : std::nullopt;
+        path && path->answer == api::archive_verdict::unknown && !path->hint.empty())
+        warnings.push_back({.node = m.name,
+                            .check = "archive contents",
+                            .text = path->text,
+                            .hint = path->hint,
+                            .advisory = true});
     if (s.guard_failed())
         warnings.push_back(
             {m.name, "guard",

@@ -12,10 +12,8 @@
 #include "checks/programs.hpp"
 #include "checks/server_facts.hpp"
 #include "platform/boottime.hpp"
-#include "postgres/archive/archive_status.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/server/replay_conflicts.hpp"
-#include "postgres/server/server_log.hpp"
 #include "postgres/server/server_reload_errors.hpp"
 #include "schema/event_reader.hpp"
 #include "status/guarantees.hpp"
@@ -45,19 +43,7 @@ SELECT pg_catalog.json_build_object(
       'new_value', (SELECT f.setting FROM pg_catalog.pg_file_settings f WHERE f.name = s.name
                     ORDER BY f.seqno DESC LIMIT 1)))
     FROM pg_catalog.pg_settings s WHERE s.pending_restart AND (s.setting <> s.boot_val OR
-      s.name IN (SELECT pg_catalog.lower(f.name) FROM pg_catalog.pg_file_settings f))),
-  'fails', (SELECT a.last_failed_time > coalesce(a.last_archived_time, '-infinity')
-    FROM pg_catalog.pg_stat_archiver a))::text)";
-
-// The file that the archiver keeps failing on; empty: none.
-constexpr const char* archiver_question = R"(
-SELECT coalesce((SELECT last_failed_wal FROM pg_catalog.pg_stat_get_archiver()
-  WHERE last_failed_time > coalesce(last_archived_time, '-infinity') AND (pg_catalog.pg_stat_file(
-    'pg_wal/archive_status/' || last_failed_wal || '.ready', true)).size IS NOT NULL), ''))";
-const activity wal_archiving{"archiving", "archive WAL",
-                             "Fix archive_command on that node; the PostgreSQL log has its output. "
-                             "Until then pg_wal keeps growing.",
-                             true};
+      s.name IN (SELECT pg_catalog.lower(f.name) FROM pg_catalog.pg_file_settings f))))::text)";
 
 // The problems that every observation shows.
 std::vector<host_trouble> judge_observation(const postgres::observation& seen,
@@ -141,7 +127,6 @@ task<std::optional<double>> server_inquiry::database_size(duration patience) {
 }
 
 task<void> server_inquiry::inquire() {
-    const postgres::observation seen = server_->last();
     findings found{postmaster()};
     if (found.postmaster == 0) {
         last_ = std::move(found);
@@ -153,15 +138,10 @@ task<void> server_inquiry::inquire() {
     if (facts.is_object()) {
         found.started = text_in(facts, "started");
         found.pending_restart = member_of(facts, "pending");
-        found.archive_fails = flag_in(facts, "fails");
     }
-    if (seen.archive_mode != "off") {
-        const auto waiting = co_await server_->instance().read_disk(
-            async::job(postgres::waiting_for_archiver, host_.config.postgres->data_directory),
-            inquiry_limit);
-        if (waiting) found.unarchived = waiting->size();
-        found.archive_fails = found.archive_fails && waiting && !waiting->empty();
-    }
+    const archiving_facts archiving = co_await server_->survey_archiving();
+    found.unarchived = archiving.waiting;
+    found.archive_fails = !archiving.stuck_on.empty();
     last_ = std::move(found);
 }
 
@@ -173,7 +153,7 @@ task<void> server_inquiry::check_health() {
         host_.upgrading())
         co_return;
     co_await check_configuration();
-    co_await check_archiving();
+    co_await server_->survey_archiving();
     co_await check_replay();
     co_await check_subscriptions();
     std::vector<host_trouble> programs;
@@ -187,26 +167,6 @@ task<void> server_inquiry::check_disks() {
     const auto disks = co_await ask_for_server_disks(
         *disk_worker_, host_.config.postgres->data_directory, shared_link_limit);
     if (disks) events_.health.set("disks", judge_disks(*disks, server_->last().wal_segment_size));
-}
-
-task<void> server_inquiry::check_archiving() {
-    const postgres::observation& seen = server_->last();
-    const bool archives =
-        seen.archive_mode == "always" || (seen.archive_mode == "on" && !seen.in_recovery);
-    if (postmaster() == 0 || !archives) co_return events_.health.clear(wal_archiving);
-    const auto file =
-        co_await server_->instance().query_value(archiver_question, shared_link_limit);
-    if (!file) co_return;
-    if (file->empty()) co_return events_.health.clear(wal_archiving);
-    const auto read_log = [](const postgres::server_settings& settings) {
-        return result<std::string>(postgres::last_log_message(
-            settings, {"archive command failed", "archive command was terminated"}));
-    };
-    const auto logged = co_await server_->instance().read_disk(
-        async::job(read_log, server_->instance().settings()), shared_link_limit);
-    const error failure{errc::postgres, fmt::format("archive_command is failing on {}", *file),
-                        logged.value_or("")};
-    events_.health.failed(wal_archiving, failure);
 }
 
 task<void> server_inquiry::check_replay() {

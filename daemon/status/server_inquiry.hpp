@@ -33,7 +33,7 @@ public:
         nlohmann::json pending_restart{};  // the same
         std::optional<std::size_t>
             unarchived{};            // files that wait to be archived; nothing: none is
-        bool archive_fails = false;  // it refused the last file that it was given
+        bool archive_fails = false;  // archive_command fails or hangs
     };
     // Empty while the server is down, and after each start until it has been asked.
     [[nodiscard]] findings last() const;
@@ -46,7 +46,6 @@ private:
     task<void> inquire();
     task<void> learn_timelines();
     task<void> check_disks();
-    task<void> check_archiving();
     task<void> check_replay();
     task<void> check_configuration();
     task<void> check_subscriptions();

@@ -96,7 +96,8 @@ node_status status_exchange::own() const {
     s.program_version = host_.process.program_version;
     s.program_commit = program_commit;
     s.leads = cluster_.leads();
-    if (sources_.archive) s.archived_history = sources_.archive->known();
+    if (sources_.archive) s.archived_history = sources_.archive->archived_history();
+    if (sources_.archive != nullptr) s.archive = sources_.archive->status();
     if (server_) s.guard = sources_.has_guard ? host_.guard_problem() : node_status::guard_off;
     s.troubles = events_.health.problems();
     s.shutting_down = shutting_down_;
@@ -247,7 +248,7 @@ void status_exchange::receive(node_id from, const json& body) {
     if (!status || status->id != from) return;
     sources_.board.put(*status, platform::boot_now());
     if (status->shutting_down && cluster_.leads()) server_->observe_soon();
-    if (sources_.archive) sources_.archive->learn(status->archived_history);
+    if (sources_.archive) sources_.archive->learn(*status);
     sources_.proofs.meet(from, {status->certificate, status->certificate_begin});
 }
 

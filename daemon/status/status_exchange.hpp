@@ -5,7 +5,7 @@
 #include <functional>
 #include <vector>
 
-#include "archive/archive_keeper.hpp"
+#include "archive/archive_monitor.hpp"
 #include "commands/table.hpp"
 #include "security/proofs.hpp"
 #include "server/server_host.hpp"
@@ -22,7 +22,7 @@ struct status_sources {
     host_proofs& proofs;
     const join_state& joining;
     const server_host* server;  // null on a witness, like `archive`
-    archive_keeper* archive;
+    archive_monitor* archive;
     bool has_guard;
     std::function<std::vector<waiting_switchover>()> waiting_switchovers;
     std::function<void(node_status&)> add_fitness;

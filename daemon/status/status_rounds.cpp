@@ -18,6 +18,7 @@ node_status without_figures(node_status s) {
     s.replay_age_seconds.reset();
     s.lease_left_ms = 0;
     s.paused_ms = 0;
+    if (s.archive) s.archive = {.advancing = s.archive->advancing, .verdict = s.archive->verdict};
     if (s.ready) s.ready = s.ready->without_figures();
     return s;
 }

@@ -4,6 +4,7 @@
 
 #include <map>
 
+#include "api/archive.hpp"
 #include "api/command.hpp"
 
 namespace repld::api {
@@ -97,6 +98,7 @@ struct server_facts {
     bool archive_failing = false;
     std::optional<std::string> archive_failed_wal{};
     std::int64_t archive_ready = 0;
+    std::optional<archive_verdict> archive_path{};  // only on a primary that archives
 
     std::vector<slot_facts> slots{};  // without the rewind slot
     // Its wal_status. Nothing: it is missing. Empty: an older daemon, which has no such slot.
@@ -134,7 +136,7 @@ struct server_facts {
                    replay_bytes_behind, sessions, long_transactions, longest_seconds, prepared,
                    backups, archive_mode, archive_failing, archive_failed_wal, archive_ready, slots,
                    rewind_slot, senders);
-        API_FIELDS_IF_SET(replay_held_by, free_bytes, serves_configured_directory);
+        API_FIELDS_IF_SET(replay_held_by, free_bytes, serves_configured_directory, archive_path);
         field.if_set("closed_folders", unreadable_directories);
         field.if_set("exposed_folders", exposed_directories);
     }

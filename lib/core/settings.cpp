@@ -292,8 +292,7 @@ std::vector<key_entry> replication_keys() {
          [](S s) { return on_off(s.file_edits); }, bool_key(&cluster_settings::file_edits),
          release_id::v0_4},
         {"gap_acknowledged",
-         "no warning about skipped timeline numbers below this timeline; set it after a new base "
-         "backup",
+         "no warning about gaps in the WAL before this timeline; set it after a new base backup",
          [](S s) { return std::to_string(s.gap_acknowledged); },
          [](cluster_settings& s, std::string_view t) -> R {
              const auto [end, ec] =

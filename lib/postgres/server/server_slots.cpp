@@ -151,7 +151,9 @@ task<result<void>> rewind_slot_keeper::move(observation seen, std::vector<std::s
     if (!rows) co_return std::move(rows).error();
     const checkpoint_place latest{parse_lsn(rows->text(0, "redo_lsn")).value_or(lsn{}),
                                   parse_lsn(rows->text(0, "checkpoint_lsn")).value_or(lsn{})};
-    const auto next = next_rewind_place(latest, *others, waiting_);
+    auto next = next_rewind_place(latest, *others, waiting_);
+    if (next && server_.settings.keep_wal_from)
+        next = std::min(*next, server_.settings.keep_wal_from());
     if (!next || *next <= own->restart) co_return result<void>{};
     auto moved =
         co_await link_.statement_until(fmt::format("SELECT pg_replication_slot_advance('{}', '{}')",

@@ -113,6 +113,7 @@ public:
     }
     task<void> checkpoint_timeline() override { co_return; }
     task<bool> complete_archive(duration) override { co_return true; }
+    task<archiving_facts> survey_archiving() override { co_return archiving_facts(); }
     std::vector<std::filesystem::path> program_places(int) const override { return {}; }
     void use_upgraded(const config::upgraded_values&) override {}
 };

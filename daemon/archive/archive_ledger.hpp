@@ -1,0 +1,59 @@
+// Which files a restore needs across changes of primary, and whether an archiver advances. Pure.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "api/archive.hpp"
+#include "core/time.hpp"
+#include "postgres/format/wal_file.hpp"
+
+namespace repld {
+
+[[nodiscard]] bool has_segment(const api::segment_set& set, postgres::wal_segment segment);
+void add_segments(api::segment_set& set, api::segment_range range);
+void remove_segments(api::segment_set& set, api::segment_range range);
+
+// The segments that recovery to a timeline reads. It takes the one with a fork from the child.
+class recovery_path {
+public:
+    recovery_path(const std::vector<postgres::timeline_switch>& history, timeline_id last,
+                  std::uint64_t segment_size);
+
+    // One for each timeline, oldest first. Some may be empty, and the last has no end.
+    [[nodiscard]] const std::vector<api::segment_range>& legs() const { return legs_; }
+    [[nodiscard]] const api::segment_range* leg_of(timeline_id timeline) const;
+    [[nodiscard]] postgres::wal_segment segment(postgres::segment_number number) const;
+    [[nodiscard]] std::string name(postgres::segment_number number) const;
+    [[nodiscard]] std::uint64_t segment_size() const { return segment_size_; }
+    // A segment or a history file.
+    [[nodiscard]] bool includes(const std::string& file) const;
+    void add_to(api::segment_set& set, postgres::segment_number begin,
+                postgres::segment_number end) const;
+
+private:
+    std::vector<api::segment_range> legs_;
+    std::uint64_t segment_size_;
+};
+
+// The ledger of a new primary, from the last one that it has seen.
+[[nodiscard]] api::archive_ledger continue_ledger(api::archive_ledger ledger,
+                                                  const recovery_path& path);
+
+// pg_stat_archiver counts no failure for a command that is missing, killed or hanging.
+class archiver_progress {
+public:
+    // `waiting`: the files that are ready. `archived`: changes whenever one is archived.
+    void see(bool waiting, const std::string& archived, boot_time now);
+    // Nothing was archived for a while, and for much longer than the previous file took.
+    [[nodiscard]] bool is_stalled() const;
+
+private:
+    std::optional<boot_time> since_{};
+    std::string archived_{};
+    duration waited_{};
+    duration previous_{};
+};
+
+}  // namespace repld

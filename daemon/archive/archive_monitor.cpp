@@ -1,0 +1,303 @@
+#include "archive/archive_monitor.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <limits>
+
+#include "platform/boottime.hpp"
+#include "postgres/archive/archive_command.hpp"
+#include "postgres/archive/archive_status.hpp"
+#include "postgres/server/server_files.hpp"
+#include "postgres/server/server_log.hpp"
+#include "services/limits.hpp"
+#include "services/periodic.hpp"
+
+namespace repld {
+namespace {
+
+using api::archive_verdict;
+
+constexpr duration archiver_interval = std::chrono::seconds(2);
+
+const activity wal_archiving{"archiving", "archive WAL",
+                             "Fix archive_command on that node; the PostgreSQL log has its output. "
+                             "Until then pg_wal keeps growing.",
+                             true};
+
+std::string archiver_message(const postgres::server_settings& settings) {
+    return postgres::last_log_message(settings,
+                                      {"archive command failed", "archive command was terminated"});
+}
+
+// A segment gets its status file a moment after the next one has begun.
+result<std::vector<std::string>> unarchived_files(const std::filesystem::path& data,
+                                                  const std::string& last_complete) {
+    std::error_code failed;
+    const bool unmarked =
+        !last_complete.empty() &&
+        postgres::archive_state_of(data, last_complete) == postgres::archive_state::open &&
+        std::filesystem::exists(data / "pg_wal" / last_complete, failed);
+    auto files = postgres::waiting_for_archiver(data);
+    if (files && unmarked) files->push_back(last_complete);
+    return files;
+}
+
+}  // namespace
+
+archive_monitor::archive_monitor(const node_services& node, archive_keeper& keeper)
+    : node_(node), keeper_(keeper), store_(keeper.store()) {}
+
+void archive_monitor::start() {
+    node_.host.spawn(watch());
+    node_.host.spawn(periodically(node_.host, archiver_interval, [this] { return check_gaps(); }));
+    node_.host.spawn(audit_archive(
+        *node_.server, node_.events, node_.host, [this] { return describe_subject(); }, audited_));
+}
+
+bool archive_monitor::is_primary() const {
+    return node_.cluster.leads() && node_.server->last().core.state == server_state::primary &&
+           node_.server->last().archive_mode != "off";
+}
+
+bool archive_monitor::keeps_ledger() const {
+    return is_primary() && gaps_ && gaps_->timeline() == node_.server->last().timeline &&
+           gaps_->timeline() == store_.now().ledger.waiting.timeline;
+}
+
+void archive_monitor::learn(const node_status& other) {
+    keeper_.learn(other.archived_history);
+    if (loaded_) store_.adopt(other);
+}
+
+archive_observation archive_monitor::observation() const {
+    archive_observation seen = keeper_.observation();
+    if (keeper_.serves_writes() && audited_.timeline == node_.server->last().timeline)
+        seen.tainted = audited_.tainted;
+    return seen;
+}
+
+std::optional<api::archive_status> archive_monitor::status() const {
+    if (node_.server->last().archive_mode == "off") return std::nullopt;
+    const api::segment_range own = store_.now().own;
+    const auto& facts = keeper_.facts();
+    const bool can_archive = facts.mode != "on" || !facts.command.empty();
+    api::archive_status told{own, own.begin < own.end && can_archive && !progress_.is_stalled()};
+    if (keeps_ledger()) told.ledger = store_.now().ledger;
+    told.verdict = verdict();
+    return told;
+}
+
+// Empty: the archive is meant for backups.
+std::string archive_monitor::why_no_backup() const {
+    const auto& facts = keeper_.facts();
+    if (facts.cleans_up) return "archive_cleanup_command removes WAL from it";
+    const bool discards = !facts.command.empty() && postgres::is_placeholder(facts.command);
+    return discards ? "archive_command stores nothing" : "";
+}
+
+std::optional<archive_verdict> archive_monitor::foreign_branch() const {
+    const timeline_id foreign = keeper_.foreign();
+    if (foreign == 0) return std::nullopt;
+    return archive_verdict{
+        archive_verdict::no,
+        fmt::format("the archive contains timeline {} from a server that was promoted outside "
+                    "repld; a restore would follow it and miss the cluster's later writes",
+                    foreign),
+        fmt::format("Move the cluster to a newer timeline with \"replctl standby switchover\", or "
+                    "without a standby with \"replctl node service --action restart --failover\". "
+                    "Until then, restore with recovery_target_timeline = {}.",
+                    foreign - 1),
+        postgres::history_name(foreign)};
+}
+
+std::optional<archive_verdict> archive_monitor::verdict() const {
+    if (!is_primary()) return std::nullopt;
+    const auto unknown = [](const std::string& why) {
+        return archive_verdict{archive_verdict::unknown, "the archive is not verified: " + why};
+    };
+    const timeline_id timeline = node_.server->last().timeline;
+    if (auto foreign = foreign_branch()) return foreign;
+    if (audited_.timeline == timeline && !audited_.wrong.empty())
+        return archive_verdict{archive_verdict::no, "a file is damaged or another server's", "",
+                               audited_.wrong.begin()->first};
+    if (!why_no_backup().empty()) return unknown(why_no_backup());
+    auto gap = keeps_ledger() ? gaps_->verdict() : std::nullopt;
+    if (progress_.is_stalled() && !(gap && gap->answer == archive_verdict::no))
+        return archive_verdict{archive_verdict::no, "archiving has stopped", "", facts_.stuck_on};
+    if (gap) return gap;
+    if (!keeps_ledger() || keeper_.known() < timeline || audited_.timeline != timeline)
+        return unknown("the check is not finished");
+    if (!keeper_.is_readable())
+        return unknown(node_.server->last().restore_command.empty()
+                           ? "restore_command is not set"
+                           : "restore_command has not fetched an archived file yet");
+    const timeline_id since = node_.cluster.state()->settings.gap_acknowledged;
+    return archive_verdict{archive_verdict::yes,
+                           fmt::format("no change of primary{} has left a gap in the archive",
+                                       since > 1 ? fmt::format(" since timeline {}", since) : "")};
+}
+
+lsn archive_monitor::keep_wal_from() const {
+    const postgres::observation& seen = node_.server->last();
+    constexpr lsn nothing{std::numeric_limits<std::uint64_t>::max()};
+    if (seen.archive_mode != "on" || node_.cluster.state() == nullptr) return nothing;
+    const archive_record& record = store_.now();
+    const api::archive_ledger& ledger = record.ledger;
+    postgres::segment_number first = store_.saved().own.begin;
+    if (!loaded_ || (node_.cluster.leads() && !keeps_ledger())) {
+        first = 0;
+    } else if (keeps_ledger()) {
+        if (gaps_->needs_wal() && !ledger.unverified.empty())
+            first = ledger.unverified.front().begin;
+        if (gaps_->needs_wal() && !ledger.unreported.empty()) first = 0;
+    } else {
+        const bool is_needed = ledger.waiting.timeline == record.own.timeline ||
+                               std::ranges::count(ledger.unverified, record.own.timeline,
+                                                  &api::segment_range::timeline) > 0;
+        if (record.own.begin == record.own.end || !is_needed) return nothing;
+    }
+    // A slot that exceeds slot_retention would be dropped.
+    const std::uint64_t most = node_.cluster.state()->settings.slot_retention_bytes / 4 * 3;
+    return lsn{std::max(first * seen.wal_segment_size,
+                        seen.wal_end.value - std::min(most, seen.wal_end.value))};
+}
+
+task<void> archive_monitor::watch() {
+    co_await store_.load();
+    loaded_ = true;
+    asio::steady_timer timer(node_.host.loop);
+    while (!node_.host.stopped()) {
+        // Clients may be waiting for the same session and disk.
+        if (!node_.server->busy() && !node_.host.upgrading()) {
+            const api::segment_range before = store_.now().ledger.waiting;
+            co_await survey();
+            if (api::archive_ledger& ledger = store_.now().ledger; keeps_ledger())
+                ledger.behind =
+                    before.timeline == ledger.waiting.timeline && ledger.waiting.begin < before.end;
+            // The health verdict has its own check of the state directory.
+            static_cast<void>(co_await store_.save());
+        }
+        co_await node_.host.beat.next(timer, archiver_interval);
+    }
+}
+
+task<void> archive_monitor::take_over() {
+    const timeline_id timeline = node_.server->last().timeline;
+    const std::uint64_t size = node_.server->last().wal_segment_size;
+    postgres::local_server& server = node_.server->instance();
+    const auto history = co_await server.read_disk(
+        async::job(postgres::timeline_history, server.settings().data_directory, timeline),
+        look_limit);
+    const bool has_none = !history && history.error().code == errc::refused;
+    if ((!history && !has_none) || !keeper_.serves_writes() || keeps_ledger()) co_return;
+    const recovery_path path(history.value_or(std::vector<postgres::timeline_switch>()), timeline,
+                             size);
+    archive_record& record = store_.now();
+    if (record.ledger.waiting.timeline != timeline)
+        record.ledger = continue_ledger(record.ledger, path);
+    gaps_ = std::make_shared<gap_check>(node_, keeper_, path);
+    record.own = record.ledger.waiting;
+    progress_ = {};
+}
+
+void archive_monitor::note_waiting(const std::vector<std::string>& files,
+                                   postgres::wal_segment current) {
+    archive_record& record = store_.now();
+    api::segment_range& own = record.own;
+    const bool leads = keeps_ledger() && current.timeline == own.timeline;
+    if (leads) own.begin = current.number;
+    own.end = own.begin;
+    const std::uint64_t size = node_.server->last().wal_segment_size;
+    for (const std::string& file : files) {
+        const auto segment = postgres::parse_segment_name(file, size);
+        if (!segment || segment->timeline != own.timeline) continue;
+        own = {own.timeline, std::min(own.begin, segment->number),
+               std::max(own.end, segment->number + 1)};
+    }
+    if (!leads) return;
+    api::archive_ledger& ledger = record.ledger;
+    ledger.waiting = own;
+    const auto newest = postgres::parse_segment_name(keeper_.facts().archived, size);
+    if (newest && newest->timeline == own.timeline) ledger.newest = keeper_.facts().archived;
+    if (!keeper_.is_readable()) ledger.newest.clear();
+    if (audited_.timeline == own.timeline)
+        for (const auto& [name, checksum] : audited_.wrong) ledger.suspects[name] = checksum;
+    if (!why_no_backup().empty()) ledger = {own};
+}
+
+task<archiving_facts> archive_monitor::survey() {
+    const postgres::observation seen = node_.server->last();
+    const std::uint64_t size = seen.wal_segment_size;
+    const bool archives =
+        seen.postmaster != 0 &&
+        (seen.archive_mode == "always" || (seen.archive_mode == "on" && !seen.in_recovery));
+    if (!archives) facts_ = {};
+    if (loaded_ && size != 0 && seen.archive_mode != "off") {
+        if (!keeps_ledger()) co_await store_.advance_own();
+        if (!keeps_ledger() && keeper_.serves_writes()) co_await take_over();
+        const auto current = postgres::segment_of(seen.timeline, seen.wal_end, size);
+        std::string last_complete;
+        if (!seen.in_recovery && current.number > store_.now().own.begin)
+            last_complete = postgres::segment_name({current.timeline, current.number - 1}, size);
+        postgres::local_server& server = node_.server->instance();
+        const auto files = co_await server.read_disk(
+            async::job(unarchived_files, server.settings().data_directory, last_complete),
+            look_limit);
+        if (files && archives && !files->empty()) co_await keeper_.ask();
+        if (!files || node_.server->last().wal_segment_size != size) co_return facts_;
+        note_waiting(*files, current);
+        progress_.see(!files->empty(),
+                      fmt::format("{} {}", store_.now().own.begin, keeper_.facts().archived),
+                      platform::boot_now());
+        facts_ = {files->size()};
+        if (archives && std::ranges::count(*files, keeper_.facts().failed_on) > 0)
+            facts_.stuck_on = keeper_.facts().failed_on;
+        else if (archives && progress_.is_stalled())
+            facts_.stuck_on = files->front();
+    }
+    co_await report_health();
+    facts_.verdict = verdict();
+    co_return facts_;
+}
+
+task<void> archive_monitor::report_health() {
+    std::vector<host_trouble> problems;
+    if (const auto foreign = foreign_branch())
+        problems.push_back({foreign->text, foreign->hint, "archive"});
+    if (const auto gap = keeps_ledger() ? gaps_->verdict() : std::nullopt;
+        gap && gap->answer == archive_verdict::no)
+        problems.push_back({gap->text, gap->hint, "archive contents"});
+    node_.events.health.set("archive path", std::move(problems));
+    if (facts_.stuck_on.empty()) co_return node_.events.health.clear(wal_archiving);
+    error failure{errc::postgres,
+                  fmt::format("archive_command is failing{} on {}",
+                              facts_.stuck_on == keeper_.facts().failed_on ? "" : " or hanging",
+                              facts_.stuck_on)};
+    postgres::local_server& server = node_.server->instance();
+    const auto logged =
+        co_await server.read_disk(async::job(archiver_message, server.settings()), look_limit);
+    failure.detail = logged.value_or("");
+    node_.events.health.failed(wal_archiving, failure);
+}
+
+task<void> archive_monitor::check_gaps() {
+    if (const auto check = gaps_; keeps_ledger() && keeper_.serves_writes()) co_await check->run();
+}
+
+task<audit_subject> archive_monitor::describe_subject() {
+    audit_subject now;
+    now.restore_command = co_await keeper_.restore_command();
+    now.failed_on = keeper_.facts().failed_on;
+    const cluster_state* const state = node_.cluster.state();
+    if (state == nullptr) co_return now;
+    now.acknowledged = state->settings.gap_acknowledged;
+    if (!keeper_.serves_writes() || !is_primary()) co_return now;
+    now.timeline = node_.server->last().timeline;
+    now.archived = keeper_.observation().newest;
+    now.synchronous = state->sync.has_value();
+    now.tainted = state->tainted == now.timeline;
+    co_return now;
+}
+
+}  // namespace repld

@@ -1,0 +1,52 @@
+// Answers whether a backup would restore: does the archive have an unbroken path along the
+// cluster's history, up to what should be there by now? Commands only render that verdict.
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "archive/archive_audit.hpp"
+#include "archive/gap_check.hpp"
+
+namespace repld {
+
+class archive_monitor {
+public:
+    archive_monitor(const node_services& node, archive_keeper& keeper);
+    void start();
+
+    // Nothing: archiving is off.
+    [[nodiscard]] std::optional<api::archive_status> status() const;
+    void learn(const node_status& other);
+    [[nodiscard]] timeline_id archived_history() const { return keeper_.known(); }
+    [[nodiscard]] archive_observation observation() const;
+    // Looks at the archiver now.
+    task<archiving_facts> survey();
+
+    // The rewind slot stays at or before this position, since a standby recycles unarchived WAL.
+    [[nodiscard]] lsn keep_wal_from() const;
+
+private:
+    [[nodiscard]] bool is_primary() const;
+    [[nodiscard]] bool keeps_ledger() const;
+    [[nodiscard]] std::optional<api::archive_verdict> verdict() const;
+    [[nodiscard]] std::optional<api::archive_verdict> foreign_branch() const;
+    [[nodiscard]] std::string why_no_backup() const;
+    task<void> watch();
+    task<void> take_over();
+    void note_waiting(const std::vector<std::string>& files, postgres::wal_segment current);
+    task<void> report_health();
+    task<void> check_gaps();
+    task<audit_subject> describe_subject();
+
+    node_services node_;
+    archive_keeper& keeper_;
+    archive_store& store_;
+    std::shared_ptr<gap_check> gaps_{};
+    audit_verdict audited_{};
+    archiver_progress progress_{};
+    archiving_facts facts_{};
+    bool loaded_ = false;
+};
+
+}  // namespace repld

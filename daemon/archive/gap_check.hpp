@@ -1,0 +1,72 @@
+// On the primary: verifies the files that the ledger lists, and queues missing segments for the
+// archiver. One object for each timeline.
+#pragma once
+
+#include <set>
+#include <string>
+
+#include "archive/archive_keeper.hpp"
+#include "archive/archive_ledger.hpp"
+
+namespace repld {
+
+class gap_check {
+public:
+    gap_check(const node_services& node, archive_keeper& keeper, recovery_path path);
+
+    // Asks the archive nothing once the ledger is clear.
+    task<void> run();
+    // For the earlier timelines. Nothing: there is no doubt.
+    [[nodiscard]] std::optional<api::archive_verdict> verdict() const;
+    [[nodiscard]] timeline_id timeline() const { return path_.legs().back().timeline; }
+    // It may still queue segments from pg_wal.
+    [[nodiscard]] bool needs_wal() const;
+
+private:
+    enum class outcome { archived, pending, broken };
+    struct findings {
+        std::optional<api::archive_verdict> broken{};
+        bool pending = false;
+        bool unanswered = false;
+    };
+
+    [[nodiscard]] api::archive_ledger& ledger() const { return keeper_.store().now().ledger; }
+    [[nodiscard]] bool is_current() const;
+    [[nodiscard]] bool has_work() const;
+    [[nodiscard]] bool is_acknowledged(timeline_id of) const;
+    [[nodiscard]] std::filesystem::path in_wal(const std::string& name) const;
+    [[nodiscard]] std::optional<api::archive_status> status_of_writer(timeline_id of) const;
+    [[nodiscard]] std::string remedy(std::string_view repair) const;
+    [[nodiscard]] api::archive_verdict missing(const std::string& name, const char* evidence) const;
+    void settle(api::segment_range range);
+    void drop_acknowledged();
+    void rely_on_reports();
+    outcome report(api::archive_verdict broken);
+
+    task<bool> answers();
+    task<examined_copy> fetch(std::string name);
+    task<void> search_before(postgres::segment_number fork);
+    task<outcome> judge_present(std::string name, examined_copy copy);
+    task<void> check_suspect(std::string name, std::uint32_t wrong);
+    task<void> check_range(api::segment_range range);
+    task<outcome> check_one(postgres::wal_segment segment);
+    task<outcome> fill(postgres::wal_segment segment);
+    task<bool> is_queued(std::string name);
+
+    node_services node_;
+    archive_keeper& keeper_;
+    postgres::local_server& server_;
+    recovery_path path_;
+    api::segment_range
+        earlier_;  // unarchived, from the previous time that this node was the primary
+    std::string command_{};
+    findings found_{};    // of the current or last pass
+    bool blind_ = false;  // the archive cannot be read
+    std::set<std::string> queued_{};
+    api::segment_set reported_{};  // as archived, by the former primaries
+    boot_time active_at_;          // when a segment was last said to be archived
+    boot_time due_{};
+    duration pause_{};
+};
+
+}  // namespace repld
