@@ -5,9 +5,11 @@
 #include <algorithm>
 #include <limits>
 
+#include "async/delay.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/archive/archive_command.hpp"
 #include "postgres/archive/archive_status.hpp"
+#include "postgres/rewind/rewind_slot.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_log.hpp"
 #include "services/limits.hpp"
@@ -19,6 +21,8 @@ namespace {
 using api::archive_verdict;
 
 constexpr duration archiver_interval = std::chrono::seconds(2);
+constexpr duration backlog_patience = std::chrono::seconds(5);
+constexpr duration backlog_poll_interval = std::chrono::milliseconds(200);
 
 const activity wal_archiving{"archiving", "archive WAL",
                              "Fix archive_command on that node; the PostgreSQL log has its output. "
@@ -163,6 +167,22 @@ lsn archive_monitor::keep_wal_from() const {
                         seen.wal_end.value - std::min(most, seen.wal_end.value))};
 }
 
+bool archive_monitor::keeps_backlog() const {
+    const postgres::observation& seen = node_.server->last();
+    if (seen.archive_mode == "always") return true;
+    const api::segment_range own = store_.saved().own;
+    if (own.timeline != seen.timeline || seen.wal_segment_size == 0 ||
+        node_.cluster.state() == nullptr)
+        return false;
+    const std::uint64_t most = node_.cluster.state()->settings.slot_retention_bytes / 2;
+    return std::ranges::any_of(seen.slots, [&](const postgres::slot_facts& slot) {
+        return slot.name == postgres::rewind_slot && slot.restart.valid() &&
+               slot.wal_status != "unreserved" &&
+               slot.restart.value / seen.wal_segment_size <= own.begin &&
+               seen.wal_end.value <= own.begin * seen.wal_segment_size + most;
+    });
+}
+
 task<void> archive_monitor::watch() {
     co_await store_.load();
     loaded_ = true;
@@ -298,6 +318,15 @@ task<audit_subject> archive_monitor::describe_subject() {
     now.synchronous = state->sync.has_value();
     now.tainted = state->tainted == now.timeline;
     co_return now;
+}
+
+task<void> await_archiver(server_service& server) {
+    const boot_time deadline = platform::boot_now() + backlog_patience;
+    while (platform::boot_now() < deadline) {
+        const archiving_facts now = co_await server.survey_archiving();
+        if (now.waiting.value_or(0) <= 1 || !now.stuck_on.empty()) co_return;
+        co_await async::delay(backlog_poll_interval);
+    }
 }
 
 }  // namespace repld

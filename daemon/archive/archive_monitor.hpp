@@ -25,6 +25,8 @@ public:
 
     // The rewind slot stays at or before this position, since a standby recycles unarchived WAL.
     [[nodiscard]] lsn keep_wal_from() const;
+    // As a standby, this server would still have its unarchived segments.
+    [[nodiscard]] bool keeps_backlog() const;
 
 private:
     [[nodiscard]] bool is_primary() const;
@@ -48,5 +50,8 @@ private:
     archiving_facts facts_{};
     bool loaded_ = false;
 };
+
+// Before a handover, while the primary serves: gives an archiver that advances a few seconds.
+[[nodiscard]] task<void> await_archiver(server_service& server);
 
 }  // namespace repld

@@ -5,6 +5,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/server_facts.hpp"
+#include "archive/archive_monitor.hpp"
 #include "async/delay.hpp"
 #include "core/quorum.hpp"
 #include "maintenance/paused_primary.hpp"
@@ -201,6 +202,7 @@ task<void> planned_stop::hand_over(stop_cause cause) {
             unfit.insert(m.id);
     if (cause == stop_cause::restart && !node_.cluster.state()->paused)
         unfit = co_await node_.find_unfit_standbys();
+    co_await await_archiver(node_.server);
     const boot_time begun = platform::boot_now();
     boot_time deadline = begun + successor_patience;
     // The second switchover ignores the poolers, in case one of them has aborted the first.
@@ -274,6 +276,8 @@ task<void> planned_stop::prepare(stop_cause cause) {
         co_await hand_over(cause);
         if (!node_.cluster.leads()) {
             co_await step_back();
+            // systemd would kill it, and leave half a file.
+            co_await node_.server.instance().finish_archive_command();
         } else if (host || !node_.cluster.state()->paused) {
             keeps_role_ = !host_shuts_down_;
             co_await stop_primary();

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "api/names.hpp"
+#include "archive/archive_monitor.hpp"
 #include "checks/server_facts.hpp"
 #include "core/quorum.hpp"
 #include "core/upstream.hpp"
@@ -287,6 +288,13 @@ task<switchover_reply> run_switchover(const switchover_context& ctx, switchover_
     const bool restarted = purpose == switchover_purpose::restart;
     auto view = co_await examine_switchover(ctx, *asked, limit.at(), call, restarted);
     const bool preview = request.dry_run || request.is_scheduled();
+    if (view && !preview && view->facts.contains(cluster.id()) &&
+        view->facts.at(cluster.id()).archive_ready > 1 &&
+        !refusal_by(findings_for(purpose, request, *view), request.force)) {
+        call.report("archiver", "waiting for the archiver; writes continue");
+        co_await await_archiver(*ctx.server);
+        view = co_await examine_switchover(ctx, *asked, limit.at(), call, restarted);
+    }
     if (view && !preview && ctx.slots.should_wait_for(to) &&
         !refusal_by(findings_for(purpose, request, *view), request.force)) {
         co_await wait_for_slots(ctx, *asked, limit.at(), call);

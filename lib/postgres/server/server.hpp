@@ -137,6 +137,9 @@ public:
     // As in torn_record.hpp, and without waiting for other disk work.
     [[nodiscard]] task<result<bool>> has_skipped_fork(timeline_id reached, duration limit);
 
+    // Gives an archive_command that has outlived the server a few seconds, and then kills it.
+    [[nodiscard]] task<void> finish_archive_command();
+
     // Waits for disk work of cancelled tasks. It continues without them, and would otherwise come
     // after later writes. Errors: timed_out.
     [[nodiscard]] task<result<void>> finish_disk_work(duration limit);

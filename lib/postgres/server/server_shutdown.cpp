@@ -8,7 +8,9 @@
 
 #include "async/disk_worker.hpp"
 #include "async/spawn.hpp"
+#include "postgres/archive/archive_status.hpp"
 #include "postgres/format/controldata.hpp"
+#include "postgres/server/archiver.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_title.hpp"
 #include "process/proc_table.hpp"
@@ -63,6 +65,8 @@ using namespace std::chrono_literals;
 constexpr duration afterwards = 1s;
 constexpr duration stop_look_again = 2ms;
 constexpr duration statistics_limit = 100ms;
+constexpr std::size_t last_files_max = 3;
+constexpr duration last_files_limit = 1s;
 
 // The position of the shutdown checkpoint, once the control file has it. It is written after the
 // last session has ended, and nothing writes WAL after it (ShutdownXLOG in xlog.c). Walsenders may
@@ -153,25 +157,43 @@ task<void> shutdown_deadline::examine(const server_activity& sample, bool advanc
     awaited_since_ = platform::boot_now();
 }
 
-// The archiver gets time to finish: no other node archives the rest of its WAL. Its progress does
-// not move the deadline: its backlog may take hours, and the server can restart at once by then.
+// The archiver gets time for the last segment, and for a backlog only if that would be lost. Its
+// progress does not move the deadline: that may take hours, and the server can restart at once.
 // The postmaster ends an exclusive backup as its last step, and the server could not start without.
 task<result<stored_control>> watched_stop::await_checkpoint(
     const process::process_watch& postmaster, pid_t pid, shutdown_deadline& deadline) {
     // All of this off the event loop: finding the children takes a scan of /proc.
-    using progress = std::pair<stored_control, bool>;  // and whether work is left
+    struct progress {
+        stored_control control;
+        bool in_backup = false;
+        bool archives = false;
+        bool has_backlog = false;
+    };
     std::function<result<progress>()> look = [directory = server_.settings.data_directory,
                                               pid]() -> result<progress> {
         const auto control = final_checkpoint(directory);
         if (!control) return control.error();
         std::error_code failed;
-        return progress(*control, find_child(pid, server_role::archiver).has_value() ||
-                                      std::filesystem::exists(directory / "backup_label", failed));
+        progress now{*control, std::filesystem::exists(directory / "backup_label", failed),
+                     find_child(pid, server_role::archiver).has_value()};
+        if (!now.archives) return now;
+        const auto waiting = waiting_for_archiver(directory);
+        now.has_backlog = waiting && waiting->size() > last_files_max;
+        return now;
     };
+    bool may_leave = server_.settings.keeps_backlog();
+    boot_time leave_at = boot_time::max();
     while (!postmaster.dead() && !passed(deadline.at())) {
         co_await until_dead(postmaster, std::min(until(deadline.at()), stop_look_again));
         auto found = co_await server_.looking.run(look, until(deadline.at()));
-        if (found && !found->second) co_return found->first;
+        if (found && !found->in_backup) {
+            if (!found->archives) co_return found->control;
+            leave_at = std::min(leave_at, platform::boot_now() + last_files_limit);
+            if ((found->has_backlog || passed(leave_at)) && std::exchange(may_leave, false)) {
+                const process_life halted = co_await halt_archiver(server_, until(deadline.at()));
+                if (halted.pid != 0) co_return found->control;
+            }
+        }
         if (found) deadline.fix();
         co_await deadline.poll();
     }

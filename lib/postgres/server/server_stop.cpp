@@ -278,6 +278,11 @@ task<result<stop_report>> server_controller::stop_watched(stop_server order) {
     co_return report;
 }
 
+task<void> local_server::finish_archive_command() {
+    const auto held = state_;
+    co_await end_archive_commands(*held, archive_command_patience);
+}
+
 task<result<void>> server_controller::seal(duration limit) {
     const auto held = state_;
     co_return co_await held->stopping.seal(platform::boot_now() + limit);

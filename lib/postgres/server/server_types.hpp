@@ -78,6 +78,8 @@ struct server_settings {
     std::function<timeline_id()> archived_history{};
     // The rewind slot does not pass this position. May be empty.
     std::function<lsn()> keep_wal_from{};
+    // WAL that a switchover leaves unarchived will be archived later.
+    std::function<bool()> keeps_backlog = [] { return false; };
     // The timeline that recovery would find as the newest after `own` by this restore_command, if
     // the cluster does not go on with that one; 0: none. May be empty.
     std::function<task<timeline_id>(std::string restore_command, timeline_id own)> dead_end{};
