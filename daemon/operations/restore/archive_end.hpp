@@ -5,12 +5,13 @@
 #include "async/asio.hpp"
 #include "async/disk_worker.hpp"
 #include "operations/restore/staging_server.hpp"
+#include "postgres/format/controldata.hpp"
 
 namespace repld {
 
 // `end`: where replay stopped. True: one more segment has appeared since. Errors: refused (the
-// archive has a gap, or does not answer), io, timed_out.
+// archive has a gap or two branches, or does not answer), io, timed_out.
 [[nodiscard]] task<result<bool>> check_archive_end(async::disk_worker& disk, staging_server s,
-                                                   wal_position end, std::uint64_t segment_size);
+                                                   wal_position end, postgres::control_data backup);
 
 }  // namespace repld

@@ -294,7 +294,7 @@ task<result<restore_stager::attempt>> restore_stager::restore_from(staging_serve
     if (s.target.is == restore_target::kind::latest) {
         report(progress, "verify", "checking that the archive has no later WAL");
         const wal_position last{end->timeline, reached->reached};
-        grown = co_await check_archive_end(disk_, s, last, control->wal_segment_size);
+        grown = co_await check_archive_end(disk_, s, last, *control);
     }
     if (!grown) co_return grown.error();
     co_return attempt{reached->last_commit, *end, *grown};
