@@ -8,6 +8,7 @@
 #include "postgres/client/connection.hpp"
 #include "postgres/rewind/rewind_slot.hpp"
 #include "postgres/server/server_controller.hpp"
+#include "slots/stranded_receivers.hpp"
 
 namespace repld {
 
@@ -106,6 +107,7 @@ task<void> slot_keeper::run_failover() {
 
 task<void> slot_keeper::run() {
     host_.spawn(run_failover());
+    host_.spawn(watch_for_stranded_receivers({cluster_, peers_, events_, host_, server_}));
     while (!host_.stopped()) {
         const auto server = server_->last().core.state;
         // At its end the daemon lets slots go (release()): they must not come back.
