@@ -117,6 +117,9 @@ class Hands:
         elif verb == "on":
             self.held_off.discard(host)
             self.stage.power_on(host)
+        elif verb == "burst":
+            for _ in range(6):
+                host.sql("select pg_logical_emit_message(true, 'ballast', ''), pg_switch_wal()", database="ballast", deadline=30)
         elif verb == "wipe":
             host.wipe_data()
             host.run("sh", "-c", f"rm -rf state {host.key_file} && mkdir -m 700 state")

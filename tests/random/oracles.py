@@ -115,6 +115,11 @@ def show(shown, servers):
                 yield f"{shown['source']} shows that {node['name']} streams from {node['upstream']}, not {upstream or 'nobody'}"
 
 
+def archive(verdicts, disturbed):
+    if not disturbed:
+        yield from {f"without a fault, {each['text']}" for each in verdicts if each["answer"] == "no"}
+
+
 def restore(backup, restored, rows):
     if restored != rows:
         yield f"the restore from {backup} lacks {len(rows - restored)} of {len(rows)} rows, and has {len(restored - rows)} others"

@@ -42,6 +42,7 @@ CASES: list[tuple] = [
      [dict(events=[]), dict(expected=False), dict(lost=[OLD]), dict(events=summary(failed="n3")), dict(events=summary(promoted="n3"))]),
     (oracles.show, dict(shown=SHOWN, servers=SERVERS),
      [dict(shown={**SHOWN, "leader": "n2"}), dict(servers={**SERVERS, "n2": Server(0, False)})]),
+    (oracles.archive, dict(verdicts=[{"answer": "no", "text": "a gap"}], disturbed=True), [dict(disturbed=False)]),
     (oracles.restore, dict(backup="b", restored={1, 2}, rows={1, 2}), [dict(restored={1}), dict(rows={1})]),
     (oracles.leftovers, dict(node="n1", slots={"s", "repld_rewind"}, wanted={"s"}, files=["pgdata.repld-old-1"], settings=[]),
      [dict(slots={"s", "repld_staged"}), dict(slots=set()), dict(files=["pgdata.repld-clone"]), dict(settings=["restore_command = 'false'"])]),

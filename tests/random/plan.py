@@ -20,6 +20,9 @@ class Layout(NamedTuple):
     topology: str
     checksums: bool
     settings: dict
+    archive: str = ""      # a tool; with one, a backup is restored after every step
+    archive_lag: float = 0
+    lost_hosts: bool = False
 
 
 class Action(NamedTuple):
@@ -126,6 +129,10 @@ def step(seed, number, cluster):
             chosen.append(dice.choice([each for each in offered if each not in chosen]))
     if chosen[-1].name in ("dissolve", "forced quorum"):   # they rebuild the cluster, which would strand the other undos
         chosen = chosen[-1:]
+    if cluster.lost_hosts and number % 2 == 0:
+        join = f"primary: {JOIN} --replace-member --if-needed"
+        lose = ["primary: !burst", "primary: !off", "primary: !wipe", "any: !lease", "primary: !on"]
+        return Step(number, dice.getrandbits(32), [Action("lost host", lose, [join], last=True)], "after", [])
     moment = dice.choice(["during", "after"])
     # Between `cluster dissolve` and `cluster create` nobody is there to handle a fault.
     count = 0 if chosen[-1].name == "dissolve" else dice.choice([0, 1, 1, 1, 1, 2, 2])

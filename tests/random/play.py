@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg2
 
+import archives
 import oracles
 import plan
 from hands import Hands, say
@@ -60,6 +61,10 @@ class Play:
         self._check_consumers()
         self._heal(lambda: self._servers_flaw() or self._daemons_flaw())
         self._judge(step)
+        verdicts, self.stage.verdicts = self.stage.verdicts, []
+        self.complain("archive", oracles.archive(verdicts, bool(step.faults) or "!off" in " ".join(self.commands)))
+        if self.stage.layout.archive:
+            self._check_archive(90)
         self.hands.remove_old_copies()
         self.counts["steps"] += 1
 
@@ -218,6 +223,9 @@ class Play:
             return
         if "gap_acknowledged" in words:
             self.stage.take_backup("base.stream")
+            if self.stage.verdict() == "no":
+                self.counts["gaps in the archive"] += 1
+                self.stage.take_backup("base")
         if "restart --pending" in words:
             words += self.hands.force
         self.hands.replctl(host, words + (" --yes" if CONFIRMED.search(words) else ""))
@@ -323,6 +331,25 @@ class Play:
         for name in {node for (_, node), state in consumers.copies(self.lab.primary()).items() if state == "restart_required"}:
             self._follow(self.lab[name], "node service --action restart")
 
+    def _restore(self, name, backup, wal, patience):
+        primary = self.lab.primary()
+        expected = rows(primary)
+        last = {each: max(number for writer, number in expected if writer == each) for each in dict(expected)}
+        segment = primary.value("select pg_walfile_name(pg_current_wal_insert_lsn()), pg_switch_wal()")
+        try:
+            wait_for(lambda: wal.has(self.stage.app, segment), patience, f"{name} has {segment}")
+            restored = {row for row in self.stage.restored(backup, wal.fetch) if row[1] <= last.get(row[0], 0)}
+            self.complain("restore", oracles.restore(name, restored, expected))
+        except (NotInTime, RuntimeError) as error:
+            self.complain("restore", [f"{name}: {error}"])
+
+    def _check_archive(self, patience):
+        """The verdict becomes "yes", after a new base backup if repld asks for one, and the backup then restores."""
+        self._heal(lambda: "" if self.stage.verdict() == "yes" else f"the archive's verdict is {self.stage.verdicts[-1:]}")
+        self.stage.verdicts = []
+        self.counts["restores"] += 1
+        self._restore("the archive", "base", self.stage.tool, patience)
+
     def finish(self, patience=90):
         """What takes too long for every step: leftovers and both restores."""
         say("---- the end")
@@ -334,17 +361,8 @@ class Play:
         with contextlib.suppress(NotInTime):
             wait_for(lambda: not list(self._leftovers()) or self._load_copies(), patience, "nothing is left over")
         self.complain("leftovers", self._leftovers())
-        primary, streamed = self.lab.primary(), self.stage.readers[STREAM].output + ".wal"
-        expected = rows(primary)
-        last = {name: max(number for writer, number in expected if writer == name) for name in dict(expected)}
-        segment = primary.value("select pg_walfile_name(pg_current_wal_insert_lsn()), pg_switch_wal()")
-        for name, backup, wal in (("the archive", "base", self.stage.archive), ("streamed WAL", "base.stream", streamed)):
-            try:
-                wait_for(lambda: os.path.exists(os.path.join(wal, segment)), patience, f"{name} has {segment}")
-                restored = {row for row in self.stage.restored(backup, wal) if row[1] <= last.get(row[0], 0)}
-                self.complain("restore", oracles.restore(name, restored, expected))
-            except (NotInTime, RuntimeError) as error:
-                self.complain("restore", [f"{name}: {error}"])
+        self._check_archive(patience)
+        self._restore("streamed WAL", "base.stream", archives.Directory(self.stage.readers[STREAM].output + ".wal"), patience)
         self._check_surroundings()
 
     def keep_logs(self, directory):

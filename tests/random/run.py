@@ -13,6 +13,7 @@ import traceback
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
+import archives  # noqa: E402
 import plan  # noqa: E402
 from lab import sandbox, versions  # noqa: E402
 from lab.lab import Lab  # noqa: E402
@@ -32,6 +33,9 @@ def arguments():
     parser.add_argument("--mode", choices=("async", "sync"))
     parser.add_argument("--topology", choices=tuple(plan.TOPOLOGIES), help="data nodes, and a witness")
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a cluster setting")
+    parser.add_argument("--archive", choices=tuple(archives.TOOLS), default="", help="use this tool, and restore after every step")
+    parser.add_argument("--archive-lag", type=float, default=0, metavar="SECONDS", help="added to each archive_command")
+    parser.add_argument("--lost-hosts", action="store_true", help="every second step replaces the primary's host with an empty one")
     parser.add_argument("--logs", metavar="DIR", help="copy all logs there at the end")
     parser.add_argument("--list", action="store_true", help="print the steps; play nothing")
     return parser.parse_args()
@@ -64,6 +68,7 @@ def main():
     options = arguments()
     version = versions.under_test() if options.postgres == "installed" else int(options.postgres or 0)
     layout = plan.layout(options.seed, version, options.topology, options.mode, [each.split("=", 1) for each in options.set])
+    layout = layout._replace(archive=options.archive, archive_lag=options.archive_lag, lost_hosts=options.lost_hosts)
     steps = [plan.step(options.seed, number, layout) for number in range(options.first, options.first + options.steps)]
     if options.list:
         print(layout, *steps, sep="\n")

@@ -11,6 +11,7 @@ import types
 
 import psycopg2
 
+import archives
 import oracles
 import plan
 from lab import consumers, http, judge, pooler, sandbox, settings
@@ -40,6 +41,7 @@ class Stage(contextlib.ExitStack):
         self.samples, self.readers, self.poolers, self._wrong_since = [], {}, {}, {}
         self.slots = ["offset", "decoder", STREAM]
         self.archive = self._folder("archive")
+        self.tool, self.verdicts = archives.TOOLS[layout.archive or "cp"](self.archive), []
 
     def _folder(self, name):
         path = os.path.join(self.lab.dir, name)
@@ -50,9 +52,8 @@ class Stage(contextlib.ExitStack):
     def build(self):
         lab, archive = self.lab, self.archive
         server = {**consumers.SERVER, "max_connections": 100, "min_wal_size": "4MB", "max_wal_size": "32MB", "archive_mode": "on",
-                  "log_line_prefix": "'%m [%p] %b (%a) %e '", "restore_command": f"'cp {archive}/%f %p 2>/dev/null'",
-                  "archive_command": f"'test ! -f {archive}.down && test ! -f {archive}/%f && cp %p {archive}/tmp$$"
-                                     f" && mv {archive}/tmp$$ {archive}/%f'"}
+                  "log_line_prefix": "'%m [%p] %b (%a) %e '", "restore_command": f"'{self.tool.fetch}'",
+                  "archive_command": f"'test ! -f {archive}.down && sleep {self.layout.archive_lag} && {self.tool.store}'"}
         data, witness = plan.TOPOLOGIES[self.layout.topology]
         for number in range(1, data + 1):
             host = lab.add(f"n{number}", number, postgres=server, checksums=self.layout.checksums, initdb=["--wal-segsize=1"],
@@ -66,6 +67,7 @@ class Stage(contextlib.ExitStack):
         self.app = Host(lab, "app", 20, "witness")   # no member: it runs the consumers and the restores
         lab.start({**self.layout.settings, "strict": "off"})
         primary = lab.primary()
+        self.tool.create(primary)
         primary.replctl("cluster", "settings", "strict", self.layout.settings["strict"])
         primary.sql(consumers.TABLE, deadline=60)
         primary.sql("create database ballast", deadline=60)
@@ -85,7 +87,8 @@ class Stage(contextlib.ExitStack):
         self.enter_context(connections_kept())
         self.callback(self._ended.set)
         shown_by = itertools.cycle(lab.hosts.values())
-        for seconds, work in ((0.2, self._init), (0.2, self._sample), (1, lambda: self._compare(next(shown_by))), (3, self._ballast)):
+        for seconds, work in ((0.2, self._init), (0.2, self._sample), (1, lambda: self._compare(next(shown_by))), (3, self._ballast),
+                              (4, lambda: self.tool.cron(self.app)), (2, self.verdict)):
             threading.Thread(target=self._repeat, args=(seconds, work), daemon=True).start()
 
     def _repeat(self, seconds, work):
@@ -148,6 +151,15 @@ class Stage(contextlib.ExitStack):
     def _sample(self):
         self.samples.extend(self.servers().items())
 
+    def verdict(self):
+        """The primary's answer on whether a backup would restore."""
+        for name in [name for name, server in dict(self.samples[-len(self.data):]).items() if server.writable]:
+            with contextlib.suppress(ValueError, KeyError, RuntimeError):
+                found = self.lab[name].replctl("node", "status", form="json", check=False).json["server"]["archive_path"]
+                self.verdicts.append(found)
+                return found["answer"]
+        return "unknown"
+
     def _compare(self, host):
         answer, now = http.ask(host, "/cluster"), time.monotonic()
         wrong = list(oracles.show(answer.json, self.servers())) if answer.code == 200 else []
@@ -206,14 +218,14 @@ class Stage(contextlib.ExitStack):
         with self.lock:
             return set(program.items) if slot == "offset" else program.items()
 
-    def restored(self, backup, wal):
-        """The rows of a base backup that has replayed all WAL of a directory."""
+    def restored(self, backup, fetch):
+        """The rows of a base backup that has replayed all WAL that the command fetches."""
         app = self.app
         app.wipe_data()
         app.run("cp", "-a", os.path.join(self.lab.dir, backup), app.data)
         settings.write_file(os.path.join(app.data, "recovery.signal"), "")
         settings.write_file(os.path.join(app.data, "postgresql.auto.conf"),
-                            f"restore_command = 'cp {wal}/%f %p'\narchive_mode = off\nmax_connections = 200\nlisten_addresses = ''\n")
+                            f"restore_command = '{fetch}'\narchive_mode = off\nmax_connections = 200\nlisten_addresses = ''\n")
         try:
             app.start_server(300)
             wait_for(lambda: not app.value("select pg_is_in_recovery()"), 300, "the restore ends")
