@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 import restorable
+from archived import outside_server
 from conftest import with_all
 from hosts import folder
 from restorable import archive_everything, mistake, note_of
@@ -138,3 +139,55 @@ def test_latest_restores_the_whole_archive_or_names_its_gap(archived):
     primary.sql("insert into orders values (3)")
     assert primary.replctl("cluster", "restore", "--to", "latest", "--yes", limit=240, form="json").json["last_commit"]
     assert primary.sql("select count(*) from orders") == [(4,)]
+
+
+def add_orders(primary, count):
+    primary.sql("create table if not exists orders (n int)")
+    for _ in range(count):
+        primary.sql("insert into orders values (1)")
+        archive_everything(primary)
+
+
+def orders_at_latest(new, *more):
+    """None: the restore was refused, and the hint offers a timeline."""
+    done = new.replctl(*words("latest", "--replace", *more), limit=240, check=False)
+    assert done.code == 0 or "--timeline 1" in done.err, done
+    return None if done.code else new.value("select count(*) from orders")
+
+
+@with_all
+def test_latest_does_not_follow_a_test_restore(archived):
+    primary, target = archived["n1"], os.path.join(archived.dir, "outside")
+    add_orders(primary, 1)
+    primary.run("sh", "-c", f"cp -a {archived.dir}/backups/first {target} && touch {target}/recovery.signal")
+    with outside_server(primary, target, archives=True) as ask:
+        ask("delete from orders")
+        name, = ask("select pg_walfile_name(pg_switch_wal())")
+        wait_for(lambda: ask("select last_archived_wal from pg_stat_archiver") == [name], 60, "the test has archived")
+    add_orders(primary, 2)
+    new = fresh(archived, "n3", 3, **primary.options)
+    assert orders_at_latest(new) is None
+    assert orders_at_latest(new, "--timeline", "1") == 3
+
+
+@with_all
+def test_latest_ignores_a_diverged_tail_but_not_a_timeline_beyond_a_gap(archived):
+    old, successor, archive = archived["n1"], archived["n2"], os.path.join(archived.dir, "archive")
+    old.replctl("cluster", "settings", "max_lag", "128MB")
+    successor.sql("alter system set restore_command = ''")
+    successor.sql("select pg_reload_conf()")
+    add_orders(old, 2)
+    before_fork = old.value("select last_archived_wal from pg_stat_archiver")
+    old.sql("insert into orders values (1)")
+    wait_for(lambda: successor.value("select count(*) from orders") == 3, 30, "the standby has the rows")
+    os.kill(old.value("select pid from pg_stat_replication"), signal.SIGSTOP)
+    add_orders(old, 4)
+    old.power_off()
+    wait_for(lambda: successor.sql("select timeline from repld.status where role = 'primary'", database="repld") == [(2,)], 60, "a failover")
+    add_orders(successor, 1)
+    new = fresh(archived, "n3", 3, **old.options)
+    for name in (before_fork, "00000002.history"):
+        os.rename(os.path.join(archive, name), os.path.join(archive, "away"))
+        assert orders_at_latest(new) is None
+        os.rename(os.path.join(archive, "away"), os.path.join(archive, name))
+    assert orders_at_latest(new) == 4

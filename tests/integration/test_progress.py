@@ -327,6 +327,6 @@ def test_a_switchover_does_not_wait_for_a_long_archive_backlog(new_lab):
     for _ in range(12):
         primary.sql("select pg_logical_emit_message(true, 'lab', ''), pg_switch_wal()", deadline=30)
     slow_disk.make_backlog(primary, [target], 0.1)
-    undone = target.replctl("standby", "switchover", "--force", check=False, limit=120)
-    assert undone.code == 5 and undone.seconds < 30, undone
-    assert lab.primary() is primary
+    done = target.replctl("standby", "switchover", "--force", limit=120)
+    assert done.seconds < 30, done
+    assert lab.primary() is target

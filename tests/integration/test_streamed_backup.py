@@ -1,12 +1,14 @@
 """A base backup and the WAL that a backup tool has streamed restore every row, with PostgreSQL's defaults."""
 import os
+import re
 import shutil
+import signal
 
 import pytest
 
 from archived import build, standby_of, start_restored, switch_over, timeline_of
 from conftest import with_all
-from hosts import folder
+from hosts import folder, lose_and_return, others
 from lab import consumers
 from lab.lab import wait_for
 
@@ -42,6 +44,31 @@ def move_primary_twice(lab, receiver):
     return list(range(1, add_row(lab, receiver) + 1))
 
 
+def strand_and_repair(lab, receiver, directory):
+    """The receiver gets segments that no standby has, and the primary's host is lost. Returns the rows after the repair."""
+    old = lab.primary()
+    old.replctl("cluster", "settings", "max_lag", "128MB")
+    for host in others(lab, old):
+        os.kill(old.value("select pid from pg_stat_replication where application_name = %s", [host.name]), signal.SIGSTOP)
+    for _ in range(2):
+        old.sql("insert into kept values (-1)")
+        segment = old.value("select pg_walfile_name(pg_switch_wal())")
+    wait_for(lambda: receiver.has_everything_up_to(segment), 60, "the receiver is ahead")
+    lose_and_return(lab, old).replctl("cluster", "settings", "max_lag", "16MB")
+
+    def stranded():
+        return [each for each in lab.show()["warnings"] if each["check"] == "archive"]
+    warning, = wait_for(lambda: receiver.keep_running() or stranded(), 60, "the receiver is reported")
+    first, command = re.findall(r'"([^"]+)"', warning["hint"])
+    for name in os.listdir(directory):
+        if name[:24] >= first and not name.endswith(".history"):
+            os.unlink(os.path.join(directory, name))
+    old.run("sh", "-c", f"cd {directory} && {command}")
+    rows = list(range(1, add_row(lab, receiver) + 1))
+    wait_for(lambda: not stranded(), 20, "the warning ends")
+    return rows
+
+
 def gap_warnings(lab):
     return [each for each in lab.show()["warnings"] if "gap_acknowledged" in each["hint"]]
 
@@ -65,7 +92,9 @@ def test_barman(trio):
         add_row(trio, receiver)
         barman("archive-wal", "main")
         barman("backup", "main")
-        rows = move_primary_twice(trio, receiver)
+        move_primary_twice(trio, receiver)
+        barman("archive-wal", "main")
+        rows = strand_and_repair(trio, receiver, os.path.join(home, "main", "streaming"))
     barman("archive-wal", "main")
     target = folder(trio, "recovered")
     barman("recover", "--target-tli", "latest", "main", "latest", target)

@@ -1,0 +1,238 @@
+"""The verdict on the archive agrees with a restore, and a new primary fills what its predecessor left unarchived."""
+import os
+import pathlib
+import signal
+
+import pytest
+
+from archived import Archive, start_restored, switch_over
+from conftest import SETTINGS, needs_postgres, with_all
+from hosts import folder
+from lab.lab import holds_for, wait_for
+
+
+def build(lab, data=2, **server):
+    """An archive that overwrites. Each host first runs its own file `hook`, if it has one."""
+    path = folder(lab, "archive")
+    command = f"test ! -f ../hook || . ../hook; cp %p {path}/tmp$$ && mv {path}/tmp$$ {path}/%f && echo %f >> {path}.log"
+    lab.build(data=data, settings_={**SETTINGS, "synchronous": "1"}, options={"initdb": ["--wal-segsize=1"], "postgres": {
+        "archive_mode": "on", "archive_command": f"'{command}'", "restore_command": f"'cp {path}/%f %p'",
+        "min_wal_size": "2MB", **server}})
+    primary = lab["n1"]
+    primary.sql("create table kept (n int)")
+    primary.pg("pg_basebackup", "-d", primary.local_dsn, "-D", os.path.join(lab.dir, "backup"), "-c", "fast")
+    if not server:
+        await_verdict(primary, "yes")
+    return lab
+
+
+def hook(host, text):
+    pathlib.Path(host.dir, "hook").write_text(text, encoding="utf-8")
+
+
+def verdict(host):
+    return host.replctl("node", "status", form="json", check=False).json["server"].get("archive_path", {})
+
+
+def await_verdict(host, answer, limit=60):
+    return wait_for(lambda: (found := verdict(host)).get("answer") == answer and found, limit, f"the verdict is {answer}")
+
+
+def warnings(host):
+    return [each for each in host.lab.show(host)["warnings"] if each["check"].startswith("archiv")]
+
+
+def backlog(lab, count, how="exit 1"):
+    hook(lab["n1"], how)
+    return [Archive(lab).add_row(wait=False)[1] for _ in range(count)]
+
+
+def lose_primary(lab):
+    lab["n1"].sql("select pg_logical_emit_message(true, 'lab', '')")
+    lab["n1"].power_off()
+    return wait_for(lambda: lab.primaries(lab.data_hosts()[1:]), 60, "a new primary")[0]
+
+
+def bring_back(lab):
+    old = lab["n1"]
+    hook(old, "")
+    lab.start_daemon(old)
+    lab.wait_healthy(90)
+    wait_for(lambda: not old.sql("select name from pg_ls_archive_statusdir() where name ~ 'ready'"), 60, "nothing is left over")
+
+
+def restores_everything(primary):
+    archive, target = Archive(primary.lab), os.path.join(primary.lab.dir, "restored")
+    last, segment = archive.add_row(wait=False)
+    wait_for(lambda: os.path.exists(os.path.join(archive.path, segment)), 60, "the last row is archived")
+    primary.run("sh", "-c", f"cp -a {primary.lab.dir}/backup {target} && touch {target}/recovery.signal")
+    return start_restored(primary, target, f"restore_command = 'cp {archive.path}/%f %p'") == list(range(1, last + 1))
+
+
+def damage_standbys_copies(lab, name):
+    end = lab["n1"].value("select pg_logical_emit_message(true, 'lab', '')::text")
+    for host in lab.data_hosts()[1:]:
+        wait_for(lambda host=host: host.value("select pg_last_wal_replay_lsn() >= %s::pg_lsn", [end]), 30, "it is replayed")
+        with open(os.path.join(host.data, "pg_wal", name), "r+b") as file:
+            file.seek(70)
+            file.write(b"damage")
+
+
+def test_the_new_primary_fills_the_gap_and_nothing_is_archived_twice(new_lab):
+    lab = build(new_lab())
+    backlog(lab, 5)
+    new = lose_primary(lab)
+    await_verdict(new, "yes")
+    assert restores_everything(new)
+    bring_back(lab)
+    names = pathlib.Path(Archive(lab).path + ".log").read_text(encoding="utf-8").split()
+    assert len(names) == len(set(names)) and not warnings(new)
+
+
+@with_all
+@pytest.mark.parametrize("way_out", ["repair", "acknowledge"])
+def test_a_gap_is_reported_across_restarts_and_promotions(new_lab, way_out):
+    lab = build(new_lab(), data=3)
+    lost = backlog(lab, 4)[1]
+    damage_standbys_copies(lab, lost)
+    new = lose_primary(lab)
+    assert await_verdict(new, "no")["file"] == lost and not restores_everything(new)
+    other = next(host for host in lab.data_hosts()[1:] if host is not new)
+    other.replctl("standby", "switchover", "--force", limit=90)
+    assert await_verdict(other, "no")["file"] == lost
+    lab.each(lambda host: host.stop_daemon(), [new, other])
+    lab.each(lab.start_daemon, [new, other])
+    new, warning = wait_for(lambda: (host := lab.primary(), warnings(host)[0]), 90, "the warning is back")
+    assert lost in warning["text"] and not warning["advisory"]
+    if way_out == "repair":
+        bring_back(lab)
+    else:
+        new.replctl(*warning["hint"].split('"')[1].split()[1:])
+    await_verdict(lab.primary(), "yes")
+    assert restores_everything(lab.primary()) == (way_out == "repair")
+
+
+@with_all
+def test_a_truncated_segment_is_replaced_only_after_its_removal(new_lab):
+    lab = build(new_lab())
+    half = pathlib.Path(Archive(lab).path, backlog(lab, 3)[0])
+    half.write_bytes(pathlib.Path(lab["n1"].data, "pg_wal", half.name).read_bytes()[:50000])
+    new = lose_primary(lab)
+    assert await_verdict(new, "no")["file"] == half.name and half.stat().st_size == 50000
+    half.unlink()
+    await_verdict(new, "yes")
+    assert restores_everything(new)
+
+
+@with_all
+def test_an_unreadable_archive_is_unknown_and_not_filled(new_lab):
+    lab = build(new_lab())
+    first = pathlib.Path(Archive(lab).path, backlog(lab, 3)[0])
+    lab["n2"].sql("alter system set restore_command = 'exit 1'")
+    lab["n2"].sql("select pg_reload_conf()")
+    new = lose_primary(lab)
+    assert [each["advisory"] for each in wait_for(lambda: warnings(new), 60, "a warning")] == [True]
+    assert verdict(new)["answer"] == "unknown" and not first.exists()
+    new.sql("alter system reset restore_command")
+    new.sql("select pg_reload_conf()")
+    await_verdict(new, "yes", 90)
+    assert restores_everything(new)
+
+
+@with_all
+def test_without_restore_command_the_last_report_counts(new_lab):
+    lab = build(new_lab(), restore_command="''")
+    for target in ("n2", "n1"):
+        switch_over(lab, lab[target])
+    holds_for(15, lambda: not warnings(lab["n1"]), "switchovers leave no doubt")
+    waiting = backlog(lab, 3)
+    wait_for(lambda: "behind" in pathlib.Path(lab["n2"].dir, "state", "archive.json").read_text(encoding="utf-8"), 30, "it is reported")
+    new = lose_primary(lab)
+    assert await_verdict(new, "no")["file"] in waiting
+    bring_back(lab)
+    wait_for(lambda: not warnings(new), 60, "the warning ends")
+    assert restores_everything(new)
+
+
+@with_all
+@pytest.mark.parametrize("how", ["exit 127", "kill -9 $$", "while test -s ../hook; do sleep 1; done"])
+def test_an_archiver_is_judged_by_its_result(new_lab, how):
+    lab = build(new_lab(), data=1)
+    primary, (name,) = lab["n1"], backlog(lab, 1, how)
+    assert await_verdict(primary, "no", 90)["file"] == name
+    wait_for(lambda: warnings(primary), 30, "cluster show reports it")
+    assert primary.replctl("doctor", check=False).code == 25
+    hook(primary, "")
+    await_verdict(primary, "yes", 90)
+
+
+@with_all
+def test_a_slow_archive_that_advances_is_no_failure(new_lab):
+    lab = build(new_lab(), data=1)
+    backlog(lab, 8, "sleep 12")
+    holds_for(55, lambda: not warnings(lab["n1"]), "there is no warning")
+
+
+@with_all
+def test_a_standby_without_the_program_is_reported(new_lab):
+    lab = new_lab()
+    lab.build(data=1, settings_=SETTINGS, options={"postgres": {"archive_mode": "on", "archive_command": "'../push %p'"}})
+    install = ("ln", "-s", "/bin/true", "push")
+    lab["n1"].run(*install)
+    standby = lab.add("n2", 2, **lab["n1"].options)
+    lab.start_daemon(standby)
+    token = lab["n1"].replctl("cluster", "token").out.strip()
+    joined = standby.replctl("node", "join", lab["n1"].peer, "--token", token, limit=120)
+    assert "../push" in joined.out + joined.err and "../push" in lab["n1"].replctl("doctor", check=False).out
+    assert standby.replctl("standby", "switchover", check=False).code == 2
+    standby.run(*install)
+    wait_for(lambda: standby.replctl("standby", "switchover", check=False).code == 0, 90, "a switchover")
+
+
+@with_all
+@pytest.mark.parametrize("reboots", [False, True])
+def test_a_handover_leaves_the_backlog_for_later(new_lab, reboots):
+    """Only the former primary can archive it, and checkpoints must not recycle it."""
+    lab = build(new_lab(), restore_command="''")
+    old, new = lab["n1"], lab["n2"]
+    last = pathlib.Path(Archive(lab).path, backlog(lab, 40, "sleep 2")[-1])
+    if reboots:
+        old.daemon.send_signal(signal.SIGPWR)
+        wait_for(lambda: not old.daemon_runs(), 90, "the host is down")
+        lab.start_daemon(old)
+    else:
+        new.replctl("standby", "switchover", "--force", limit=90)
+    assert lab.wait_healthy(90) is new and not last.exists()
+    wait_for(lambda: warnings(new), 30, "cluster show says so")
+
+    def checkpoints():
+        for host in (new, old):
+            host.sql("checkpoint", deadline=30)
+        return os.path.exists(os.path.join(old.data, "pg_wal", last.name))
+    holds_for(25, checkpoints, "the backlog is kept")
+    hook(old, "")
+    wait_for(lambda: not warnings(new), 60, "the warning ends")
+    assert restores_everything(new)
+
+
+@with_all
+@needs_postgres(15)
+def test_a_switchover_waits_for_an_archive_library(new_lab):
+    lab = new_lab()
+    build(lab, archive_command="''", archive_library="basic_archive", **{"basic_archive.archive_directory": f"'{lab.dir}/archive'"})
+    old = lab["n1"]
+    archiver = old.value("select pid from pg_stat_activity where backend_type = 'archiver'")
+    os.kill(archiver, signal.SIGSTOP)
+    backlog(lab, 6)
+    assert lab["n2"].replctl("standby", "switchover", "--force", check=False, limit=120).code == 5
+    assert lab.wait_healthy(60) is old and restores_everything(old)
+
+
+@with_all
+def test_a_copy_that_differs_after_its_last_record_is_the_same(new_lab):
+    lab = build(new_lab())
+    copy = pathlib.Path(Archive(lab).path, backlog(lab, 2)[0])
+    copy.write_bytes(pathlib.Path(lab["n1"].data, "pg_wal", copy.name).read_bytes()[:-5] + b"stale")
+    new = lose_primary(lab)
+    await_verdict(new, "yes")
+    assert restores_everything(new) and copy.read_bytes().endswith(b"stale")

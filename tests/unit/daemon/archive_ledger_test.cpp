@@ -1,0 +1,79 @@
+#include "archive/archive_ledger.hpp"
+
+#include "catch.hpp"
+#include "postgres/archive/archive_command.hpp"
+
+using namespace repld;
+using namespace std::chrono_literals;
+
+namespace {
+
+// Timeline 1 ends inside segment 20, and timeline 2 exactly before segment 23.
+recovery_path path_to_timeline_4() {
+    constexpr std::uint64_t size = 1U << 20U;
+    return {{{1, lsn{20 * size + 512}}, {2, lsn{23 * size}}}, 4, size};
+}
+
+}  // namespace
+
+TEST_CASE("a new primary verifies from the last report on, without a parent's fork segment") {
+    const auto ledger =
+        continue_ledger({.waiting = {1, 17, 22}, .behind = true}, path_to_timeline_4());
+    CHECK(ledger.unverified == api::segment_set{{1, 17, 20}, {2, 20, 23}});
+    CHECK(ledger.overdue == api::segment_set{{1, 17, 20}});
+    CHECK(ledger.unreported.empty());
+}
+
+TEST_CASE("a diverged tail in the archive does not stand for the next timeline's segments") {
+    CHECK(continue_ledger({{1, 30, 30}}, path_to_timeline_4()).unverified ==
+          api::segment_set{{2, 20, 23}});
+}
+
+TEST_CASE("the ledger of an abandoned timeline keeps only what is on the path") {
+    const auto ledger =
+        continue_ledger({.waiting = {3, 40, 40},
+                         .unverified = {{1, 5, 7}, {3, 25, 30}},
+                         .suspects = {{"00000002.history", 7}, {"00000003.history", 7}}},
+                        path_to_timeline_4());
+    CHECK(ledger.unverified == api::segment_set{{1, 5, 7}});
+    CHECK(ledger.unreported == std::set<std::uint64_t>{23});
+    CHECK(ledger.suspects == decltype(ledger.suspects){{"00000002.history", 7}});
+}
+
+TEST_CASE("segment ranges split and merge within their timeline") {
+    const api::segment_set whole{{1, 5, 10}, {2, 5, 10}};
+    api::segment_set set = whole;
+    remove_segments(set, {1, 7, 8});
+    CHECK(set == api::segment_set{{1, 5, 7}, {1, 8, 10}, {2, 5, 10}});
+    CHECK_FALSE(has_segment(set, {1, 7}));
+    add_segments(set, {1, 7, 8});
+    CHECK(set == whole);
+}
+
+TEST_CASE("an archiver is stalled only while a file waits and none is archived") {
+    archiver_progress progress;
+    const auto stalled = [&](duration at, bool waiting, const char* archived) {
+        progress.see(waiting, archived, boot_time{} + at);
+        return progress.is_stalled();
+    };
+    CHECK_FALSE(stalled(0s, false, "a"));
+    CHECK_FALSE(stalled(1000s, true, "a"));
+    CHECK(stalled(1050s, true, "a"));
+    CHECK_FALSE(stalled(1060s, true, "b"));
+    CHECK_FALSE(stalled(1130s, true, "b"));
+    CHECK(stalled(1300s, true, "b"));
+}
+
+TEST_CASE("only the programs that archive_command certainly needs are required") {
+    const std::map<std::string, std::vector<std::string>> expected{
+        {"pgbackrest --stanza=main archive-push %p >>/dev/null 2>&1", {"pgbackrest"}},
+        {"test ! -f /a/%f && gzip <%p | ssh backup 'cd a; store %f'", {"gzip", "ssh"}},
+        {"KEY=1 nice timeout 60 /opt/push %p", {"timeout", "/opt/push"}},
+        {"envdir /etc/env wal-g wal-push %p", {"envdir"}},
+        {". /etc/env && wal-g wal-push %p", {}},
+        {"PATH=/opt push %p", {}},
+        {"first %p || second %p", {}},
+        {"$HOME/push %p", {}}};
+    for (const auto& [command, programs] : expected)
+        CHECK(postgres::required_programs(command) == programs);
+}
