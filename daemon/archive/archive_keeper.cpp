@@ -36,6 +36,7 @@ constexpr duration shared_link_limit = 1s;
 constexpr const char* archiver_question = R"(
 SELECT json_build_object('mode', current_setting('archive_mode'),
   'command', current_setting('archive_command'),
+  'slot_bytes', pg_size_bytes(current_setting('max_slot_wal_keep_size')),
   'cleanup', current_setting('archive_cleanup_command'),
   'failed_on', CASE WHEN last_failed_time > coalesce(last_archived_time, '-infinity')
     THEN last_failed_wal ELSE '' END,
@@ -221,11 +222,15 @@ task<bool> archive_keeper::ask() {
     const auto works = told.find("works");
     const auto failures = told.find("failures");
     const bool counted = failures != told.end() && failures->is_number_unsigned();
-    facts_ = {
-        text("mode"),          text("command"),
-        text("failed_on"),     works != told.end() && works->is_boolean() && works->get<bool>(),
-        text("archived"),      counted ? failures->get<std::uint64_t>() : 0,
-        text("counted_since"), !text("cleanup").empty()};
+    facts_ = {text("mode"),
+              text("command"),
+              text("failed_on"),
+              works != told.end() && works->is_boolean() && works->get<bool>(),
+              text("archived"),
+              counted ? failures->get<std::uint64_t>() : 0,
+              text("counted_since"),
+              !text("cleanup").empty(),
+              told.value("slot_bytes", UINT64_MAX)};
     co_return true;
 }
 

@@ -64,6 +64,7 @@ public:
         std::uint64_t failures = 0;
         std::string counted_since{};
         bool cleans_up = false;  // archive_cleanup_command is set
+        std::uint64_t slot_bytes_max = UINT64_MAX;
     };
     [[nodiscard]] const archiver_facts& facts() const { return facts_; }
     task<bool> ask();

@@ -125,12 +125,14 @@ std::optional<archive_verdict> archive_monitor::verdict() const {
     if (audited_.timeline == timeline && !audited_.wrong.empty())
         return archive_verdict{archive_verdict::no, "a file is damaged or another server's", "",
                                audited_.wrong.begin()->first};
-    if (!why_no_backup().empty()) return unknown(why_no_backup());
     auto gap = keeps_ledger() ? gaps_->verdict() : std::nullopt;
     if (progress_.is_stalled() && !(gap && gap->answer == archive_verdict::no))
         return archive_verdict{archive_verdict::no, "archiving has stopped", "", facts_.stuck_on};
     if (gap) return gap;
-    if (!keeps_ledger() || keeper_.known() < timeline || audited_.timeline != timeline)
+    if (!why_no_backup().empty()) return unknown(why_no_backup());
+    if (!facts_.stuck_on.empty()) return unknown("archive_command is failing");
+    if (!keeps_ledger() || keeper_.known() < timeline || audited_.timeline != timeline ||
+        !store_.now().ledger.suspects.empty())
         return unknown("the check is not finished");
     if (!keeper_.is_readable())
         return unknown(node_.server->last().restore_command.empty()
@@ -140,6 +142,12 @@ std::optional<archive_verdict> archive_monitor::verdict() const {
     return archive_verdict{archive_verdict::yes,
                            fmt::format("no change of primary{} has left a gap in the archive",
                                        since > 1 ? fmt::format(" since timeline {}", since) : "")};
+}
+
+// A slot that retains more is dropped or invalidated.
+std::uint64_t archive_monitor::slot_limit() const {
+    return std::min(node_.cluster.state()->settings.slot_retention_bytes,
+                    keeper_.facts().slot_bytes_max);
 }
 
 lsn archive_monitor::keep_wal_from() const {
@@ -161,8 +169,7 @@ lsn archive_monitor::keep_wal_from() const {
                                                   &api::segment_range::timeline) > 0;
         if (record.own.begin == record.own.end || !is_needed) return nothing;
     }
-    // A slot that exceeds slot_retention would be dropped.
-    const std::uint64_t most = node_.cluster.state()->settings.slot_retention_bytes / 4 * 3;
+    const std::uint64_t most = slot_limit() / 4 * 3;
     return lsn{std::max(first * seen.wal_segment_size,
                         seen.wal_end.value - std::min(most, seen.wal_end.value))};
 }
@@ -174,7 +181,7 @@ bool archive_monitor::keeps_backlog() const {
     if (own.timeline != seen.timeline || seen.wal_segment_size == 0 ||
         node_.cluster.state() == nullptr)
         return false;
-    const std::uint64_t most = node_.cluster.state()->settings.slot_retention_bytes / 2;
+    const std::uint64_t most = slot_limit() / 2;
     return std::ranges::any_of(seen.slots, [&](const postgres::slot_facts& slot) {
         return slot.name == postgres::rewind_slot && slot.restart.valid() &&
                slot.wal_status != "unreserved" &&
@@ -192,6 +199,7 @@ task<void> archive_monitor::watch() {
         if (!node_.server->busy() && !node_.host.upgrading()) {
             const api::segment_range before = store_.now().ledger.waiting;
             co_await survey();
+            co_await note_audit();
             if (api::archive_ledger& ledger = store_.now().ledger; keeps_ledger())
                 ledger.behind =
                     before.timeline == ledger.waiting.timeline && ledger.waiting.begin < before.end;
@@ -238,12 +246,30 @@ void archive_monitor::note_waiting(const std::vector<std::string>& files,
     if (!leads) return;
     api::archive_ledger& ledger = record.ledger;
     ledger.waiting = own;
-    const auto newest = postgres::parse_segment_name(keeper_.facts().archived, size);
-    if (newest && newest->timeline == own.timeline) ledger.newest = keeper_.facts().archived;
+    // After a backup, the segments before its label's may expire.
+    const std::string archived = std::filesystem::path(keeper_.facts().archived).stem().stem();
+    if (postgres::parse_segment_name(archived, size) &&
+        postgres::timeline_of_file(archived) == own.timeline)
+        ledger.newest = archived;
     if (!keeper_.is_readable()) ledger.newest.clear();
-    if (audited_.timeline == own.timeline)
-        for (const auto& [name, checksum] : audited_.wrong) ledger.suspects[name] = checksum;
-    if (!why_no_backup().empty()) ledger = {own};
+    if (!why_no_backup().empty() && !ledger.broken) ledger = {own};
+}
+
+// The ledger keeps the audit's findings for the next primary.
+task<void> archive_monitor::note_audit() {
+    const timeline_id timeline = audited_.timeline;
+    if (!keeps_ledger() || timeline != gaps_->timeline()) co_return;
+    auto& suspects = store_.now().ledger.suspects;
+    const std::string history = postgres::history_name(timeline);
+    const bool history_was_wrong = suspects.contains(history);
+    if (node_.cluster.state()->tainted != timeline)
+        std::erase_if(suspects, [&](const auto& each) {
+            return postgres::timeline_of_file(each.first) == timeline;
+        });
+    for (const auto& [name, checksum] : audited_.wrong) suspects[name] = checksum;
+    // It may have been removed without a replacement. The keeper queues it again.
+    if (history_was_wrong && !suspects.contains(history))
+        co_await keeper_.mark(history, postgres::archive_state::open);
 }
 
 task<archiving_facts> archive_monitor::survey() {
@@ -253,7 +279,7 @@ task<archiving_facts> archive_monitor::survey() {
         seen.postmaster != 0 &&
         (seen.archive_mode == "always" || (seen.archive_mode == "on" && !seen.in_recovery));
     if (!archives) facts_ = {};
-    if (loaded_ && size != 0 && seen.archive_mode != "off") {
+    if (loaded_ && size != 0 && (seen.archive_mode == "on" || seen.archive_mode == "always")) {
         if (!keeps_ledger()) co_await store_.advance_own();
         if (!keeps_ledger() && keeper_.serves_writes()) co_await take_over();
         const auto current = postgres::segment_of(seen.timeline, seen.wal_end, size);

@@ -34,9 +34,11 @@ private:
     [[nodiscard]] std::optional<api::archive_verdict> verdict() const;
     [[nodiscard]] std::optional<api::archive_verdict> foreign_branch() const;
     [[nodiscard]] std::string why_no_backup() const;
+    [[nodiscard]] std::uint64_t slot_limit() const;
     task<void> watch();
     task<void> take_over();
     void note_waiting(const std::vector<std::string>& files, postgres::wal_segment current);
+    task<void> note_audit();
     task<void> report_health();
     task<void> check_gaps();
     task<audit_subject> describe_subject();

@@ -22,13 +22,14 @@ using postgres::archive_state;
 constexpr duration gap_step_limit = 10s;
 constexpr duration gap_pause_min = 2s;
 constexpr duration gap_pause_max = 30s;
-// Barman serves a file only after its next cron run.
+// A backup server may serve a file only after its next cron run.
 constexpr duration visible_within = 90s;
 constexpr duration fill_poll_interval = 50ms;
 constexpr duration wal_kept_for = 5min;
-constexpr postgres::segment_number search_step_max = 1024;
+constexpr postgres::segment_number search_depth = 2000;
+constexpr duration last_command_time = 8s;
 // An ordinary change of primary is verified by then.
-constexpr duration silent_for = 10s;
+constexpr duration silent_for = 15s;
 
 result<archived_copy> judge_archived(const fs::path& own, std::uint64_t size, const fs::path& got) {
     std::error_code failed;
@@ -53,7 +54,8 @@ gap_check::gap_check(const node_services& node, archive_keeper& keeper, recovery
       server_(node.server->instance()),
       path_(std::move(path)),
       earlier_(keeper.store().now().own),
-      active_at_(platform::boot_now()) {}
+      begun_(platform::boot_now()),
+      active_at_(begun_) {}
 
 bool gap_check::is_current() const {
     return !node_.host.stopped() && keeper_.serves_writes() &&
@@ -86,9 +88,11 @@ std::optional<api::archive_status> gap_check::status_of_writer(timeline_id of) c
     for (const member& m : node_.cluster.state()->members) {
         const node_status* const status = node_.peers.status(m.id);
         if (status == nullptr || !status->archive || status->archive->own.timeline != of) continue;
-        const bool is_there =
-            node_.peers.is_linked(m.id) && !status->leads && !status->shutting_down;
-        return api::archive_status{status->archive->own, status->archive->advancing && is_there};
+        // Right after a handover its last command may still be running.
+        const bool archives = (status->archive->advancing && !status->shutting_down) ||
+                              platform::boot_now() < begun_ + last_command_time;
+        return api::archive_status{status->archive->own,
+                                   archives && node_.peers.is_linked(m.id) && !status->leads};
     }
     return std::nullopt;
 }
@@ -114,7 +118,9 @@ std::optional<archive_verdict> gap_check::verdict() const {
     archive_verdict open{archive_verdict::unknown,
                          "the archive has not been checked since the last promotion"};
     for (const api::segment_range& range : ledger().unverified) {
-        if (is_acknowledged(range.timeline)) continue;
+        if (is_acknowledged(range.timeline) ||
+            (blind_ && has_segment(reported_, {range.timeline, range.end - 1})))
+            continue;
         open.file = path_.name(range.begin);
         const bool is_late = platform::boot_now() >= active_at_ + silent_for;
         const auto writer = status_of_writer(range.timeline);
@@ -145,6 +151,8 @@ void gap_check::settle(api::segment_range range) {
 void gap_check::drop_acknowledged() {
     for (const api::segment_range& leg : path_.legs())
         if (is_acknowledged(leg.timeline)) settle(leg);
+    std::erase_if(ledger().unreported,
+                  [this](auto fork) { return is_acknowledged(path_.segment(fork - 1).timeline); });
     std::erase_if(ledger().suspects, [this](const auto& each) {
         return is_acknowledged(postgres::timeline_of_file(each.first));
     });
@@ -153,10 +161,10 @@ void gap_check::drop_acknowledged() {
 // A "no" that the archive itself has given stands until it answers again.
 void gap_check::rely_on_reports() {
     blind_ = true;
-    if (ledger().broken && keeper_.is_readable() && !command_.empty()) return;
+    if (!needs_wal()) drop_acknowledged();
+    if (!command_.empty() && (ledger().broken || needs_wal())) return;
     for (const api::segment_range& range : reported_) settle(range);
     if (command_.empty()) {
-        drop_acknowledged();
         ledger().unreported.clear();
         std::erase_if(ledger().suspects, [](const auto& each) { return each.second == 0; });
     }
@@ -204,7 +212,7 @@ task<void> gap_check::run() {
     if (!is_current()) co_return;
     blind_ = found_.unanswered;
     if (found_.broken || !found_.unanswered) ledger().broken = found_.broken;
-    if (!found_.unanswered && !found_.pending) drop_acknowledged();
+    if ((!found_.unanswered && !found_.pending) || !needs_wal()) drop_acknowledged();
 }
 
 // restore_command fails alike for a missing file and for an outage. This timeline's history file
@@ -234,13 +242,13 @@ task<examined_copy> gap_check::fetch(std::string name) {
 task<void> gap_check::search_before(postgres::segment_number fork) {
     postgres::segment_number present = 0;
     postgres::segment_number absent = fork;
-    for (postgres::segment_number step = 1; absent > present + 1; step *= 2) {
+    while (absent > present + 1 && (present != 0 || fork - absent < search_depth)) {
+        const auto step = 1 + (fork - absent) / 4;
         const auto half = (absent - present) / 2;
         const auto number = absent - (present == 0 ? std::min(step, half) : half);
         const examined_copy copy = co_await fetch(path_.name(number));
         if (found_.unanswered) co_return;
         (copy.absent ? absent : present) = number;
-        if (present == 0 && step >= search_step_max) break;
     }
     if (present != 0) path_.add_to(ledger().unverified, present, fork);
     ledger().unreported.erase(fork);

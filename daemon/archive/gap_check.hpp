@@ -64,7 +64,8 @@ private:
     bool blind_ = false;  // the archive cannot be read
     std::set<std::string> queued_{};
     api::segment_set reported_{};  // as archived, by the former primaries
-    boot_time active_at_;          // when a segment was last said to be archived
+    boot_time begun_;
+    boot_time active_at_;  // when a segment was last said to be archived
     boot_time due_{};
     duration pause_{};
 };

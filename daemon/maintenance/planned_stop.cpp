@@ -202,7 +202,7 @@ task<void> planned_stop::hand_over(stop_cause cause) {
             unfit.insert(m.id);
     if (cause == stop_cause::restart && !node_.cluster.state()->paused)
         unfit = co_await node_.find_unfit_standbys();
-    co_await await_archiver(node_.server);
+    if (!node_.cluster.state()->paused) co_await await_archiver(node_.server);
     const boot_time begun = platform::boot_now();
     boot_time deadline = begun + successor_patience;
     // The second switchover ignores the poolers, in case one of them has aborted the first.

@@ -15,7 +15,7 @@ def build(lab, data=2, **server):
     """An archive that overwrites. Each host first runs its own file `hook`, if it has one."""
     path = folder(lab, "archive")
     command = f"test ! -f ../hook || . ../hook; cp %p {path}/tmp$$ && mv {path}/tmp$$ {path}/%f && echo %f >> {path}.log"
-    lab.build(data=data, settings_={**SETTINGS, "synchronous": "1"}, options={"initdb": ["--wal-segsize=1"], "postgres": {
+    lab.build(data=data, settings_={**SETTINGS, "synchronous": "1", "degrade_delay": "1s"}, options={"initdb": ["--wal-segsize=1"], "postgres": {
         "archive_mode": "on", "archive_command": f"'{command}'", "restore_command": f"'cp {path}/%f %p'",
         "min_wal_size": "2MB", **server}})
     primary = lab["n1"]
@@ -102,7 +102,7 @@ def test_a_gap_is_reported_across_restarts_and_promotions(new_lab, way_out):
     assert await_verdict(other, "no")["file"] == lost
     lab.each(lambda host: host.stop_daemon(), [new, other])
     lab.each(lab.start_daemon, [new, other])
-    new, warning = wait_for(lambda: (host := lab.primary(), warnings(host)[0]), 90, "the warning is back")
+    warning, = wait_for(lambda: [each for host in lab.primaries() for each in warnings(host)], 90, "the warning is back")
     assert lost in warning["text"] and not warning["advisory"]
     if way_out == "repair":
         bring_back(lab)
@@ -144,7 +144,7 @@ def test_without_restore_command_the_last_report_counts(new_lab):
     lab = build(new_lab(), restore_command="''")
     for target in ("n2", "n1"):
         switch_over(lab, lab[target])
-    holds_for(15, lambda: not warnings(lab["n1"]), "switchovers leave no doubt")
+    holds_for(20, lambda: not warnings(lab["n1"]), "switchovers leave no doubt")
     waiting = backlog(lab, 3)
     wait_for(lambda: "behind" in pathlib.Path(lab["n2"].dir, "state", "archive.json").read_text(encoding="utf-8"), 30, "it is reported")
     new = lose_primary(lab)
@@ -236,3 +236,37 @@ def test_a_copy_that_differs_after_its_last_record_is_the_same(new_lab):
     new = lose_primary(lab)
     await_verdict(new, "yes")
     assert restores_everything(new) and copy.read_bytes().endswith(b"stale")
+
+
+@with_all
+def test_a_dropped_segment_stays_a_gap_while_the_archive_is_unreadable(new_lab):
+    """As pgBackRest does when its queue is full, the former primary reports success for a segment that it has not stored."""
+    lab = build(new_lab())
+    lost = backlog(lab, 2)[0]
+    damage_standbys_copies(lab, lost)
+    new = lose_primary(lab)
+    await_verdict(new, "no")
+    new.sql("alter system set archive_command = 'true'")
+    new.sql("select pg_reload_conf()")
+    wait_for(lambda: Archive(lab).add_row(wait=False), 30, "a write")
+    holds_for(8, lambda: verdict(new)["file"] == lost, "a placeholder hides no gap")
+    hook(lab["n1"], "exit 0")
+    lab.start_daemon(lab["n1"])
+    lab.wait_healthy(90)
+    holds_for(15, lambda: verdict(lab.primary())["answer"] == "no", "the gap is still reported")
+
+
+@with_all
+def test_a_removed_foreign_history_file_is_replaced(new_lab):
+    lab = build(new_lab())
+    switch_over(lab, lab["n2"])
+    await_verdict(lab["n2"], "yes")
+    history = pathlib.Path(Archive(lab).path, "00000002.history")
+    history.write_text("1\t0/100000\tdrill\n", encoding="utf-8")
+    assert await_verdict(lab["n2"], "no", 180)["file"] == history.name
+    wait_for(lambda: history.name in pathlib.Path(lab["n2"].dir, "state", "archive.json").read_text(encoding="utf-8"), 30, "it is recorded")
+    history.unlink()
+    Archive(lab).add_row(wait=False)
+    wait_for(history.exists, 90, "the cluster's file is archived again")
+    await_verdict(lab["n2"], "yes")
+    assert restores_everything(lab["n2"])
