@@ -21,6 +21,7 @@ namespace {
 using api::archive_verdict;
 
 constexpr duration archiver_interval = std::chrono::seconds(2);
+constexpr duration last_command_patience = std::chrono::seconds(8);
 constexpr duration backlog_patience = std::chrono::seconds(5);
 constexpr duration backlog_poll_interval = std::chrono::milliseconds(200);
 
@@ -188,6 +189,12 @@ bool archive_monitor::keeps_backlog() const {
                slot.restart.value / seen.wal_segment_size <= own.begin &&
                seen.wal_end.value <= own.begin * seen.wal_segment_size + most;
     });
+}
+
+// Only restore_command can tell whether a command that outlived its archiver has succeeded.
+std::optional<duration> archive_monitor::leaves_backlog() const {
+    if (!keeps_backlog()) return std::nullopt;
+    return node_.server->last().restore_command.empty() ? last_command_patience : duration::zero();
 }
 
 task<void> archive_monitor::watch() {

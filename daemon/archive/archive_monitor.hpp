@@ -25,10 +25,12 @@ public:
 
     // The rewind slot stays at or before this position, since a standby recycles unarchived WAL.
     [[nodiscard]] lsn keep_wal_from() const;
-    // As a standby, this server would still have its unarchived segments.
-    [[nodiscard]] bool keeps_backlog() const;
+    // As in postgres::server_settings.
+    [[nodiscard]] std::optional<duration> leaves_backlog() const;
 
 private:
+    // As a standby, this server would still have its unarchived segments.
+    [[nodiscard]] bool keeps_backlog() const;
     [[nodiscard]] bool is_primary() const;
     [[nodiscard]] bool keeps_ledger() const;
     [[nodiscard]] std::optional<api::archive_verdict> verdict() const;

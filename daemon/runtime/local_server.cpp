@@ -82,7 +82,7 @@ void local_node::make_server(const node_hooks& hooks) {
     settings.other_programs = [this](int version) { return program_places(version); };
     settings.archived_history = [this] { return archive->known(); };
     settings.keep_wal_from = [this] { return archiving->keep_wal_from(); };
-    settings.keeps_backlog = [this] { return archiving->keeps_backlog(); };
+    settings.leaves_backlog = [this] { return archiving->leaves_backlog(); };
     settings.tainted = [this] { return is_member() ? state()->tainted : 0; };
     settings.disk_allowance = [this] { return core.core().speeds().for_own_disk(); };
     settings.dead_end = [this](std::string command, timeline_id own) -> task<timeline_id> {

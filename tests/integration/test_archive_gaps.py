@@ -69,6 +69,11 @@ def restores_everything(primary):
     return start_restored(primary, target, f"restore_command = 'cp {archive.path}/%f %p'") == list(range(1, last + 1))
 
 
+def archived_twice(lab):
+    names = pathlib.Path(Archive(lab).path + ".log").read_text(encoding="utf-8").split()
+    return {name for name in names if names.count(name) > 1}
+
+
 def damage_standbys_copies(lab, name):
     end = lab["n1"].value("select pg_logical_emit_message(true, 'lab', '')::text")
     for host in lab.data_hosts()[1:]:
@@ -85,8 +90,7 @@ def test_the_new_primary_fills_the_gap_and_nothing_is_archived_twice(new_lab):
     await_verdict(new, "yes")
     assert restores_everything(new)
     bring_back(lab)
-    names = pathlib.Path(Archive(lab).path + ".log").read_text(encoding="utf-8").split()
-    assert len(names) == len(set(names)) and not warnings(new)
+    assert not archived_twice(lab) and not warnings(new)
 
 
 @with_all
@@ -212,7 +216,7 @@ def test_a_handover_leaves_the_backlog_for_later(new_lab, reboots):
     holds_for(25, checkpoints, "the backlog is kept")
     hook(old, "")
     wait_for(lambda: not warnings(new), 60, "the warning ends")
-    assert restores_everything(new)
+    assert restores_everything(new) and not archived_twice(lab)
 
 
 @with_all

@@ -181,17 +181,19 @@ task<result<stored_control>> watched_stop::await_checkpoint(
         now.has_backlog = waiting && waiting->size() > last_files_max;
         return now;
     };
-    bool may_leave = server_.settings.keeps_backlog();
+    auto command_patience = server_.settings.leaves_backlog();
+    boot_time halt_at = boot_time::max();
     boot_time leave_at = boot_time::max();
     while (!postmaster.dead() && !passed(deadline.at())) {
         co_await until_dead(postmaster, std::min(until(deadline.at()), stop_look_again));
         auto found = co_await server_.looking.run(look, until(deadline.at()));
         if (found && !found->in_backup) {
-            if (!found->archives) co_return found->control;
-            leave_at = std::min(leave_at, platform::boot_now() + last_files_limit);
-            if ((found->has_backlog || passed(leave_at)) && std::exchange(may_leave, false)) {
+            if (!found->archives || passed(leave_at)) co_return found->control;
+            halt_at = std::min(halt_at, platform::boot_now() + last_files_limit);
+            if (command_patience && (found->has_backlog || passed(halt_at))) {
                 const process_life halted = co_await halt_archiver(server_, until(deadline.at()));
-                if (halted.pid != 0) co_return found->control;
+                if (halted.pid != 0) leave_at = platform::boot_now() + *command_patience;
+                command_patience.reset();
             }
         }
         if (found) deadline.fix();

@@ -78,8 +78,9 @@ struct server_settings {
     std::function<timeline_id()> archived_history{};
     // The rewind slot does not pass this position. May be empty.
     std::function<lsn()> keep_wal_from{};
-    // WAL that a switchover leaves unarchived will be archived later.
-    std::function<bool()> keeps_backlog = [] { return false; };
+    // If the WAL that a switchover leaves unarchived can be archived later: how long it waits for
+    // the command that is running.
+    std::function<std::optional<duration>()> leaves_backlog = [] { return std::nullopt; };
     // The timeline that recovery would find as the newest after `own` by this restore_command, if
     // the cluster does not go on with that one; 0: none. May be empty.
     std::function<task<timeline_id>(std::string restore_command, timeline_id own)> dead_end{};
