@@ -135,6 +135,10 @@ result<archived_copy> compare_copies(const fs::path& own, const fs::path& archiv
                                                                   : archived_copy::other;
 }
 
+bool can_fetch(const std::string& restore_command, const fs::path& to) {
+    return !restore_command.empty() && !needs_quotes(to.string());
+}
+
 task<archived_copy> compare_with_archive(postgres::local_server& server,
                                          std::string restore_command, fs::path own,
                                          fs::path scratch) {
@@ -151,7 +155,7 @@ task<examined_copy> examine_archived(postgres::local_server& server, std::string
                                      std::string name, std::uintmax_t size, fs::path got,
                                      copy_judge judge) {
     examined_copy found;
-    if (restore_command.empty() || needs_quotes(got.string())) co_return found;
+    if (!can_fetch(restore_command, got)) co_return found;
     const auto prepared = co_await server.on_disk(async::job(make_room, size, got), compare_limit);
     if (!prepared) co_return found;
     const auto there = co_await postgres::fetch_archived(
@@ -174,7 +178,7 @@ task<std::optional<bool>> archive_has(postgres::local_server& server, std::strin
     constexpr unsigned scratch_files = 64;
     static unsigned calls = 0;
     const fs::path got = scratch / fmt::format("asked-for-{}", calls++ % scratch_files);
-    if (restore_command.empty() || needs_quotes(got.string())) co_return false;
+    if (!can_fetch(restore_command, got)) co_return false;
     const auto prepared = co_await server.on_disk(async::job(remove_copy, got), limit);
     if (!prepared) co_return std::nullopt;
     const boot_time deadline = platform::boot_now() + limit;
@@ -199,7 +203,7 @@ task<std::optional<bool>> archive_answers(postgres::local_server& server,
     // The names come from other members, and end up in a shell command.
     std::erase_if(known,
                   [](const std::string& name) { return name.empty() || needs_quotes(name); });
-    if (known.empty() || restore_command.empty() || needs_quotes(scratch.string())) co_return true;
+    if (known.empty() || !can_fetch(restore_command, scratch)) co_return true;
     std::optional<bool> there = false;
     for (const std::string& name : known)
         if (there && !*there)

@@ -29,6 +29,9 @@ enum class archived_copy {
 [[nodiscard]] result<archived_copy> compare_copies(const std::filesystem::path& own,
                                                    const std::filesystem::path& archived);
 
+// There is a command, and it can write to that path.
+[[nodiscard]] bool can_fetch(const std::string& restore_command, const std::filesystem::path& to);
+
 // Gets the archive's file into the folder `scratch`, and removes it there.
 [[nodiscard]] task<archived_copy> compare_with_archive(postgres::local_server& server,
                                                        std::string restore_command,

@@ -70,10 +70,8 @@ result<timeline_id> foreign_target(const std::filesystem::path& data, const wal_
     return reachable ? newest : 0;
 }
 
-task<std::optional<server_task_done>> why_skip_timeline(postgres::local_server& server,
-                                                        promote_server wanted,
-                                                        postgres::observation seen,
-                                                        std::filesystem::path scratch) {
+task<timeline_check> check_new_timeline(postgres::local_server& server, promote_server wanted,
+                                        postgres::observation seen, std::filesystem::path scratch) {
     using newest_and_command = std::pair<timeline_id, std::string>;
     std::function<result<newest_and_command>()> read = [data = server.settings().data_directory] {
         return result<newest_and_command>(
@@ -81,13 +79,13 @@ task<std::optional<server_task_done>> why_skip_timeline(postgres::local_server& 
                                postgres::configured_restore_command(data).value_or("")));
     };
     const auto local = co_await server.read_disk(std::move(read), start_ask_limit);
-    if (!local) co_return std::nullopt;  // the promotion reports a disk that hangs
+    if (!local) co_return timeline_check();  // the promotion reports a disk that hangs
     server_task_done skip;
     skip.untouched = true;
     skip.timeline = std::max(wanted.timeline, local->first) + 1;
     skip.text = "pg_wal has another server's history file for it";
-    if (local->first >= wanted.timeline) co_return skip;
-    if (!wanted.asks_archive) co_return std::nullopt;
+    if (local->first >= wanted.timeline) co_return timeline_check{skip};
+    if (!wanted.asks_archive) co_return timeline_check();
     const std::string& command = local->second;
     std::vector<std::string> known{wanted.archived};
     if (const timeline_id history = server.settings().archived_history();
@@ -107,11 +105,11 @@ task<std::optional<server_task_done>> why_skip_timeline(postgres::local_server& 
     const auto answers = co_await all_of(std::move(probes));
     const bool taken = answers[1].value_or(false) || answers.back().value_or(false);
     if (!taken && answers[0].value_or(false) && answers[1] && answers.back())
-        co_return std::nullopt;
+        co_return timeline_check{std::nullopt, can_fetch(command, scratch)};
     skip.untouched = taken;
     skip.text = taken ? "the archive has another server's files for it"
                       : "the archive does not answer, so another server may have used that number";
-    co_return skip;
+    co_return timeline_check{skip};
 }
 
 }  // namespace repld

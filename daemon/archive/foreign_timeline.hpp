@@ -53,10 +53,16 @@ private:
                                                  const wal_position& own,
                                                  const cluster_state& known);
 
-// R26, before a promotion: its result if the number is taken, or the archive does not answer.
-// Without a restore_command there is no archive to ask.
-[[nodiscard]] task<std::optional<server_task_done>> why_skip_timeline(
-    postgres::local_server& server, promote_server wanted, postgres::observation seen,
-    std::filesystem::path scratch);
+struct timeline_check {
+    // The result of the promotion if the number is taken, or the archive does not answer.
+    std::optional<server_task_done> skip{};
+    bool is_unused = false;  // according to the archive; false if there is none to ask
+};
+
+// R26, before a promotion.
+[[nodiscard]] task<timeline_check> check_new_timeline(postgres::local_server& server,
+                                                      promote_server wanted,
+                                                      postgres::observation seen,
+                                                      std::filesystem::path scratch);
 
 }  // namespace repld

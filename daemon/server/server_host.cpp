@@ -497,8 +497,8 @@ task<server_task_done> server_host::one(promote_server t) {
     if (last_.has_recovery_target)
         co_return failed(error{errc::refused, "a recovery target would cut off received WAL"});
     tasks_.progress().doing = server_activity::promoting;
-    auto taken = co_await why_skip_timeline(server_, t, last_, context_.host.config.paths.state);
-    if (taken) co_return std::move(*taken);
+    auto number = co_await check_new_timeline(server_, t, last_, context_.host.config.paths.state);
+    if (number.skip) co_return std::move(*number.skip);
     const timeline_id parent = last_.core.position ? last_.core.position->timeline : last_.timeline;
     // The start that follows drops that target. If it cannot, somebody has to be promoted anyway.
     auto find_target = async::job(foreign_target, server_.settings().data_directory,
@@ -516,7 +516,9 @@ task<server_task_done> server_host::one(promote_server t) {
     if (!prepared) co_return failed(prepared.error());
     t.deadline += platform::boot_now() - begun;
     checkpoint_.promised(t.timeline);
-    const auto promoted = co_await server_.promote(t.timeline, t.deadline);
+    const bool is_unused =
+        number.is_unused && platform::boot_now() < begun + std::chrono::seconds(1);
+    const auto promoted = co_await server_.promote(t.timeline, t.deadline, is_unused);
     if (!promoted) co_return failed(promoted.error());
     // pg_rewind of other nodes needs a checkpoint on the new timeline. It is written in the
     // background: clients come first.

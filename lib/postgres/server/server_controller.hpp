@@ -78,7 +78,9 @@ public:
     // deadline moves with the progress of replay. Errors: refused (not a standby, or its timeline
     // is not below), timed_out (it may still be promoted: fence it), postgres, io, needs_person (it
     // took a lower timeline).
-    [[nodiscard]] task<result<promotion>> promote(timeline_id timeline, boot_time deadline);
+    // `is_unused`: the archive has just said that it lacks this timeline.
+    [[nodiscard]] task<result<promotion>> promote(timeline_id timeline, boot_time deadline,
+                                                  bool is_unused = false);
 
     // Points a standby at `conninfo` (with its application_name and passfile) through `slot` ("":
     // none), by one reload. Does nothing if both are set already. Releases the WAL that

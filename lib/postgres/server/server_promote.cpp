@@ -31,6 +31,7 @@ constexpr duration between_conflicts = 30ms;
 // Frequent polls would slow a long replay down.
 constexpr duration long_promotion = 1s;
 constexpr duration long_promotion_poll = 20ms;
+constexpr std::uint64_t short_replay_bytes = 1U << 20U;
 constexpr int summarizer_version = 170000;
 
 // PostgreSQL forces its own removal of these files to disk.
@@ -80,7 +81,8 @@ struct stop_promote_run {
 // pg_promote() would need one more round trip and backend, and a lock or a full connection table
 // could delay it.
 task<result<void>> local_server::state::trigger_promotion(const observation& seen,
-                                                          timeline_id wanted, boot_time deadline) {
+                                                          timeline_id wanted, bool is_unused,
+                                                          boot_time deadline) {
     const timeline_id current = seen.timeline;
     std::optional<promotion_archive> archive;
     if (seen.archive_mode == "on") {
@@ -101,8 +103,9 @@ task<result<void>> local_server::state::trigger_promotion(const observation& see
             return reserved;
         return archive ? prepare_archive(directory, *archive) : result<void>{};
     };
-    auto both = disk.run(std::move(reserve), until(deadline)) &&
-                add_size_check(*this, running, seen, inside.startup(), deadline);
+    auto both =
+        disk.run(std::move(reserve), until(deadline)) &&
+        add_size_check(*this, running, seen, inside.startup(), is_unused ? wanted : 0, deadline);
     auto reserved = co_await std::move(both);
     if (!reserved || !settings.service.promote.empty()) co_return reserved;
     co_return co_await signal_promotion(deadline);
@@ -193,7 +196,8 @@ task<observation> local_server::state::look_before_promotion(boot_time deadline)
     co_return co_await look(until(deadline));
 }
 
-task<result<promotion>> server_controller::promote(timeline_id timeline, boot_time deadline) {
+task<result<promotion>> server_controller::promote(timeline_id timeline, boot_time deadline,
+                                                   bool is_unused) {
     const auto held = state_;
     observation seen = co_await held->look_before_promotion(deadline);
     if (seen.core.state != server_state::standby) {
@@ -213,7 +217,10 @@ task<result<promotion>> server_controller::promote(timeline_id timeline, boot_ti
     }
     held->promoting = held->last_postmaster;
     held->mark.begin_epoch();
-    auto told = co_await held->trigger_promotion(seen, timeline, deadline);
+    // After a long replay that answer would be old.
+    is_unused = is_unused && timeline == seen.timeline + 1 &&
+                seen.wal_end.value < seen.replay.value + short_replay_bytes;
+    auto told = co_await held->trigger_promotion(seen, timeline, is_unused, deadline);
     if (!told) co_return std::move(told).error();
     held->may_summarize = seen.server_version >= summarizer_version;
     progress_deadline moving(*held, server_work::promotion, until(deadline));

@@ -126,7 +126,7 @@ struct local_server::state : server_base {
     // Steps of promote() (server_promote.cpp).
     task<observation> look_before_promotion(boot_time deadline);
     task<result<void>> trigger_promotion(const observation& seen, timeline_id wanted,
-                                         boot_time deadline);
+                                         bool is_unused, boot_time deadline);
     task<result<void>> signal_promotion(boot_time deadline);
     task<process_life> find_summarizer();
     // `look`: called whenever the server is not writable yet. Its error ends the wait.
