@@ -300,13 +300,19 @@ task<void> archive_keeper::prove_fetchable() {
     std::string name = fetchable_name(facts_.archived);
     if (name.empty() && reign_ > 1) name = postgres::history_name(reign_);
     if (is_readable() || name.empty() || platform::boot_now() < fetch_again_) co_return;
+    // A backup server may need a moment, so the newest file might never be there.
+    if (std::string earlier = std::exchange(unfetched_, name); !earlier.empty())
+        name = std::move(earlier);
     std::string command = co_await restore_command();
     const auto there = co_await archive_has(server_, std::move(command), std::move(name),
                                             host_.config.paths.state, look_limit);
-    if (there.value_or(false))
+    if (there.value_or(false)) {
         fetchable_with_ = facts_.command;
-    else
-        fetch_again_ = platform::boot_now() + 30s;
+        unfetched_.clear();
+    } else {
+        fetch_pause_ = std::min<duration>(2 * fetch_pause_, 30s);
+        fetch_again_ = platform::boot_now() + fetch_pause_;
+    }
 }
 
 // An archive that works takes a history file within milliseconds. A refusal shows later.

@@ -139,6 +139,8 @@ private:
     std::optional<std::string>
         fetchable_with_{};  // a file of this archive_command was fetched back
     boot_time fetch_again_{};
+    duration fetch_pause_ = std::chrono::seconds(2);
+    std::string unfetched_{};  // the newest archived file at the last attempt
     duration patience_ = at_once;
     std::string offered_{};
     bool led_ = false;  // before the present pause

@@ -130,7 +130,7 @@ std::optional<archive_verdict> gap_check::verdict() const {
                 "restore may stop there",
                 open.file);
             if (is_late || !ledger().overdue.empty() || range.end - range.begin > 2)
-                open.hint = "Keep that node's data until this warning ends.";
+                open.hint = "This ends by itself. Until then, do not re-clone or remove a node.";
         } else {
             open.text = fmt::format(
                 R"(the archive may have a gap at "{}", which the former primary has not reported )"
