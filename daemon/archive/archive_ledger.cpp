@@ -115,6 +115,12 @@ api::archive_ledger continue_ledger(api::archive_ledger ledger, const recovery_p
     std::erase_if(ledger.unreported, [&](auto number) { return number > own.begin; });
     std::erase_if(ledger.suspects, [&](const auto& each) { return !path.includes(each.first); });
     if (ledger.broken && !path.includes(ledger.broken->file)) ledger.broken.reset();
+    // Recovery falls back on the parent's last segment, and exits if that is truncated.
+    if (path.legs().size() > 1)
+        ledger.suspects.emplace(
+            postgres::segment_name({(path.legs().end() - 2)->timeline, own.begin},
+                                   path.segment_size()),
+            0);
     return ledger;
 }
 

@@ -230,6 +230,7 @@ task<examined_copy> gap_check::fetch(std::string name) {
     for (int attempt = 0; attempt < 2 && !found_.unanswered && is_current(); ++attempt) {
         copy = co_await examine_archived(server_, command_, name, path_.segment_size(),
                                          node_.host.config.paths.state / "verified-copy", judge);
+        if (!path_.includes(name)) break;
         if (copy.absent) copy.absent = co_await answers();
         if (!copy.absent) break;
     }
@@ -285,11 +286,13 @@ task<gap_check::outcome> gap_check::judge_present(std::string name, examined_cop
 
 task<void> gap_check::check_suspect(std::string name, std::uint32_t wrong) {
     const auto segment = postgres::parse_segment_name(name, path_.segment_size());
-    if (!path_.includes(name)) ledger().suspects.erase(name);
-    if (!path_.includes(name) || (segment && has_segment(ledger().unverified, *segment))) co_return;
-    const examined_copy copy = co_await fetch(name);
+    if (segment && has_segment(ledger().unverified, *segment)) co_return;
+    examined_copy copy;
+    if (segment || path_.includes(name)) copy = co_await fetch(name);
     if (found_.unanswered) co_return;
-    if (!copy.absent) {
+    if (!path_.includes(name) && copy.is != archived_copy::half) {
+        ledger().suspects.erase(name);
+    } else if (!copy.absent) {
         co_await judge_present(name, copy);
     } else if (segment && wrong != 0) {
         path_.add_to(ledger().unverified, segment->number, segment->number + 1);

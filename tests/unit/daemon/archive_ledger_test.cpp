@@ -37,7 +37,8 @@ TEST_CASE("the ledger of an abandoned timeline keeps only what is on the path") 
                         path_to_timeline_4());
     CHECK(ledger.unverified == api::segment_set{{1, 5, 7}});
     CHECK(ledger.unreported == std::set<std::uint64_t>{23});
-    CHECK(ledger.suspects == decltype(ledger.suspects){{"00000002.history", 7}});
+    CHECK(ledger.suspects ==
+          decltype(ledger.suspects){{"00000002.history", 7}, {"000000020000000000000017", 0}});
 }
 
 TEST_CASE("segment ranges split and merge within their timeline") {
