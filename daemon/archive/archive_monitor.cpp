@@ -72,7 +72,10 @@ bool archive_monitor::keeps_ledger() const {
 
 void archive_monitor::learn(const node_status& other) {
     keeper_.learn(other.archived_history);
-    if (loaded_) store_.adopt(other);
+    if (!loaded_) return;
+    const bool was_broken = store_.now().ledger.broken.has_value();
+    store_.adopt(other);
+    if (!was_broken && store_.now().ledger.broken) node_.host.spawn(save());
 }
 
 archive_observation archive_monitor::observation() const {
@@ -210,11 +213,15 @@ task<void> archive_monitor::watch() {
             if (api::archive_ledger& ledger = store_.now().ledger; keeps_ledger())
                 ledger.behind =
                     before.timeline == ledger.waiting.timeline && ledger.waiting.begin < before.end;
-            // The health verdict has its own check of the state directory.
-            static_cast<void>(co_await store_.save());
+            co_await save();
         }
         co_await node_.host.beat.next(timer, archiver_interval);
     }
+}
+
+// The health verdict has its own check of the state directory.
+task<void> archive_monitor::save() {
+    static_cast<void>(co_await store_.save());
 }
 
 task<void> archive_monitor::take_over() {
@@ -335,7 +342,10 @@ task<void> archive_monitor::report_health() {
 }
 
 task<void> archive_monitor::check_gaps() {
-    if (const auto check = gaps_; keeps_ledger() && keeper_.serves_writes()) co_await check->run();
+    if (!keeps_ledger() || !keeper_.serves_writes()) co_return;
+    const std::shared_ptr<gap_check> check = gaps_;
+    co_await check->run();
+    co_await save();
 }
 
 task<audit_subject> archive_monitor::describe_subject() {

@@ -38,6 +38,7 @@ private:
     [[nodiscard]] std::string why_no_backup() const;
     [[nodiscard]] std::uint64_t slot_limit() const;
     task<void> watch();
+    task<void> save();
     task<void> take_over();
     void note_waiting(const std::vector<std::string>& files, postgres::wal_segment current);
     task<void> note_audit();

@@ -158,6 +158,13 @@ void gap_check::drop_acknowledged() {
     });
 }
 
+void gap_check::forget_repaired() {
+    auto& broken = ledger().broken;
+    if (!broken || ledger().suspects.contains(broken->file)) return;
+    const auto segment = postgres::parse_segment_name(broken->file, path_.segment_size());
+    if (!segment || !has_segment(ledger().unverified, *segment)) broken.reset();
+}
+
 // A "no" that the archive itself has given stands until it answers again.
 void gap_check::rely_on_reports() {
     blind_ = true;
@@ -168,10 +175,8 @@ void gap_check::rely_on_reports() {
         ledger().unreported.clear();
         std::erase_if(ledger().suspects, [](const auto& each) { return each.second == 0; });
     }
+    forget_repaired();
     auto& broken = ledger().broken;
-    const auto at = postgres::parse_segment_name(broken ? broken->file : "", path_.segment_size());
-    if (at && !has_segment(ledger().unverified, *at) && !ledger().suspects.contains(broken->file))
-        broken.reset();
     if (broken || ledger().overdue.empty() || !command_.empty()) return;
     const api::segment_range first = ledger().overdue.front();
     if (const auto writer = status_of_writer(first.timeline); !writer || !writer->advancing)
@@ -211,7 +216,8 @@ task<void> gap_check::run() {
     due_ = platform::boot_now() + pause_;
     if (!is_current()) co_return;
     blind_ = found_.unanswered;
-    if (found_.broken || !found_.unanswered) ledger().broken = found_.broken;
+    if (found_.broken) ledger().broken = found_.broken;
+    forget_repaired();
     if ((!found_.unanswered && !found_.pending) || !needs_wal()) drop_acknowledged();
 }
 

@@ -40,6 +40,7 @@ private:
     [[nodiscard]] api::archive_verdict missing(const std::string& name, const char* evidence) const;
     void settle(api::segment_range range);
     void drop_acknowledged();
+    void forget_repaired();
     void rely_on_reports();
     outcome report(api::archive_verdict broken);
 

@@ -107,11 +107,11 @@ def test_a_gap_is_reported_across_restarts_and_promotions(new_lab, way_out):
     lab.each(lambda host: host.stop_daemon(), [new, other])
     lab.each(lab.start_daemon, [new, other])
     warning, = wait_for(lambda: [each for host in lab.primaries() for each in warnings(host)], 90, "the warning is back")
-    assert lost in warning["text"] and not warning["advisory"]
+    assert lost in warning["text"] and not warning.get("advisory")
     if way_out == "repair":
         bring_back(lab)
     else:
-        new.replctl(*warning["hint"].split('"')[1].split()[1:])
+        lab.primary().replctl(*warning["hint"].split('"')[1].split()[1:])
     await_verdict(lab.primary(), "yes")
     assert restores_everything(lab.primary()) == (way_out == "repair")
 
