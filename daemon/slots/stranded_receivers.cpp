@@ -16,39 +16,51 @@
 namespace repld {
 namespace {
 
+struct receiver {
+    lsn restart{};                   // of its slot
+    postgres::log_position since{};  // the log has been read up to here
+    wal_position rejected{};         // timeline 0: nothing was
+};
+using receivers = std::map<std::string, receiver>;
+
 // No view shows where a client asked to start, but PostgreSQL logs the command that it rejects,
-// in any language. Timeline 0: the log has none.
-wal_position rejected_start(const postgres::server_settings& settings, const std::string& slot) {
-    const std::string command = fmt::format("SLOT \"{}\" ", slot);
-    std::istringstream words(postgres::last_log_message(settings, {command}));
+// in any language.
+receiver update_receiver(receiver known, const postgres::server_settings& settings,
+                         const postgres::slot_facts& slot) {
+    const postgres::log_position end = postgres::log_end(settings);
+    if (slot.restart != known.restart) return {slot.restart, end};
+    const std::string command = fmt::format("SLOT \"{}\" ", slot.name);
+    std::istringstream words(
+        postgres::last_log_message(settings, {command}, std::exchange(known.since, end)));
     std::string keyword;
     std::string position;
-    timeline_id timeline = 0;
-    words >> keyword >> keyword >> position >> keyword >> timeline;
-    return {timeline, parse_lsn(position).value_or(lsn{})};
+    if (timeline_id timeline = 0; words >> keyword >> keyword >> position >> keyword >> timeline)
+        known.rejected = {timeline, parse_lsn(position).value_or(lsn{})};
+    return known;
 }
 
-// By slot. The log may have moved on since the last attempt.
-using rejected_starts = std::map<std::string, wal_position>;
-
-task<void> check_receivers(const node_services& node, rejected_starts& known) {
+task<void> check_receivers(const node_services& node, receivers& known) {
     std::vector<host_trouble> found;
-    rejected_starts before = std::exchange(known, {});
+    receivers before = std::exchange(known, {});
     const postgres::observation seen = node.server->last();
     const auto& forks = seen.core.ancestors;
     for (const postgres::slot_facts& slot : seen.slots) {
         if (seen.in_recovery || forks.empty() || !slot.physical || is_repld_slot(slot.name) ||
-            !slot.restart.valid() || slot.restart > forks.back().end || slot.active)
+            slot.active)
             continue;
-        const auto logged = co_await node.host.disk.run(
-            async::job(rejected_start, node.server->instance().settings(), slot.name), look_limit);
-        const wal_position asked = logged && logged->timeline != 0 ? *logged : before[slot.name];
-        known[slot.name] = asked;
+        // Older messages count only if the slot has not passed the fork.
+        if (slot.restart <= forks.back().end) before.try_emplace(slot.name, receiver{slot.restart});
+        const auto updated =
+            co_await node.host.disk.run(async::job(update_receiver, before[slot.name],
+                                                   node.server->instance().settings(), slot),
+                                        look_limit);
+        const wal_position asked =
+            (known[slot.name] = updated.value_or(before[slot.name])).rejected;
         // It may be on a timeline that the cluster has abandoned altogether.
         const auto fork = std::find_if(forks.rbegin(), forks.rend(), [&](const auto& left) {
             return left.timeline <= asked.timeline;
         });
-        if (fork == forks.rend() || asked.timeline >= seen.timeline || slot.restart > fork->end ||
+        if (fork == forks.rend() || asked.timeline >= seen.timeline ||
             (fork->timeline == asked.timeline && asked.end <= fork->end))
             continue;
         const auto fork_segment = [&, size = seen.wal_segment_size](timeline_id timeline) {
@@ -71,7 +83,7 @@ task<void> check_receivers(const node_services& node, rejected_starts& known) {
 }  // namespace
 
 task<void> watch_for_stranded_receivers(node_services node) {
-    rejected_starts known;
+    receivers known;
     std::function<task<void>()> round = [&] { return check_receivers(node, known); };
     co_await periodically(node.host, std::chrono::seconds(5), std::move(round));
 }

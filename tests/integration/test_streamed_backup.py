@@ -10,7 +10,7 @@ from archived import build, standby_of, start_restored, switch_over, timeline_of
 from conftest import with_all
 from hosts import folder, lose_and_return, others
 from lab import consumers
-from lab.lab import wait_for
+from lab.lab import holds_for, wait_for
 
 
 def add_row(lab, receiver):
@@ -59,6 +59,9 @@ def strand_and_repair(lab, receiver, directory):
     def stranded():
         return [each for each in lab.show()["warnings"] if each["check"] == "archive"]
     warning, = wait_for(lambda: receiver.keep_running() or stranded(), 60, "the receiver is reported")
+    wait_for(lambda: lab.primary().sql("select pg_replication_slot_advance('barman', pg_current_wal_lsn())"), 20, "as if it were created anew")
+    holds_for(7, lambda: receiver.keep_running() or lab.primaries(), "the receiver keeps trying")
+    assert wait_for(lambda: receiver.keep_running() or stranded(), 60, "it is still reported") == [warning]
     first, command = re.findall(r'"([^"]+)"', warning["hint"])
     for name in os.listdir(directory):
         if name[:24] >= first and not name.endswith(".history"):
