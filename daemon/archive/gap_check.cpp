@@ -107,7 +107,7 @@ std::string gap_check::remedy(std::string_view repair) const {
 archive_verdict gap_check::missing(const std::string& name, const char* evidence) const {
     return {archive_verdict::no,
             fmt::format(R"(a restore would stop at a gap in the archive: "{}" {})", name, evidence),
-            remedy("If the former primary is down, start it: it archives the rest of its WAL."),
+            remedy("If the former primary can return, start it: it archives the rest of its WAL."),
             name};
 }
 
@@ -121,7 +121,10 @@ std::optional<archive_verdict> gap_check::verdict() const {
         if (is_acknowledged(range.timeline) ||
             (blind_ && has_segment(reported_, {range.timeline, range.end - 1})))
             continue;
-        open.file = path_.name(range.begin);
+        auto first = range.begin;
+        while (queued_.contains(path_.name(first)) && queued_.contains(path_.name(first + 1)))
+            ++first;
+        open.file = path_.name(first);
         const bool is_late = platform::boot_now() >= active_at_ + silent_for;
         const auto writer = status_of_writer(range.timeline);
         if (!blind_ || (writer && writer->advancing)) {
