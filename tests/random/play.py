@@ -291,8 +291,9 @@ class Play:
         self.complain("loss", oracles.loss(lost, excuse, [each for each in samples if each[0] not in self.hands.touched and not forced]))
         incidents = [each for each in self.ask("cluster", "lost")["incidents"] if each["id"] not in self._incidents]
         self._incidents |= {each["id"] for each in incidents}
-        # A host that was declared lost keeps its writes in its old data directory.
-        self.complain("cluster lost", oracles.lost_report([] if "force-quorum" in commands else lost, present, incidents,
+        # A host that was declared lost keeps its writes in its old data directory, and a wiped one has none.
+        gone = "force-quorum" in commands or "primary: !wipe" in commands
+        self.complain("cluster lost", oracles.lost_report([] if gone else lost, present, incidents,
                                                           bool(kinds & {"backend", "postmaster"})))
         failed_over = None if kinds or re.search("!off|!stop|--failover", commands) else False
         if self.forecast:
