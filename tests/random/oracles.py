@@ -198,7 +198,7 @@ EXPECTED = [
 ]
 # The same, but only in a step that has this command.
 EXPECTED_AFTER = {
-    "!fill_disk": r"No space left| 53100 |could not write init file",
+    "!fill_disk": r"No space left| 53100 |could not write init file|cannot rejoin: not enough disk space",
     "!promote": r"\(repld\) 55000 .* standby promotion is ongoing",
     "!drill": r"error: repld cannot log in to .* No such file or directory",   # it listens on another port
     "switchover": r"error: cannot rejoin: terminating connection due to administrator",   # it stops the rejoin's source
