@@ -4,6 +4,7 @@ import pathlib
 import re
 import signal
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from conftest import PATIENT, SETTINGS, with_all
@@ -194,7 +195,28 @@ def test_other_causes_are_not_taken_for_damage(new_lab):
         assert "clone" not in hint_of(w, "start", "n2")
 
 
-@pytest.mark.parametrize("stop", ["clean", "unclean"])
+def switch_over_during_a_crash(primary, target):
+    """The switchover's checkpoint crashes the server, and the shutdown is requested before redo begins."""
+    checkpointer = primary.value("select pid from pg_stat_activity where backend_type = 'checkpointer'")
+    processes.send(checkpointer, signal.SIGSTOP)
+    origins = pathlib.Path(primary.data, "pg_logical/replorigin_checkpoint")
+    content = origins.read_bytes()
+    origins.unlink()
+    primary.run("mkfifo", str(origins))   # the restart waits here
+    with ThreadPoolExecutor(1) as pool:
+        command = pool.submit(target.replctl, "standby", "switchover", "--force", limit=90)
+        wait_for(lambda: primary.sql("select 1 from pg_stat_activity where wait_event = 'CheckpointStart'"), 30, "a checkpoint is due")
+        primary.daemon.send_signal(signal.SIGSTOP)
+        processes.send(checkpointer, signal.SIGKILL)
+        wait_for(lambda: "was interrupted" in primary.server_log_text(), 30, "the restart has begun")
+        primary.daemon.send_signal(signal.SIGCONT)
+        wait_for(lambda: "stopping" in pathlib.Path(primary.data, "postmaster.pid").read_text("utf-8"), 30, "the shutdown is requested")
+        origins.write_bytes(content)
+        origins.unlink()
+        command.result()
+
+
+@pytest.mark.parametrize("stop", ["clean", "unclean", "crash"])
 def test_a_forced_switchover_leaves_a_broken_primary(new_lab, stop):
     lab = pair(new_lab)
     n1, n2, w = lab.hosts.values()
@@ -202,6 +224,8 @@ def test_a_forced_switchover_leaves_a_broken_primary(new_lab, stop):
     if stop == "clean":
         damage(n1)
         follow(w, hint_of(w, "commits", "n1"), "standby switchover")
+    elif stop == "crash":
+        switch_over_during_a_crash(n1, n2)
     else:
         os.chmod(os.path.join(n1.data, "pg_logical/snapshots"), 0)   # every checkpoint fails
         assert n2.replctl("standby", "switchover", check=False, limit=60).code != 0

@@ -82,6 +82,11 @@ result<stored_control> final_checkpoint(const std::filesystem::path& data_direct
     return first;
 }
 
+error without_checkpoint() {
+    return {errc::io, "PostgreSQL has stopped serving without writing a shutdown checkpoint", "",
+            "", error_kind::unclean_stop};
+}
+
 }  // namespace
 
 task<std::string> shutdown_deadline::blockers() {
@@ -90,6 +95,16 @@ task<std::string> shutdown_deadline::blockers() {
     const auto checkpoint = co_await server().looking.run(
         async::job(final_checkpoint, server().settings.data_directory), shutdown_file_limit);
     co_return describe_blockers(*sample, checkpoint.has_value());
+}
+
+task<bool> shutdown_deadline::has_no_checkpoint_to_send() {
+    const auto sample = co_await sample_activity(server());
+    if (!sample || has_role(*sample, server_role::session) ||
+        has_role(*sample, server_role::walsender))
+        co_return false;
+    const auto control = co_await server().looking.run(
+        async::job(stored_control_of, server().settings.data_directory), shutdown_file_limit);
+    co_return control.has_value() && control->state != cluster_state_on_disk::shut_down;
 }
 
 // PostgreSQL waits for them before the shutdown checkpoint (WalSndWaitStopping) and after it. The
@@ -256,6 +271,7 @@ task<result<stop_report>> watched_stop::run(shutdown_deadline& deadline) {
                 co_return report;
             }
             if (!watch->dead()) {
+                if (co_await deadline.has_no_checkpoint_to_send()) co_return without_checkpoint();
                 stop_report report;
                 report.kept_by = co_await deadline.blockers();
                 co_return report;
