@@ -200,19 +200,20 @@ def switch_over_during_a_crash(primary, target):
     checkpointer = primary.value("select pid from pg_stat_activity where backend_type = 'checkpointer'")
     processes.send(checkpointer, signal.SIGSTOP)
     origins = pathlib.Path(primary.data, "pg_logical/replorigin_checkpoint")
-    content = origins.read_bytes()
-    origins.unlink()
+    saved = origins.rename(origins.with_suffix(".saved"))
     primary.run("mkfifo", str(origins))   # the restart waits here
     with ThreadPoolExecutor(1) as pool:
         command = pool.submit(target.replctl, "standby", "switchover", "--force", limit=90)
         wait_for(lambda: primary.sql("select 1 from pg_stat_activity where wait_event = 'CheckpointStart'"), 30, "a checkpoint is due")
         primary.daemon.send_signal(signal.SIGSTOP)
-        processes.send(checkpointer, signal.SIGKILL)
-        wait_for(lambda: "was interrupted" in primary.server_log_text(), 30, "the restart has begun")
-        primary.daemon.send_signal(signal.SIGCONT)
+        try:
+            processes.send(checkpointer, signal.SIGKILL)
+            wait_for(lambda: "was interrupted" in primary.server_log_text(), 30, "the restart has begun")
+        finally:
+            primary.daemon.send_signal(signal.SIGCONT)
         wait_for(lambda: "stopping" in pathlib.Path(primary.data, "postmaster.pid").read_text("utf-8"), 30, "the shutdown is requested")
-        origins.write_bytes(content)
-        origins.unlink()
+        primary.run("cp", str(saved), str(origins))
+        saved.replace(origins)
         command.result()
 
 

@@ -129,8 +129,8 @@ public:
     // R38: a fast stop by signal, watched until the shutdown checkpoint is written. Nothing writes
     // WAL after that. Some processes may live on; seal() ends them. A server that still runs at the
     // deadline is reported, not an error, and goes on stopping. Returns up to a second after the
-    // deadline. Also correct for a stopped server. Errors: io (it ended without a shutdown
-    // checkpoint), timed_out (the data directory does not answer).
+    // deadline. Also correct for a stopped server. Errors: io (it ended, or stalled for good,
+    // without a shutdown checkpoint), timed_out (the data directory does not answer).
     [[nodiscard]] task<result<stop_report>> stop_watched(stop_server order);
 
     // R38, after stop_watched(): puts standby.signal on disk, so that the server can only start as

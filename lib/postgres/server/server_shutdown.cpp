@@ -82,11 +82,6 @@ result<stored_control> final_checkpoint(const std::filesystem::path& data_direct
     return first;
 }
 
-error without_checkpoint() {
-    return {errc::io, "PostgreSQL has stopped serving without writing a shutdown checkpoint", "",
-            "", error_kind::unclean_stop};
-}
-
 }  // namespace
 
 task<std::string> shutdown_deadline::blockers() {
@@ -104,7 +99,8 @@ task<bool> shutdown_deadline::has_no_checkpoint_to_send() {
         co_return false;
     const auto control = co_await server().looking.run(
         async::job(stored_control_of, server().settings.data_directory), shutdown_file_limit);
-    co_return control.has_value() && control->state != cluster_state_on_disk::shut_down;
+    co_return control.has_value() && control->state != cluster_state_on_disk::shut_down &&
+        control->state != cluster_state_on_disk::shutting_down;
 }
 
 // PostgreSQL waits for them before the shutdown checkpoint (WalSndWaitStopping) and after it. The
@@ -271,7 +267,6 @@ task<result<stop_report>> watched_stop::run(shutdown_deadline& deadline) {
                 co_return report;
             }
             if (!watch->dead()) {
-                if (co_await deadline.has_no_checkpoint_to_send()) co_return without_checkpoint();
                 stop_report report;
                 report.kept_by = co_await deadline.blockers();
                 co_return report;

@@ -33,7 +33,7 @@ public:
 
     // The processes that the shutdown is waiting for, as a phrase.
     [[nodiscard]] task<std::string> blockers();
-    // No session or walsender is left, yet there is no shutdown checkpoint. A fast shutdown stays
+    // No session or walsender is left, yet no shutdown checkpoint has begun. A fast shutdown stays
     // that way if it is requested early in the restart after a crash (docs/design/postgresql.md).
     [[nodiscard]] task<bool> has_no_checkpoint_to_send();
 

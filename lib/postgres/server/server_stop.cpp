@@ -275,6 +275,10 @@ task<result<stop_report>> server_controller::stop_watched(stop_server order) {
     if (!order.follows_progress) deadline.fix();
     auto report = co_await held->stopping.run(deadline);
     if (report && report->stopped) held->note(note_level::debug, "shutdown checkpoint complete");
+    if (!report || report->stopped || !order.follows_progress) co_return report;
+    if (co_await deadline.has_no_checkpoint_to_send())
+        co_return error{errc::io, "the shutdown has stalled before its checkpoint", "", "",
+                        error_kind::unclean_stop};
     co_return report;
 }
 
