@@ -141,8 +141,7 @@ def halted_switchover(trio, old, new):
     with open(old.halt_file, "w", encoding="ascii") as file:
         file.write("stop")
     words = new.words([trio.binary("replctl"), "--config", new.config, "standby", "switchover"])
-    with subprocess.Popen(words, cwd=new.dir, env=new.environment(), stdout=subprocess.DEVNULL,
-                          stderr=subprocess.DEVNULL, stdin=subprocess.DEVNULL) as command:
+    with subprocess.Popen(words, cwd=new.dir, env=new.environment(), stdin=subprocess.DEVNULL) as command:
         try:
             wait_for(lambda: os.path.exists(reached), 30, "the old primary's daemon is about to stop its server")
             yield
