@@ -100,12 +100,14 @@ class Archive:
 
     def offered_twice(self):
         """Names that came with more than one content, with the nodes that offered them. Not the history file of a server
-        that was promoted by hand: its archiver may be quicker than the fence."""
+        that was promoted by hand: its archiver may be quicker than the fence. Nor a partial segment: PostgreSQL gives
+        it the same name in every promotion from that segment, and no restore reads it."""
         folder_, found = os.path.join(self.lab.dir, "offered"), {}
         for name in sorted(os.listdir(folder_)):
             with open(os.path.join(folder_, name), encoding="utf-8") as file:
                 lines = set(file.read().splitlines())
-            if len({line.split()[0] for line in lines}) > 1 and name not in getattr(self.lab, "by_hand", ()):
+            exempt = name in getattr(self.lab, "by_hand", ()) or name.endswith(".partial")
+            if len({line.split()[0] for line in lines}) > 1 and not exempt:
                 found[name] = sorted(lines)
         return found
 
@@ -135,7 +137,8 @@ def archive(trio):
     """No name is offered with two contents, after anything that a test does to the primaries."""
     found = Archive(trio)
     yield found
-    assert not found.offered_twice()
+    twice = found.offered_twice()
+    assert not twice, twice
 
 
 def unsafe(lab, name, host=None):
