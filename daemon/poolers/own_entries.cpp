@@ -80,6 +80,8 @@ task<std::vector<api::pooler_entry>> read_own_entries(host_service& host,
     auto listed = read.value_or(std::map<std::string, ini_entry>());
     const bool route_is_known =
         std::ranges::any_of(listed, [](const auto& key) { return key.second.routed; });
+    // The route of a pooler on another host may be written by another node.
+    const bool may_follow = !route_is_known && (!how.route_command.empty() || !runs_here);
     const auto lists = [](const auto& names, const std::string& name) {
         return std::ranges::count(names, name) != 0;
     };
@@ -93,8 +95,8 @@ task<std::vector<api::pooler_entry>> read_own_entries(host_service& host,
                                lists(own.accept_differences, "pooler") ||
                                lists(own.accept_differences, "pooler " + each.name);
         if (is_exempt || listed[listed.contains(each.name) ? each.name : "*"].routed) continue;
-        entries.push_back({each.name, each.host, each.port, runs_here && means_own_host(each.host),
-                           !how.route_command.empty() && !route_is_known});
+        entries.push_back(
+            {each.name, each.host, each.port, runs_here && means_own_host(each.host), may_follow});
     }
     co_return entries;
 }
