@@ -99,14 +99,14 @@ class Archive:
         self.add_row()
 
     def offered_twice(self):
-        """Names that came with more than one content, with the nodes that offered them. Not the history file of a server
-        that was promoted by hand: its archiver may be quicker than the fence. Nor a partial segment: PostgreSQL gives
+        """Names that came with more than one content, with the nodes that offered them. Not the history file of a dead
+        end: its server may archive it before the next primary offers a placeholder. Nor a partial segment: PostgreSQL gives
         it the same name in every promotion from that segment, and no restore reads it."""
         folder_, found = os.path.join(self.lab.dir, "offered"), {}
         for name in sorted(os.listdir(folder_)):
             with open(os.path.join(folder_, name), encoding="utf-8") as file:
                 lines = set(file.read().splitlines())
-            exempt = name in getattr(self.lab, "by_hand", ()) or name.endswith(".partial")
+            exempt = name in getattr(self.lab, "dead_ends", ()) or name.endswith(".partial")
             if len({line.split()[0] for line in lines}) > 1 and not exempt:
                 found[name] = sorted(lines)
         return found
@@ -172,11 +172,16 @@ def timeline_of(primary):
     return int(primary.value("select pg_walfile_name(pg_current_wal_lsn())")[:8], 16)
 
 
+def expect_a_dead_end(lab):
+    """The cluster may not continue from the next timeline."""
+    lab.dead_ends = {*getattr(lab, "dead_ends", ()), f"{timeline_of(lab.primary()) + 1:08X}.history"}
+
+
 def promote_by_hand(lab):
     """Somebody promotes a standby; it archives the history file of a timeline that nobody gave out, and is fenced."""
     rogue = standby_of(lab)
     told = len(rogue.log_text())
-    lab.by_hand = {*getattr(lab, "by_hand", ()), f"{timeline_of(lab.primary()) + 1:08X}.history"}
+    expect_a_dead_end(lab)
     rogue.promote_by_hand()
     wait_for(lambda: "writable without a lease" in rogue.log_text()[told:], 30, "fenced")
     lab.wait_healthy(90)

@@ -240,6 +240,7 @@ def test_a_standby_that_misses_two_promotions_in_one_segment_catches_up_in_a_qui
         wait_for(lambda: not processes.alive(receiver), 10, "it no longer streams")
         trio.primary().sql("create table missed ()")
         wait_for(lambda: other.value("select to_regclass('missed') is not null"), 10, "the other standby is ahead")
+        archived.expect_a_dead_end(trio)   # the second crash may come before any standby follows
         for _ in range(2):
             before = timeline_of(trio.primary())
             trio.primary().kill_postmaster()
