@@ -130,6 +130,7 @@ def test_pg_receivewal(trio):
         assert trio.primary().replctl("cluster", "settings", "gap_acknowledged", str(before + 3), check=False).code == 2
         trio.primary().replctl(*warning["hint"].split('"')[1].split()[1:])
         wait_for(lambda: not gap_warnings(trio), 20, "the warning is acknowledged")
+    wait_for(lambda: trio.primary().sql("select pg_drop_replication_slot('backup')"), 20, "the slot is dropped")
 
 
 @with_all
