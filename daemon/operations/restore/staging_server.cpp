@@ -13,6 +13,7 @@
 #include "operations/restore/staging_dir.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
+#include "postgres/client/causes.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/datadir/layout.hpp"
@@ -297,7 +298,8 @@ recovery_failure explain_recovery_failure(std::string_view log, const restore_ta
         end.text = "The backup was taken after the target.";
         return end;
     }
-    const std::string fatal = after(log, "FATAL:  ");
+    const std::string_view line = postgres::last_fatal_line(log);
+    const std::string fatal = after(line, "FATAL:  ") + after(line, "PANIC:  ");
     // A backup from an abandoned branch fails in any of these ways, depending on which segments of
     // the same numbers the target timeline has.
     for (const std::string_view words :

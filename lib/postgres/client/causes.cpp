@@ -11,7 +11,8 @@ bool quotes_any(std::string_view output, std::initializer_list<std::string_view>
     });
 }
 
-// Logins that are refused during the start are logged as FATAL too.
+}  // namespace
+
 std::string_view last_fatal_line(std::string_view log) {
     std::string_view found;
     while (!log.empty()) {
@@ -22,8 +23,6 @@ std::string_view last_fatal_line(std::string_view log) {
     }
     return found;
 }
-
-}  // namespace
 
 error_kind classify_error(std::string_view sqlstate, std::string_view message) {
     if (sqlstate.starts_with("28")) return error_kind::login_rejected;

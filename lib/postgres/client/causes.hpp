@@ -11,6 +11,9 @@ namespace repld::postgres {
 // `sqlstate` is empty if no backend answered.
 [[nodiscard]] error_kind classify_error(std::string_view sqlstate, std::string_view message);
 
+// The last FATAL or PANIC line, except those of logins that a starting server has refused.
+[[nodiscard]] std::string_view last_fatal_line(std::string_view log);
+
 // `log`: the last lines of the log of a server that has exited.
 [[nodiscard]] error_kind classify_start_failure(std::string_view log);
 

@@ -240,6 +240,9 @@ TEST_CASE("restore: why the recovery ended") {
               "FATAL:  requested recovery stop point is before consistent recovery point")
               .is == recovery_failure::reason::target_before_backup);
     CHECK(explain_recovery_failure("FATAL:  no room\n").text == "PostgreSQL reported: no room.");
+    CHECK(explain_recovery_failure("FATAL:  could not locate required checkpoint record\n"
+                                   "FATAL:  the database system is starting up\n")
+              .is == recovery_failure::reason::other_branch);
     restore_target point;
     point.is = restore_target::kind::name;
     point.name = "release 7";
