@@ -86,11 +86,9 @@ def set_parameter(host, name, value):
     host.sql("select pg_reload_conf()")
 
 
-@pytest.mark.usefixtures("default_timings")
 def test_a_fence_starts_no_archiving(trio, archive):
     """A fast shutdown completes the last segment. The daemon archives it afterwards."""
     old, callers = trio.primary(), os.path.join(trio.dir, "callers")
-    old.replctl("cluster", "settings", "demote_margin", "50%")   # so that the fence does not cut the shutdown short
     before = old.value("show archive_command")
     set_parameter(old, "archive_command", f"echo %f $(cat /proc/$PPID/comm) >> {callers}; {before}")
     archive.add_row()
@@ -100,7 +98,6 @@ def test_a_fence_starts_no_archiving(trio, archive):
     trio.network.heal()
     trio.wait_healthy(90)
     wait_for(lambda: archived.has_segment(archive.path, segment), 60, "it is archived")
-    old.replctl("cluster", "settings", "demote_margin", "20%")
     set_parameter(old, "archive_command", before)
     with open(callers, encoding="utf-8") as file:
         assert {line.split()[1] for line in file if line.startswith(segment)} == {"repld"}
