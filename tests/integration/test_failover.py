@@ -6,7 +6,7 @@ import time
 import psycopg2
 import pytest
 
-from conftest import SETTINGS, with_all
+from conftest import PATIENT, SETTINGS, with_all
 from hosts import lose_and_return, others
 from lab.lab import PATIENCE, holds_for, wait_for
 from lab.settings import repld_text, write_file, write_repld
@@ -46,6 +46,12 @@ def test_crash_failover(trio):
     assert shown["leader"] == new.name and shown["term"] > term
     explained = trio["w"].replctl("cluster", "explain").out
     assert f'because "{old.name}" released its lease' in explained, f"the lease was waited out: {explained}"
+
+
+def test_a_large_demote_margin_allows_a_promotion(new_lab):
+    lab = new_lab().build(data=2, settings_={**PATIENT, "demote_margin": "50%"})
+    lab["n1"].power_off()
+    wait_for(lambda: lab.primaries([lab["n2"]]), 30, "n2 takes over")
 
 
 @with_all

@@ -67,7 +67,9 @@ void primary::promote_when_safe() {
     const auto end = rounds_.lease_end();
     const auto& settings = rounds_.committed()->settings;
     const duration least = rounds_.margin() + settings.lease_duration / 4;
-    if (!end || *end - now_ < least || !guard_.covers(now_ + least)) return;
+    // The guard fires half a margin early, so with a large margin it never covers all of that.
+    const duration guarded = std::min<duration>(least, settings.lease_duration / 2);
+    if (!end || *end - now_ < least || !guard_.covers(now_ + guarded)) return;
     if (!rules_.fits_promotion()) return;
     if (postgres_.is_busy()) return;
     reign_.enter(reign::phase::promoting);
