@@ -34,7 +34,7 @@ enum class error_kind {
     disk_full,             // of the file system, or by the user's quota
     missed_target,         // a backup does not lead to the wished moment; another one may
     managed_by_patroni,
-    unclean_stop,  // it has exited without a shutdown checkpoint
+    unclean_stop,  // it has exited, or stalled for good, without a shutdown checkpoint
     // Why a server does not start or replay.
     data_missing,
     data_damaged,
