@@ -321,7 +321,7 @@ void forecaster::predict_election(forecast& result) const {
     const cluster_settings& settings = state_.settings;
     const duration distance = until_majority([&](node_id id) { return round_trip(first.id, id); });
     if (distance > settings.usable(settings.lease_duration) - settings.demote_margin() -
-                       settings.lease_duration / 4) {
+                       settings.time_to_renew()) {
         result.obstacle = loss_obstacle::slow_link;
         result.involved = {first.id};
         return;

@@ -359,6 +359,12 @@ duration cluster_settings::demote_margin() const {
     return duration(lease_duration.count() / million * demote_margin_ppm);
 }
 
+// With a large margin, a fresh lease has less than a quarter to spare. Half of what it has is at
+// least one heartbeat interval.
+duration cluster_settings::time_to_renew() const {
+    return std::min<duration>(lease_duration / 4, (usable(lease_duration) - demote_margin()) / 2);
+}
+
 std::vector<setting_row> list_settings(const cluster_settings& settings) {
     const cluster_settings defaults;
     std::vector<setting_row> rows;

@@ -69,6 +69,8 @@ struct cluster_settings {
     [[nodiscard]] duration usable(duration figure) const;
     // How long before the lease's end PostgreSQL is stopped.
     [[nodiscard]] duration demote_margin() const;
+    // How much of the lease must be left, besides that margin, to make a server writable.
+    [[nodiscard]] duration time_to_renew() const;
 };
 
 // "on", "true" or "yes", and their opposites.

@@ -13,8 +13,9 @@ namespace repld {
 namespace {
 
 constexpr duration elect_limit = std::chrono::milliseconds(600);
-// The guard gets a new deadline when the lease has grown by this fraction, not at every answer.
-constexpr int order_steps_per_lease = 16;
+// The guard gets a new deadline when the lease has grown by this fraction of the time to renew it,
+// not at every answer.
+constexpr int order_steps = 4;
 // In leases: long enough for voters that have just been started, also one after the other.
 constexpr int confirm_waits = 3;
 
@@ -255,7 +256,7 @@ void leader::arm_guard() {
     // deadline, the guard would kill the standby before it gets the next order.
     const bool is_first = reign_.is(reign::phase::electing) && !guard_.ordered();
     if (until <= now_ + (is_first ? lease / 4 : duration::zero())) return;
-    const duration step = lease / order_steps_per_lease;
+    const duration step = rounds_.sent_value().settings.time_to_renew() / order_steps;
     // After a change to a shorter lease the deadline moves back.
     if (!guard_.ordered() || *guard_.ordered() > *end || until > *guard_.ordered() + step)
         guard_.arm(until, rounds_.guard_margin());
@@ -279,8 +280,7 @@ start_verdict leader::may_start(boot_time now) const {
     if (!end || *end <= now) return no("the lease of this node has expired");
     const duration left = *end - now;
     // As for a promotion: the lease must still be renewed when the server is up.
-    const duration least = rounds_.margin() + rounds_.sent_value().settings.lease_duration / 4;
-    if (left < least) {
+    if (left < rounds_.least_lease()) {
         start_verdict refused = no("the lease of this node is about to expire");
         refused.lease_left = left;
         return refused;
@@ -503,8 +503,7 @@ void leader::end_pause(std::uint64_t request) {
     };
     if (!rounds_.committed()->paused) return out_.put(reply{request, {}});
     const auto end = rounds_.lease_end();
-    const auto& settings = rounds_.committed()->settings;
-    if (!end || *end - now_ < rounds_.margin() + settings.lease_duration / 4)
+    if (!end || *end - now_ < rounds_.least_lease())
         return refuse("a majority of the voters is unreachable",
                       "See \"replctl cluster show\" for the unreachable nodes.");
     if (postgres_.foreign() && server_.state != server_state::stopped)

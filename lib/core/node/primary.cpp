@@ -65,11 +65,8 @@ void primary::promote_when_safe() {
         return rounds_.propose(std::move(next), {});
     }
     const auto end = rounds_.lease_end();
-    const auto& settings = rounds_.committed()->settings;
-    const duration least = rounds_.margin() + settings.lease_duration / 4;
-    // The guard fires half a margin early, so with a large margin it never covers all of that.
-    const duration guarded = std::min<duration>(least, settings.lease_duration / 2);
-    if (!end || *end - now_ < least || !guard_.covers(now_ + guarded)) return;
+    const boot_time needed = now_ + rounds_.least_lease();
+    if (!end || *end < needed || !guard_.covers(needed - rounds_.guard_margin())) return;
     if (!rules_.fits_promotion()) return;
     if (postgres_.is_busy()) return;
     reign_.enter(reign::phase::promoting);

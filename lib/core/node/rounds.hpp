@@ -64,6 +64,10 @@ public:
     // earlier.
     [[nodiscard]] duration margin() const;
     [[nodiscard]] duration guard_margin() const { return margin() / 2; }
+    // How much of the lease must be left to make a server writable.
+    [[nodiscard]] duration least_lease() const {
+        return margin() + sent_value().settings.time_to_renew();
+    }
     // The lease of the previous ballot lasts until the new ballot has a majority.
     void carry_lease(boot_time end) { lease_.begin(now_, end); }
     [[nodiscard]] bool is_carried() const { return lease_.carried() != boot_time{}; }

@@ -51,6 +51,21 @@ TEST_CASE("R32 a lease that is about to run out starts nothing, and one that has
     CHECK_SAFE(w);
 }
 
+TEST_CASE("R32 every accepted demote_margin allows a start and a promotion") {
+    for (const auto& margin : {"20%", "50%", "80%", "93%"}) {
+        INFO("demote_margin " << margin);
+        script w({.data = 3, .guard = true});
+        w.create_and_join_all();
+        REQUIRE(w.set("heartbeat_interval", "100ms"));
+        REQUIRE(w.set("demote_margin", margin));
+        w.run_for(1s);
+        CHECK_FALSE(w.run_until([&] { return !verdict(w, 1).as_it_is; }, 10s));
+        w.power_off(1);
+        CHECK(w.run_until([&] { return w.leader() > 1; }, 30s));
+        CHECK_SAFE(w);
+    }
+}
+
 TEST_CASE("R32 the clock of the question counts, not that of the last event") {
     lone_node n(stored(2));
     n.lead({1, 2, 3});
