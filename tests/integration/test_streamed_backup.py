@@ -145,7 +145,7 @@ def test_a_receiver_at_a_timeline_that_ends_with_its_segment_is_reported_and_can
             os.kill(pid, signal.SIGSTOP)
         last = old.value("select pg_walfile_name(pg_switch_wal())")
         end = old.value("select pg_current_wal_flush_lsn()")
-        wait_for(lambda: receiver.has_everything_up_to(last), 30, "the receiver has the segment")
+        wait_for(lambda: os.path.exists(f"{host.dir}/log/edge.wal/{last}"), 30, "the receiver has completed the segment")
         for standby in set(trio.data_hosts()) - {old}:
             wait_for(lambda standby=standby: standby.value("select pg_last_wal_receive_lsn() >= %s::pg_lsn", [end]), 30, "a standby has it")
         new = lose_and_return(trio, old)
