@@ -109,6 +109,14 @@ lineage locate(const cluster_state& state, const wal_position& position) {
     return {relation::unknown_timeline, {}};
 }
 
+bool was_never_promoted(const cluster_state& state, node_id id, const wal_position& position,
+                        const std::optional<last_written>& written) {
+    if (state.timelines.empty()) return false;
+    const timeline_entry& last = state.timelines.back();
+    return last.by.node == id && last.parent == position.timeline && !last.restored &&
+           (!written || written->end.timeline < last.timeline);
+}
+
 bool is_of_another(const cluster_state& known, node_id self, timeline_id timeline) {
     const auto* entry = entry_of(known, timeline);
     return entry != nullptr && entry->by.node != self;

@@ -247,6 +247,12 @@ struct lineage {
 };
 [[nodiscard]] lineage locate(const cluster_state& state, const wal_position& position);
 
+// R26: `id` was elected last, its server is still on the parent timeline, and it knows of no WAL on
+// the new one. The listed fork never happened, so WAL from beyond it does not disqualify this node.
+[[nodiscard]] bool was_never_promoted(const cluster_state& state, node_id id,
+                                      const wal_position& position,
+                                      const std::optional<last_written>& written);
+
 // The timelines that lead to the last one, newest first.
 [[nodiscard]] std::vector<timeline_entry> living_branch(const cluster_state& state);
 

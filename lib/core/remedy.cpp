@@ -86,7 +86,10 @@ step situation::step_with_majority(node_id at) const {
         return counts(other.second) > place.counts &&
                locate(value(), *other.second.position).is == lineage::relation::diverged;
     });
-    if (place.is != lineage::relation::on_branch || outdone || !has_majority(agrees) ||
+    const bool eligible = place.is == lineage::relation::on_branch ||
+                          (place.is == lineage::relation::diverged &&
+                           was_never_promoted(value(), at, *own.position, own.written));
+    if (!eligible || outdone || !has_majority(agrees) ||
         is_unproven(value(), at, own.origin, own.position->timeline))
         return step::accept_data_loss;
     bool insist = false;

@@ -86,6 +86,41 @@ def set_parameter(host, name, value):
     host.sql("select pg_reload_conf()")
 
 
+def await_election(host):
+    def elections():
+        nodes = host.replctl("cluster", "explain", form="json", check=False).json["nodes"]
+        return {each["text"] for node in nodes for each in node["decisions"] if each["event"] == "elected"}
+    before = elections()
+    wait_for(lambda: elections() - before, 60, "another election")
+
+
+def test_a_standby_that_restores_past_its_fork_before_its_promotion_is_elected_again(trio, archive):
+    """No promotion starts while the guards hang. Meanwhile the last segment of the lost primary reaches the archive."""
+    old = trio.primary()
+    standbys = [host for host in trio.data_hosts() if host is not old]
+    archive.add_row()
+    archive.stop()
+    guards = [host.guard_pid() for host in standbys]
+    senders = [pid for (pid,) in old.sql("select pid from pg_stat_replication")]
+    for pid in guards + senders:
+        os.kill(pid, signal.SIGSTOP)
+    row, segment = archive.add_row(wait=False)
+    old.power_off()
+    await_election(standbys[0])
+    late = shutil.copy(os.path.join(old.data, "pg_wal", segment), trio.dir)
+    os.chmod(late, 0o644)
+    os.rename(late, os.path.join(archive.path, segment))
+    archive.go_on()
+    wait_for(lambda: all(host.value("select max(n) from kept") == row for host in standbys), 60, "both have restored it")
+    await_election(standbys[0])
+    assert not trio.primaries(standbys)
+    for pid in guards:
+        os.kill(pid, signal.SIGCONT)
+    wait_for(lambda: trio.primaries(standbys), 60, "a new primary")
+    trio.start_daemon(old)
+    assert trio.wait_healthy(90).value("select max(n) from kept") == row
+
+
 def test_a_fence_starts_no_archiving(trio, archive):
     """A fast shutdown completes the last segment. The daemon archives it afterwards."""
     old, callers = trio.primary(), os.path.join(trio.dir, "callers")
@@ -143,7 +178,6 @@ def test_a_fence_during_a_copy(trio, archive, fence, hangs):
     assert archive.restored_rows() == list(range(1, last + 1))
 
 
-@pytest.mark.usefixtures("default_timings")
 def test_another_server_has_archived_under_the_current_timeline(trio, archive):
     if timeline_of(trio.primary()) == 1:
         switch_over(trio, standby_of(trio))
@@ -181,7 +215,6 @@ def test_another_server_has_archived_under_the_current_timeline(trio, archive):
 
 
 @with_all
-@pytest.mark.usefixtures("default_timings")
 def test_a_timeline_of_a_server_that_was_promoted_without_repld(trio, archive):
     """It is in the archive under the number after the cluster's: a restore would follow it, and so would standbys."""
     archive.add_row()

@@ -149,6 +149,7 @@ std::optional<eligibility::obstacle> eligibility::why_not_by(const accepted_valu
     switch (locate(value, position).is) {
         case lineage::relation::on_branch: break;
         case lineage::relation::diverged:
+            if (was_never_promoted(value, config_.id, position, durable_.written)) break;
             return obstacle{
                 fmt::format("its WAL ({}) has diverged from the cluster", to_string(position))};
         case lineage::relation::unknown_timeline:
