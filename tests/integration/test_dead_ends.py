@@ -121,9 +121,11 @@ def test_a_standby_that_restores_past_its_fork_before_its_promotion_is_elected_a
     assert trio.wait_healthy(90).value("select max(n) from kept") == row
 
 
+@pytest.mark.usefixtures("default_timings")
 def test_a_fence_starts_no_archiving(trio, archive):
     """A fast shutdown completes the last segment. The daemon archives it afterwards."""
     old, callers = trio.primary(), os.path.join(trio.dir, "callers")
+    old.replctl("cluster", "settings", "demote_margin", "50%")   # so that the fence does not cut the shutdown short
     before = old.value("show archive_command")
     set_parameter(old, "archive_command", f"echo %f $(cat /proc/$PPID/comm) >> {callers}; {before}")
     archive.add_row()
@@ -133,6 +135,7 @@ def test_a_fence_starts_no_archiving(trio, archive):
     trio.network.heal()
     trio.wait_healthy(90)
     wait_for(lambda: archived.has_segment(archive.path, segment), 60, "it is archived")
+    old.replctl("cluster", "settings", "demote_margin", "20%")
     set_parameter(old, "archive_command", before)
     with open(callers, encoding="utf-8") as file:
         assert {line.split()[1] for line in file if line.startswith(segment)} == {"repld"}
@@ -178,6 +181,7 @@ def test_a_fence_during_a_copy(trio, archive, fence, hangs):
     assert archive.restored_rows() == list(range(1, last + 1))
 
 
+@pytest.mark.usefixtures("default_timings")
 def test_another_server_has_archived_under_the_current_timeline(trio, archive):
     if timeline_of(trio.primary()) == 1:
         switch_over(trio, standby_of(trio))
@@ -215,6 +219,7 @@ def test_another_server_has_archived_under_the_current_timeline(trio, archive):
 
 
 @with_all
+@pytest.mark.usefixtures("default_timings")
 def test_a_timeline_of_a_server_that_was_promoted_without_repld(trio, archive):
     """It is in the archive under the number after the cluster's: a restore would follow it, and so would standbys."""
     archive.add_row()
