@@ -101,7 +101,8 @@ class Play:
                 elif done:
                     done = self._command(last, roles, False)
                 self.counts[("action " if done else "refused ") + action.name] += 1
-            settled = step.moment == "after" and step.actions[-1].name not in ("scheduled", "abort")
+            # A standby that was promoted by hand is about to rejoin, and does not vote meanwhile (limits.md).
+            settled = step.moment == "after" and step.actions[-1].name not in ("scheduled", "abort", "manual promotion")
             for fault in step.faults:
                 time.sleep(fault.delay)
                 self._strike(fault, roles, settled and fault.kind in ("power", "cable", "drop") and not self.hands.held_off)
