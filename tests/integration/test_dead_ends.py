@@ -86,6 +86,30 @@ def set_parameter(host, name, value):
     host.sql("select pg_reload_conf()")
 
 
+@with_all
+def test_a_diverged_standby_starts_although_the_archive_has_other_wal_at_its_checkpoint(trio, archive):
+    """As after a reboot, or a failover, before its rewind."""
+    rogue = standby_of(trio)
+    rest = others(trio, rogue)
+    archived.expect_a_dead_end(trio)
+    rogue.stop_daemon()
+    rogue.value("select pg_promote()")
+    rogue.sql("select pg_logical_emit_message(true, 'lab', repeat('x', 100000)); checkpoint")
+    rogue.stop_server("immediate")   # a shutdown checkpoint would begin a segment, where every timeline has a record
+    rogue.run("touch", os.path.join(rogue.data, "standby.signal"))
+    rogue.start_server(60)
+    rogue.stop_server("fast")
+    archive.add_row()
+    old = trio.primary()
+    old.replctl("standby", "switchover", "--to", next(host.name for host in trio.data_hosts() if host not in (old, rogue)), limit=90)
+    trio.wait_healthy(60, members=rest)
+    history_is_archived(trio)
+    row, _ = archive.add_row()
+    trio.start_daemon(rogue)
+    trio.wait_healthy(180)
+    wait_for(lambda: rogue.value("select max(n) from kept") == row, 30, "it has the cluster's rows")
+
+
 def await_election(host):
     def elections():
         nodes = host.replctl("cluster", "explain", form="json", check=False).json["nodes"]

@@ -387,14 +387,23 @@ task<result<start_facts>> server_starter::gather_facts(run& current) {
 
 task<start_failure> server_starter::diagnose(run& current, errc code) {
     start_failure found{.archive_hangs = std::exchange(current.archive_hangs, false)};
-    if (code != errc::io) co_return found;
+    if (code != errc::io && code != errc::timed_out) co_return found;
+    const fs::path data = server_.settings.data_directory;
+    auto control = co_await read_control_data(server_.settings.bin_directory, data, limits_limit);
+    if (control) current.control = *control;
+    if (code == errc::timed_out) {
+        // Recovery looks for its checkpoint in the WAL of its target timeline. If the archive has
+        // that segment, a standby reads it again and again and does not exit.
+        if (!control) co_return found;
+        const auto left = co_await server_.looking.run(
+            async::job(has_left_newest_timeline, data, current.control), limits_limit);
+        found.wrong_timeline = left.value_or(false);
+        co_return found;
+    }
     current.rejected = co_await find_rejected_slots(server_, !current.upstream);
     found.slots_rejected = !current.rejected.empty();
     found.slots_installed = !current.installed->empty();
-    const fs::path data = server_.settings.data_directory;
-    auto control = co_await read_control_data(server_.settings.bin_directory, data, limits_limit);
     if (!control) co_return found;
-    current.control = std::move(*control);
     const auto low = co_await server_.looking.run(
         async::job(has_low_limits, data, current.control.primary_limits), limits_limit);
     found.limits_too_low = low.value_or(false);
