@@ -119,7 +119,7 @@ class Play:
             # A prediction is for the links that are up, and a restarted daemon is still dialing.
             with contextlib.suppress(NotInTime):
                 wait_for(lambda: leader.replctl("cluster", "matrix", check=False).code == 0, 5, "all links are up")
-        predicted = self.ask("cluster", "whatif", "--lose", host.name).get("rows") if predict else None
+        predicted = self._steady_forecast(host) if predict else None
         primary = self.hands.leader().name if predict else None
         self.counts["fault " + fault.kind] += 1
         with self.hands.fault(fault.kind, host, leader if host is not leader else self.hands.cast()["standby"]):
@@ -127,6 +127,17 @@ class Play:
             if predicted and predicted[0]["verdict"] != "unknown":
                 self.forecast = predicted[0], primary, self._writer_after(predicted[0], host)
             time.sleep(max(0, end - time.monotonic()))
+
+    def _steady_forecast(self, host):
+        """A node that has just joined is admitted within a heartbeat, which may fall between a forecast and its fault."""
+        verdicts = None
+        for _ in range(5):
+            forecast = self.ask("cluster", "whatif", "--lose", host.name).get("rows") or []
+            verdicts, earlier = [row["verdict"] for row in forecast], verdicts
+            if verdicts == earlier:
+                break
+            time.sleep(1)
+        return forecast
 
     def _writer_after(self, row, lost):
         """Who acknowledges writes once the old lease is over."""
