@@ -54,9 +54,8 @@ TEST_CASE("R32 a lease that is about to run out starts nothing, and one that has
 TEST_CASE("R32 every accepted demote_margin allows a start and a promotion") {
     for (const auto& margin : {"20%", "50%", "80%", "93%"}) {
         INFO("demote_margin " << margin);
-        script w({.data = 3, .guard = true});
+        script w({.data = 3, .settings = {.heartbeat_interval = 100ms}, .guard = true});
         w.create_and_join_all();
-        REQUIRE(w.set("heartbeat_interval", "100ms"));
         REQUIRE(w.set("demote_margin", margin));
         w.run_for(1s);
         CHECK_FALSE(w.run_until([&] { return !verdict(w, 1).as_it_is; }, 10s));
