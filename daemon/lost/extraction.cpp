@@ -24,6 +24,7 @@ namespace fs = std::filesystem;
 // If the extraction itself brings the daemon down, the rejoin must still get past it.
 constexpr int attempts_max = 2;
 constexpr duration history_limit = std::chrono::seconds(10);
+constexpr duration history_retry_interval = std::chrono::milliseconds(500);
 // Times lost_rows_timeout: the bound of the whole, including the transfer of rows.
 constexpr int transfer_factor = 10;
 // A row takes about this much in memory, and more in the report.
@@ -226,6 +227,14 @@ private:
         const lineage known = locate(*state, rejoin_.own);
         auto source = co_await postgres::read_history(primary_login(), branch_.source.timeline,
                                                       history_limit);
+        // Only the primary knows this fork. If it is back in a moment, the rewind goes ahead.
+        const bool needs_source =
+            known.is != lineage::relation::diverged && !rejoin_.afresh && !rejoin_.clone_only;
+        while (!source && needs_source && !postgres::passed(begun_ + history_limit)) {
+            co_await postgres::pause_for(history_retry_interval);
+            source = co_await postgres::read_history(primary_login(), branch_.source.timeline,
+                                                     history_limit);
+        }
         if (source) {
             branch_.source.earlier = std::move(*source);
             report_.fork = fork_of(branch_.own, branch_.source).value_or(lsn{});
@@ -234,7 +243,7 @@ private:
             for (const postgres::timeline_switch& line : branch_.own.earlier)
                 if (line.timeline < known.counts.timeline) branch_.source.earlier.push_back(line);
             branch_.source.earlier.push_back({known.counts.timeline, known.counts.end});
-        } else if (!rejoin_.afresh && !rejoin_.clone_only) {
+        } else if (needs_source) {
             co_return source.error();
         } else if (!rejoin_.own.end.valid() && report_.timeline != branch_.source.timeline) {
             co_return source.error();  // a stopped server on another timeline may have diverged

@@ -693,6 +693,31 @@ def test_a_rejoin_that_is_repeated_without_the_primary_adds_no_failed_report(duo
 
 
 @with_all
+def test_lost_rows_are_saved_although_the_primary_is_unreachable_for_a_moment(duo):
+    roles(duo)[1].replctl("standby", "switchover", limit=120)   # timeline 1 has no history to ask for
+    duo.wait_healthy(60)
+    primary, standby = roles(duo)
+    forget_reports(duo)
+    primary.sql("create table blink (id int primary key)")
+    wait_for(lambda: standby.value("select count(*) = 0 from blink"), 30, "the standby has the table")
+
+    def rejected():
+        return primary.server_log_text().count(standby.address)
+    standby.stop_daemon()
+    standby.sql("select pg_promote()", deadline=60)
+    standby.sql("insert into blink values (1)")
+    with server_file(primary, "pg_hba.conf", first=f"host replication all {standby.address}/32 reject\n"):
+        logged = len(standby.log_text())
+        duo.start_daemon(standby)
+        wait_for(lambda: "rejoining this node" in standby.log_text()[logged:] and not standby.postmaster(), 60, "the rejoin begins")
+        before = rejected()
+        wait_for(lambda: rejected() > before, 60, "it asks the primary in vain")
+    assert duo.wait_healthy(90) is primary
+    incident, = primary.replctl("cluster", "lost", form="json", check=False).json["incidents"]
+    assert [row["table"] for row in incident["rows"]] == ["blink"], incident
+
+
+@with_all
 def test_a_large_logical_message_does_not_delay_the_rewind(duo):
     """If reading the lost WAL stalls on the message, the count times out and the event has no number."""
     primary, _ = roles(duo)
