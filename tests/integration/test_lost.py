@@ -709,9 +709,9 @@ def test_lost_rows_are_saved_although_the_primary_is_unreachable_for_a_moment(du
     with server_file(primary, "pg_hba.conf", first=f"host replication all {standby.address}/32 reject\n"):
         logged = len(standby.log_text())
         duo.start_daemon(standby)
-        wait_for(lambda: "rejoining this node" in standby.log_text()[logged:] and not standby.postmaster(), 60, "the rejoin begins")
+        wait_for(lambda: "rejoining this node" in standby.log_text()[logged:], 60, "the rejoin begins")
         before = rejected()
-        wait_for(lambda: rejected() > before, 60, "it asks the primary in vain")
+        wait_for(lambda: rejected() > before + 2, 60, "it asks the primary in vain")
     assert duo.wait_healthy(90) is primary
     incident, = primary.replctl("cluster", "lost", form="json", check=False).json["incidents"]
     assert [row["table"] for row in incident["rows"]] == ["blink"], incident
