@@ -1,4 +1,6 @@
 """`cluster whatif` predicts a failure, and then that failure happens; the summary of the failover."""
+import os
+import subprocess
 import time
 from typing import NamedTuple
 
@@ -6,6 +8,7 @@ import psycopg2
 import pytest
 
 from conftest import LEASE, SETTINGS, needs_product, with_all
+from hints import powered_off
 from lab import http
 from lab.lab import holds_for, wait_for
 
@@ -122,6 +125,33 @@ def test_explain_does_not_call_blocked_commits_writable(trio):
     trio.start_daemon(standby)
     primary.replctl("cluster", "settings", "strict", "off")
     primary.replctl("cluster", "settings", "synchronous", "0")
+
+
+@with_all
+def test_a_voter_with_a_full_data_disk_is_not_counted_on(new_lab):
+    lab = new_lab().build(data=3, witness=False, settings_=SETTINGS)
+    n1, n2, n3 = lab.hosts.values()
+    with powered_off(n3):
+        os.rename(n3.data, n3.data + ".moved")
+        os.mkdir(n3.data)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256m", "tmpfs", n3.data], check=True, timeout=20)
+        subprocess.run(["cp", "-a", n3.data + ".moved/.", n3.data], check=True, timeout=60)
+
+    def verdict(lost):
+        return whatif(n1, "--lose", lost.name)["rows"][0]["verdict"]
+    try:
+        lab.wait_healthy()
+        wait_for(lambda: verdict(n1) == "automatic", 30, "a failover is predicted")
+        n3.run("dd", "if=/dev/zero", f"of={n3.data}/filler", "bs=1M", check=False)
+        wait_for(lambda: verdict(n1) == "manual", 60, "no failover is predicted")
+        assert verdict(n2) == "not_needed"
+        n1.power_off()
+        holds_for(3 * LEASE, lambda: not lab.primaries([n2, n3]), "there is no failover")
+        os.unlink(f"{n3.data}/filler")
+        wait_for(lambda: lab.primaries([n2, n3]), 60, "the failover follows the free space")
+    finally:
+        n3.power_off()
+        subprocess.run(["umount", "-l", n3.data], check=True, timeout=20)
 
 
 def degrade(lab):
