@@ -196,9 +196,10 @@ EXPECTED = [
      "a fault came before a scheduled switchover"),
     (r"error: a quorum was forced without this node", "the operator has declared that host lost"),
 ]
-# The same, but only in a step that has this command.
+# The same, but only in a step that has this command or fault.
 EXPECTED_AFTER = {
-    "!fill_disk": r"No space left| 53100 |could not write init file|cannot rejoin: not enough disk space",
+    "!fill_disk": r"No space left| 53100 |could not write init file|cannot rejoin: not enough disk space|cannot write the state directory",
+    "frozen daemon": r"error: could not stop PostgreSQL: .* in time",   # it wakes past the deadline, and tries again
     "!promote": r"\(repld\) 55000 .* standby promotion is ongoing",
     "!drill": r"error: repld cannot log in to .* No such file or directory",   # it listens on another port
     "switchover": r"error: cannot rejoin: terminating connection due to administrator",   # it stops the rejoin's source

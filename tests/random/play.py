@@ -42,7 +42,7 @@ class Play:
         self.violations, self.counts, self.number = [], collections.Counter(), 0
         self.stage = Stage(lab, layout, self.complain)
         self._lost, self._incidents, self._read = set(), set(), collections.Counter()
-        self.cascaded = set()
+        self.cascaded, self.faults = set(), []
         self._tried = set()
 
     def complain(self, oracle, texts):
@@ -59,6 +59,7 @@ class Play:
         self.stage.samples, self.undo, self.commands, self.forecast = [], [], [], None
         say(f"---- step {step.number}: {' + '.join(each.name for each in step.actions)}; {step.moment}:",
             ", ".join(each.kind for each in step.faults) or "no fault", "; the archive is unreachable" * step.outage)
+        self.faults = [each.kind for each in step.faults]
         self._tried.clear()
         with self.stage.outage() if step.outage else contextlib.nullcontext():
             self._act(step)
@@ -103,8 +104,8 @@ class Play:
                 elif done:
                     done = self._command(last, roles, False)
                 self.counts[("action " if done else "refused ") + action.name] += 1
-            # A standby that was promoted by hand is about to rejoin, and does not vote meanwhile (limits.md).
-            settled = step.moment == "after" and step.actions[-1].name not in ("scheduled", "abort", "manual promotion")
+            # limits.md: a node does not vote while it reads its lost rows, and on a full disk only if it finds a free block.
+            settled = step.moment == "after" and step.actions[-1].name not in ("scheduled", "abort", "manual promotion", "full disk")
             for fault in step.faults:
                 time.sleep(fault.delay)
                 self._strike(fault, roles, settled and fault.kind in ("power", "cable", "drop") and not self.hands.held_off)
@@ -354,7 +355,7 @@ class Play:
                 text = file.read().rpartition(b"\n")[0]
             self._read[path] += len(text)
             self.complain("log", oracles.log(os.path.relpath(path, self.lab.dir), text.decode(errors="replace").splitlines(),
-                                             " ".join(self.commands)))
+                                             " ".join(self.commands + self.faults)))
 
     def _leftovers(self):
         for host in self.stage.data:
