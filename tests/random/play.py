@@ -43,7 +43,7 @@ class Play:
         self.stage = Stage(lab, layout, self.complain)
         self._lost, self._incidents, self._read = set(), set(), collections.Counter()
         self.cascaded, self.faults = set(), []
-        self._tried = set()
+        self._tried, self._may_have_backlog = set(), False
 
     def complain(self, oracle, texts):
         for text in texts:
@@ -70,7 +70,10 @@ class Play:
         self._heal(lambda: self._servers_flaw() or self._daemons_flaw())
         self._judge(step)
         verdicts, self.stage.verdicts = self.stage.verdicts, []
-        self.complain("archive", oracles.archive(verdicts, step.faults or step.outage or HARM_ARCHIVE.search(" ".join(self.commands))))
+        disturbed = bool(step.faults or step.outage or HARM_ARCHIVE.search(" ".join(self.commands)))
+        self.complain("archive", oracles.archive(verdicts, disturbed or self._may_have_backlog))
+        # Unless this step waits for the archive, a former primary may deliver its last segments during the next one.
+        self._may_have_backlog = disturbed and not self.stage.layout.archive
         if self.stage.layout.archive:
             self._check_archive(90)
         self.hands.remove_old_copies()
