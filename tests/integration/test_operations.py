@@ -1,6 +1,7 @@
 """Requests of operators: switchover, members, explanations."""
 import contextlib
 import os
+import pathlib
 import subprocess
 import threading
 import time
@@ -336,12 +337,13 @@ def test_the_slot_of_another_tool_that_reads_from_a_standby(trio):
     primary = trio.primary()
     standby = others(trio, primary)[0]
     for host in (standby, primary):  # or repld would copy the primary's
-        host.sql("select pg_create_physical_replication_slot('barman', true)")
-    place = "select restart_lsn from pg_replication_slots where slot_name = 'barman'"
-    with receives(primary, "barman"):
-        with receives(standby, "barman"):
-            wait_for(lambda: standby.value("select active from pg_replication_slots where slot_name = 'barman'"), 20, "read")
-            time.sleep(2)
+        host.sql("select pg_create_physical_replication_slot('reader', true)")
+    place = "select restart_lsn from pg_replication_slots where slot_name = 'reader'"
+    with receives(primary, "reader"):
+        with receives(standby, "reader"):
+            wait_for(lambda: standby.value("select active from pg_replication_slots where slot_name = 'reader'"), 20, "read")
+            record = pathlib.Path(standby.dir, "state", "other-slots")
+            wait_for(lambda: record.exists() and "reader" in record.read_text(encoding="utf-8"), 30, "repld has seen the reader")
         standby.stop_daemon()
         trio.start_daemon(standby)
         left_at, there = standby.value(place), primary.value(place)
@@ -349,7 +351,7 @@ def test_the_slot_of_another_tool_that_reads_from_a_standby(trio):
         wait_for(lambda: primary.value(place) != there, 40, "the primary's slot has moved")
         holds_for(12, lambda: standby.value(place) == left_at, "the slot stays through a check of such slots")
     for host in (primary, standby):
-        host.sql("select pg_drop_replication_slot('barman')")
+        host.sql("select pg_drop_replication_slot('reader')")
 
 
 def test_unregister_a_node_that_is_away(trio):
