@@ -74,6 +74,8 @@ class Hands:
                 self.touched.add(host.name)
             typed = words.format(join="witness join" if host.role == "witness" else "node join", **fields)
             codes.append(self.replctl(host, typed))
+            if anywhere and codes[-1] == 2 and "move that file away" in self._hint:   # the key was changed while it was away
+                host.run("rm", "cluster.key")
             if anywhere and codes[-1] in (2, 5) and "use --replace" in self._hint.lower():
                 codes[-1] = self.replctl(host, typed + " --replace")
         return next((code for code in codes if code), 0)
