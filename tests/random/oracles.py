@@ -182,7 +182,7 @@ EXPECTED = [
     (r"\((repld|lab|n\d)\) (42704|42710|55000|55006|0A000) .* replication slot|could not find logical decoding starting point",
      "a slot is not there yet, is in use or has changed meanwhile; the caller retries"),
     (r'FATAL: .* database "repld"|42P01 .* "repld.events"', "`cluster dissolve` drops that database, and `cluster create` fills it again"),
-    (r"error: could not log in .* (could not connect|57P03|not yet accepting|not respond in time|server closed)",
+    (r"error: could not log in .* (could not connect|57P03|not yet accepting|not respond in time|server closed|postmaster exit)",
      "a server is cut off, hangs or stops"),
     (r"error: cannot rejoin: .* (server closed the connection|SSL connection has been closed|EOF detected|Connection refused|shutting down|timeout expired)|"
      r"a rewind of its data directory was interrupted|the rewound server needs WAL from the primary",
