@@ -584,6 +584,8 @@ task<void> server_host::after_promotion() {
 task<server_task_done> server_host::one(follow_upstream t) {
     REPLD_ASSERT(t.upstream != 0 && t.upstream != context_.cluster.id());
     if (context_.host.conninfo.upstream(t.upstream).empty()) co_return not_a_member(t.upstream);
+    // Observations during a task do not show this.
+    const bool misnamed = last_.core.upstream == UINT32_MAX;
     const bool restarts = co_await rejoin_.must_restart_to_stream();
     if (restarts && context_.cluster.durable().is_out_of_service())
         co_return failed({errc::refused,
@@ -610,8 +612,7 @@ task<server_task_done> server_host::one(follow_upstream t) {
         co_await server_.follow(std::move(conninfo), postgres::slot_name(context_.cluster.id()));
     const bool is_member = had != 0 && had != UINT32_MAX;
     const bool own_slot = before.primary_slot_name == postgres::slot_name(context_.cluster.id());
-    if (done && is_member && before.core.upstream == UINT32_MAX && !own_slot)
-        context_.events.record(was_copied(before));
+    if (done && is_member && misnamed && !own_slot) context_.events.record(was_copied(before));
     quick_until_ = platform::boot_now() + std::chrono::seconds(3);
     co_return outcome(done);
 }
