@@ -12,6 +12,7 @@
 #include <thread>
 
 #include "async/deadline.hpp"
+#include "async/readable.hpp"
 
 namespace repld::async {
 
@@ -136,7 +137,7 @@ task<void> name_resolver::wait_for(std::shared_ptr<lookup> work, duration limit)
         boost::system::error_code ignored;
         descriptor->close(ignored);
     });
-    co_await descriptor->async_wait(asio::posix::stream_descriptor::wait_read, as_result);
+    co_await wait_readable(*descriptor);
 }
 
 task<result<tcp_endpoints>> name_resolver::resolve(std::shared_ptr<name_resolver> self,

@@ -5,6 +5,7 @@
 #include <cerrno>
 #include <string>
 
+#include "async/readable.hpp"
 #include "platform/os_error.hpp"
 #include "platform/unique_fd.hpp"
 #include "process/pidfd_calls.hpp"
@@ -65,14 +66,10 @@ bool process_watch::dead() const {
 }
 
 task<result<void>> process_watch::wait_dead() {
-    // Asio may deliver a stale event of a closed descriptor, so a wake-up alone proves nothing.
-    do {
-        auto [failed] =
-            co_await descriptor_.async_wait(asio::posix::stream_descriptor::wait_read, as_result);
-        if (failed && !dead())
-            co_return error{errc::internal, fmt::format("wait for process {} was cancelled: {}",
-                                                        pid_, failed.message())};
-    } while (!dead());
+    const auto failed = co_await async::wait_readable(descriptor_);
+    if (failed && !dead())
+        co_return error{errc::internal, fmt::format("wait for process {} was cancelled: {}", pid_,
+                                                    failed.message())};
     co_return result<void>{};
 }
 

@@ -14,6 +14,8 @@
 #include <system_error>
 #include <thread>
 
+#include "async/deadline.hpp"
+#include "async/readable.hpp"
 #include "platform/os_error.hpp"
 #include "platform/signals_blocked.hpp"
 #include "platform/unique_fd.hpp"
@@ -101,10 +103,9 @@ task<result<child>> spawn_off_loop(child::parts what,
     platform::unique_fd watched(event.valid() ? ::fcntl(event.get(), F_DUPFD_CLOEXEC, 0) : -1);
     if (!watched.valid()) co_return platform::os_error("could not create an eventfd", errno);
 
-    // Shared with the timer's handler, which may come late.
-    const auto descriptor = std::make_shared<asio::posix::stream_descriptor>(executor);
+    asio::posix::stream_descriptor descriptor(executor);
     boost::system::error_code failed;
-    descriptor->assign(watched.get(), failed);
+    descriptor.assign(watched.get(), failed);
     if (failed) co_return platform::os_error("could not watch an eventfd", failed.value());
     static_cast<void>(watched.release());
 
@@ -113,15 +114,12 @@ task<result<child>> spawn_off_loop(child::parts what,
     if (auto started = start_thread(shared, std::move(what)); !started) {
         co_return std::move(started).error();
     }
-    asio::steady_timer timer(executor, deadline);
-    timer.async_wait([descriptor](boost::system::error_code cancelled) {
-        boost::system::error_code ignored;
-        if (!cancelled) descriptor->cancel(ignored);
-    });
-    co_await descriptor->async_wait(asio::posix::stream_descriptor::wait_read, as_result);
+    const async::deadline limit(executor, deadline - std::chrono::steady_clock::now(),
+                                [&descriptor, &failed] { descriptor.close(failed); });
+    co_await async::wait_readable(descriptor);
     auto answer = shared->take();
     if (answer) co_return std::move(*answer);
-    if (std::chrono::steady_clock::now() < deadline) {
+    if (!limit.fired()) {
         co_return error{errc::internal, fmt::format(R"(start of "{}" was cancelled)", program)};
     }
     co_return error{errc::timed_out, fmt::format(R"(could not run "{}" in time)", program),

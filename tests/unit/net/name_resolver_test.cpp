@@ -1,5 +1,6 @@
 #include "async/name_resolver.hpp"
 
+#include "../process/stale_event.hpp"
 #include "catch.hpp"
 #include "net_fixture.hpp"
 
@@ -23,6 +24,15 @@ TEST_CASE("numeric addresses need no lookup, names do") {
     const auto name = loop.wait(name_resolver::resolve(resolver, "localhost", 80, 5s));
     REQUIRE(name);
     CHECK(name->front().address().is_loopback());
+}
+
+TEST_CASE("an event of a closed descriptor does not fail a lookup") {
+    for (int round = 0; round < 20; ++round) {
+        event_loop loop;
+        auto lookup =
+            name_resolver::resolve(std::make_shared<name_resolver>(), "localhost", 80, 5s);
+        CHECK(loop.wait(testing::after_stale_event(std::move(lookup))));
+    }
 }
 
 TEST_CASE("a name that does not exist, and no time at all, are errors") {

@@ -12,6 +12,7 @@
 
 #include "process/proc_table.hpp"
 #include "run_task.hpp"
+#include "stale_event.hpp"
 #include "temporary_directory.hpp"
 
 using namespace repld;
@@ -73,6 +74,11 @@ TEST_CASE("exit status, signal and merged output are told") {
     CHECK(b.signal == SIGUSR1);
     CHECK_FALSE(b.succeeded());
     CHECK(run_task(run_command(shell_command("exit 4"), 5s))->exit_code == 4);
+}
+
+TEST_CASE("an event of a closed descriptor does not fail the start of a program") {
+    for (int round = 0; round < 20; ++round)
+        CHECK(run_task(testing::after_stale_event(run_command(shell("true"), 20s))));
 }
 
 TEST_CASE("a program that is not there is an error, not an outcome") {
