@@ -39,5 +39,7 @@ def refusals(lab, host, type_in, tried):
         if not harmless and not has_dry_run(where, words):
             continue   # typed when the step is undone, or the cluster does not heal
         line = words if harmless else words + " --dry-run"
+        if words.startswith("cluster parameter "):
+            line += " --skip-unavailable"   # a node may still be down, and the refusal then names this option
         if all(type_in(where, line) in REFUSED and (where, words) in advised(lab, host) for _ in range(3)):
             yield f'"replctl {words}" is advised, but {where.name} refuses it'
