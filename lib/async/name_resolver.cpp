@@ -12,7 +12,7 @@
 #include <thread>
 
 #include "async/deadline.hpp"
-#include "async/readable.hpp"
+#include "async/readiness.hpp"
 
 namespace repld::async {
 

@@ -5,7 +5,7 @@
 #include <cerrno>
 #include <string>
 
-#include "async/readable.hpp"
+#include "async/readiness.hpp"
 #include "platform/os_error.hpp"
 #include "platform/unique_fd.hpp"
 #include "process/pidfd_calls.hpp"

@@ -15,7 +15,7 @@
 #include <thread>
 
 #include "async/deadline.hpp"
-#include "async/readable.hpp"
+#include "async/readiness.hpp"
 #include "platform/os_error.hpp"
 #include "platform/signals_blocked.hpp"
 #include "platform/unique_fd.hpp"

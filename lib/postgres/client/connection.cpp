@@ -17,6 +17,7 @@
 #include <thread>
 
 #include "async/asio.hpp"
+#include "async/readiness.hpp"
 #include "logging/redact.hpp"
 #include "platform/os_error.hpp"
 #include "platform/signals_blocked.hpp"
@@ -250,6 +251,8 @@ task<result<void>> finish_connecting(std::shared_ptr<connection_state> s) {
             co_return time_error(fmt::format("could not connect to PostgreSQL at {}", s->where));
         }
         if (outcome == wait_outcome::given_up) co_return given_up_error();
+        // libpq would take a pending connection for made, and then not try the next address.
+        if (next == PGRES_POLLING_WRITING && !async::is_ready(s->socket, POLLOUT)) continue;
         // PQconnectPoll may close the socket and open another one, even with the same number.
         s->forget_socket();
         next = PQconnectPoll(s->pg.get());

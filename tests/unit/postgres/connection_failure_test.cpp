@@ -7,7 +7,9 @@
 #include <optional>
 
 #include "../process/run_task.hpp"
+#include "../process/stale_event.hpp"
 #include "../process/temporary_directory.hpp"
+#include "async/deadline.hpp"
 #include "catch.hpp"
 #include "platform/unique_fd.hpp"
 #include "postgres/client/connection.hpp"
@@ -34,7 +36,7 @@ error open_error(const std::string& conninfo_text, duration limit = 10s) {
 
 // Listens and never accepts.
 struct silent_server {
-    silent_server() : fd(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) {
+    silent_server() : fd(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)) {
         sockaddr_in address{};
         address.sin_family = AF_INET;
         address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
@@ -154,6 +156,24 @@ TEST_CASE("nobody there, nobody answers, nonsense") {
     const auto late =
         open_error("host=127.0.0.1 user=x port=" + std::to_string(silent.port), 200ms);
     CHECK(late.code == errc::timed_out);
+}
+
+TEST_CASE("an event of a closed descriptor does not keep a login from the next address") {
+    // With a full queue, the first server leaves the connection pending until it closes its port.
+    silent_server first;
+    REQUIRE(::listen(first.fd.get(), 0) == 0);
+    const std::string login = "user=x port=" + std::to_string(first.port);
+    CHECK(open_error(login + " host=127.0.0.1", 200ms).code == errc::timed_out);
+    const silent_server second;
+    const auto attempt = [&]() -> task<result<std::unique_ptr<connection>>> {
+        const async::deadline closing(co_await asio::this_coro::executor, 100ms,
+                                      [&first] { first.fd.reset(); });
+        const std::string both =
+            login + "," + std::to_string(second.port) + " host=127.0.0.1,127.0.0.1";
+        co_return co_await testing::after_stale_event(connection::open(both, 3s));
+    };
+    REQUIRE_FALSE(run_task(attempt()));
+    CHECK(platform::unique_fd(::accept(second.fd.get(), nullptr, nullptr)).valid());
 }
 
 TEST_CASE("a server that refuses says why") {
