@@ -225,15 +225,16 @@ private:
         if (state == nullptr) co_return services_.cluster.not_in_a_cluster();
         branch_.source.timeline = state->last_timeline();
         const lineage known = locate(*state, rejoin_.own);
-        auto source = co_await postgres::read_history(primary_login(), branch_.source.timeline,
-                                                      history_limit);
+        const duration patience = std::min(history_limit, settings_.lost_rows_timeout * 2 / 3);
+        auto source =
+            co_await postgres::read_history(primary_login(), branch_.source.timeline, patience);
         // Only the primary knows this fork. If it is back in a moment, the rewind goes ahead.
         const bool needs_source =
             known.is != lineage::relation::diverged && !rejoin_.afresh && !rejoin_.clone_only;
-        while (!source && needs_source && !postgres::passed(begun_ + history_limit)) {
+        while (!source && needs_source && !postgres::passed(begun_ + patience)) {
             co_await postgres::pause_for(history_retry_interval);
             source = co_await postgres::read_history(primary_login(), branch_.source.timeline,
-                                                     history_limit);
+                                                     patience / 2);
         }
         if (source) {
             branch_.source.earlier = std::move(*source);
@@ -266,8 +267,8 @@ private:
         wal.entries_max = std::max(entries_least, settings_.lost_rows_max_bytes / bytes_per_entry);
         wal.out_of_time = std::bind_front(postgres::passed, deadline_);
         // The same WAL is read again in the other direction, and the rows are still to be read.
-        wal.stop_going_back =
-            std::bind_front(postgres::passed, begun_ + settings_.lost_rows_timeout / 3);
+        wal.stop_going_back = std::bind_front(
+            postgres::passed, platform::boot_now() + postgres::until(deadline_) / 3);
         return wal;
     }
 
