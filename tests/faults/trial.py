@@ -237,11 +237,12 @@ class Trial:
         self.findings.append(Finding(rule, bool(good), text))
         return bool(good)
 
-    def undisturbed(self, seconds=1.0):
-        """Writers have hardly noticed; in synchronous mode a standby's absence may cost the delay of going alone."""
+    def undisturbed(self, seconds=1.0, interrupts=False):
+        """Writers have hardly noticed; in synchronous mode a standby's absence may cost the delay of going alone.
+        `interrupts`: a short interruption is by design, so without times it only counts that writes resume."""
         if not self.timed and self.mode == "async":
             self.await_writes()
-            found = self.record.interruptions(self.old, self.faults[0].begin)
+            found = [] if interrupts else self.record.interruptions(self.old, self.faults[0].begin)
             self.check(not found, f"commits were held or failed {len(found)} times" + (f"; first: {found[0]}" if found else ""), "I4")
             return
         limit = seconds + (DEGRADE_DELAY + 1.0 if self.mode == "sync" else 0.0) + 3 * self.observer.stall

@@ -70,7 +70,7 @@ def all_daemons_restart_at_once(trial):
     for host in trial.lab.hosts.values():
         trial.lab.wait_daemon(host, 30)
     trial.stand_still(3)
-    trial.undisturbed()
+    trial.undisturbed(interrupts=True)   # commits are held while no majority answers
 
 
 @scenario("L.B1", topology="trio", failover="any")

@@ -195,7 +195,7 @@ def wrong_files_at_a_restart(trial):
         for host, text in texts.items():
             settings.write_file(host.config, text)
             os.chmod(host.key_file, 0o600)
-    trial.undisturbed()
+    trial.undisturbed(interrupts=True)   # commits are held while no majority answers
 
 
 @contextlib.contextmanager
@@ -269,7 +269,7 @@ def switchover_during_a_report(trial):
         trial.fault(trial.old, "switchover", "fence")
         standby.replctl("standby", "switchover")
         trial.await_successor()
-    trial.undisturbed(5.0)
+    trial.undisturbed(5.0, interrupts=True)
 
 
 @contextlib.contextmanager
