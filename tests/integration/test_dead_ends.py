@@ -122,6 +122,9 @@ def test_a_standby_that_restores_past_its_fork_before_its_promotion_is_elected_a
     """No promotion starts while the guards hang. Meanwhile the last segment of the lost primary reaches the archive."""
     old = trio.primary()
     standbys = [host for host in trio.data_hosts() if host is not old]
+    for host in standbys:
+        host.replctl("node", "service", "--action", "restart")   # on 13, a former primary lacks restore_command until then
+        trio.wait_healthy(60)
     archive.add_row()
     archive.stop()
     guards = [host.guard_pid() for host in standbys]
@@ -311,6 +314,7 @@ def test_a_standby_that_misses_two_promotions_in_one_segment_catches_up_in_a_qui
 
 def test_what_a_server_promoted_without_repld_has_left_is_not_archived(trio, archive):
     """It was fenced before its archiver had stored the history file of a timeline that nobody gave out."""
+    history_is_archived(trio)   # what earlier promotions left to the archiver would block the switchover
     switch_over(trio, standby_of(trio))
     archive.add_row()
     living = timeline_of(trio.primary())
