@@ -240,7 +240,11 @@ def report_on(standby, primary):
         link.execute("select count(*) from lab_report")
         thread = in_background(link, "select pg_sleep(60)")
         primary.sql("delete from lab_report")
-        primary.sql("vacuum lab_report")
+
+        def replay_waits():   # a vacuum removes nothing while a writer's snapshot is older than the deletion
+            primary.sql("vacuum lab_report")
+            return standby.value("select count(*) from pg_stat_activity where wait_event = 'RecoveryConflictSnapshot'")
+        wait_for(replay_waits, 20, "replay waits for the report")
         yield
     finally:
         thread.join()
