@@ -203,7 +203,7 @@ EXPECTED_AFTER = {
     "frozen daemon": r"error: could not stop PostgreSQL: .* in time",   # it wakes past the deadline, and tries again
     "!promote": r"\(repld\) 55000 .* standby promotion is ongoing",
     "!drill": r"error: repld cannot log in to .* No such file or directory",   # it listens on another port
-    "switchover": r"error: cannot rejoin: terminating connection due to administrator",   # it stops the rejoin's source
+    "switchover": r"error: cannot rejoin: .*terminating connection due to administrator",   # it stops the rejoin's source
     "!remove_program": r"archive command failed with exit code 127",
 }
 
