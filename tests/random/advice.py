@@ -14,16 +14,19 @@ REFUSED = (1, 2)
 
 def advised(lab, host):
     """The complete commands that `host` prints now, as (where, words)."""
-    texts = []
+    texts, unfit = [], False
     with contextlib.suppress(ValueError, KeyError, subprocess.TimeoutExpired):
-        texts += [each["hint"] for each in lab.glance(host)["warnings"]]
+        warnings = lab.glance(host)["warnings"]
+        texts += [each["hint"] for each in warnings]
+        unfit = any(each["check"] == "fitness" for each in warnings)   # it may block a restart (docs/limits.md)
         warned = any(texts)
         explained = host.replctl("cluster", "explain", form="json", check=False).json
         texts += [line for part in (explained, *explained["nodes"]) for line in part["sentences"]]
         if warned:
             texts += [each["hint"] or "" for each in host.replctl("doctor", form="json", check=False, limit=60).json["findings"]]
     return {(lab.hosts.get(named, host), words) for text in texts for words, named, later in QUOTED.findall(text)
-            if not later and not PLACEHOLDER.search(words) and not AFTER_SQL.search(text)}
+            if not later and not PLACEHOLDER.search(words) and not AFTER_SQL.search(text)
+            and not (unfit and words.startswith("cluster restart"))}
 
 
 @functools.cache
