@@ -175,7 +175,8 @@ EXPECTED = [
     (r"walsender \((pg_rec\w+|\[unknown\])\) (42704|42710|55000|55006|58P01) ", "a slot is held, lost or in use; the consumers are judged"),
     (r"walsender \(pg_receivewal\) .* is not in this server's history", "it has WAL of a lost timeline; the consumers are judged"),
     (r"walsender \(pg_recvlogical\) XX000 .* catalog is missing", "a copy that was not ready is promoted; the consumers are judged"),
-    (r"\(repld\) 40001 ", "recovery invalidates the copy of a slot while repld advances it; repld makes a new one"),
+    (r'\(repld\) (40001 |XX000 .* cannot copy replication slot "repld_seed_)',
+     "recovery invalidates a slot while repld advances or copies it; repld makes a new one"),
     (r' 58P02 ERROR:  could not create file "pg_replslot/\w+/state.tmp"', "older minor releases leave that file behind on a full disk"),
     (r"the standby was promoted during online backup", "a failover promotes the source of a clone, which then fails"),
     (r"walsender \((n\d|_repld_catch_up)\) 58P01 ", "a standby that has missed two promotions in one segment reads the archive instead"),
@@ -199,7 +200,8 @@ EXPECTED = [
 ]
 # The same, but only in a step that has this command or fault.
 EXPECTED_AFTER = {
-    "!fill_disk": r"No space left| 53100 |could not write init file|cannot rejoin: not enough disk space|cannot write the state directory",
+    "!fill_disk": r"No space left| 53100 |could not write init file|cannot write the state directory|"
+                  r"cannot rejoin: (not enough disk space|could not save the WAL .* free, less than)",
     "frozen daemon": r"error: could not stop PostgreSQL: .* in time",   # it wakes past the deadline, and tries again
     "!promote": r"\(repld\) 55000 .* standby promotion is ongoing",
     "!drill": r"error: repld cannot log in to .* No such file or directory",   # it listens on another port
