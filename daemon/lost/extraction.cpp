@@ -24,7 +24,6 @@ namespace fs = std::filesystem;
 // If the extraction itself brings the daemon down, the rejoin must still get past it.
 constexpr int attempts_max = 2;
 constexpr duration history_limit = std::chrono::seconds(10);
-constexpr duration history_retry_interval = std::chrono::milliseconds(500);
 // Times lost_rows_timeout: the bound of the whole, including the transfer of rows.
 constexpr int transfer_factor = 10;
 // A row takes about this much in memory, and more in the report.
@@ -137,6 +136,8 @@ public:
         control_ = *control;
         result<void> done = co_await find_lost_commits(strayed);
         if (done && lost_->commits.empty() && report_.omissions.empty()) co_return;
+        if (strayed) unanswered_.reset();  // no answer would locate its fork
+        if (unanswered_) co_return;
         if (!done && !strayed) {
             const bool superseded = co_await was_located_earlier();
             if (superseded) co_return;
@@ -156,6 +157,8 @@ public:
 
     // Of its report; empty: it has found no need for one.
     [[nodiscard]] const std::string& id() const { return report_.id; }
+    // Why the primary did not tell a fork that only it knows. There is no report then.
+    [[nodiscard]] const std::optional<error>& unanswered() const { return unanswered_; }
 
 private:
     [[nodiscard]] std::string id_for(lsn fork) const {
@@ -225,17 +228,8 @@ private:
         if (state == nullptr) co_return services_.cluster.not_in_a_cluster();
         branch_.source.timeline = state->last_timeline();
         const lineage known = locate(*state, rejoin_.own);
-        const duration patience = std::min(history_limit, settings_.lost_rows_timeout * 2 / 3);
-        auto source =
-            co_await postgres::read_history(primary_login(), branch_.source.timeline, patience);
-        // Only the primary knows this fork. If it is back in a moment, the rewind goes ahead.
-        const bool needs_source =
-            known.is != lineage::relation::diverged && !rejoin_.afresh && !rejoin_.clone_only;
-        while (!source && needs_source && !postgres::passed(begun_ + patience)) {
-            co_await postgres::pause_for(history_retry_interval);
-            source = co_await postgres::read_history(primary_login(), branch_.source.timeline,
-                                                     patience / 2);
-        }
+        auto source = co_await postgres::read_history(primary_login(), branch_.source.timeline,
+                                                      history_limit);
         if (source) {
             branch_.source.earlier = std::move(*source);
             report_.fork = fork_of(branch_.own, branch_.source).value_or(lsn{});
@@ -244,7 +238,8 @@ private:
             for (const postgres::timeline_switch& line : branch_.own.earlier)
                 if (line.timeline < known.counts.timeline) branch_.source.earlier.push_back(line);
             branch_.source.earlier.push_back({known.counts.timeline, known.counts.end});
-        } else if (needs_source) {
+        } else if (!rejoin_.afresh && !rejoin_.clone_only) {
+            unanswered_ = source.error();
             co_return source.error();
         } else if (!rejoin_.own.end.valid() && report_.timeline != branch_.source.timeline) {
             co_return source.error();  // a stopped server on another timeline may have diverged
@@ -520,6 +515,7 @@ private:
     std::set<api::relation_file> handled_;
     incomplete_commits incomplete_;
     api::lost_report report_;
+    std::optional<error> unanswered_;
 };
 
 }  // namespace
@@ -529,16 +525,22 @@ std::string metadata_database(const host_service& host) {
     return own ? own->get("dbname").value_or("repld") : "repld";
 }
 
-task<std::string> extractor::run(rejoin_server rejoin, bool strayed) {
+task<result<std::string>> extractor::run(rejoin_server rejoin, bool strayed) {
     const cluster_state* const state = services_.cluster.state();
     // "cluster restore" discards later changes on purpose.
     if (state == nullptr || !state->settings.lost_rows || left_by_restore(*state, rejoin.own))
-        co_return rejoin.fork.valid() || strayed ? "rows that only this node has are not saved"
-                                                 : "";
+        co_return std::string(
+            rejoin.fork.valid() || strayed ? "rows that only this node has are not saved" : "");
     extraction attempt(services_, server_, worker_, rejoin, state->settings);
     co_await attempt.run(strayed);
     co_await clean_up();
-    if (attempt.id().empty()) co_return "";
+    if (const auto& why = attempt.unanswered())
+        co_return error{why->code,
+                        fmt::format("could not ask the primary where this server diverged, so its "
+                                    "lost rows cannot be saved yet: {}",
+                                    why->message),
+                        why->detail};
+    if (attempt.id().empty()) co_return std::string();
     const auto report = co_await worker_.run(
         async::job(read_report, report_directory(services_.host.config.paths.state), attempt.id()),
         postgres::file_limit);

@@ -18,11 +18,11 @@ public:
     extractor(const node_services& services, postgres::server_controller& server)
         : services_(services), server_(server, services.host) {}
 
-    // Writes a report if committed changes are missing on the node to rejoin. Never fails: the
-    // report says what went wrong. May leave PostgreSQL stopped. `strayed`: it wrote on a timeline
-    // of another node. Precondition: no rewind has touched the data directory. Returns a line about
-    // the report for the operator; empty: nothing is lost.
-    task<std::string> run(rejoin_server rejoin, bool strayed);
+    // Writes a report if committed changes are missing on the node to rejoin; the report says what
+    // went wrong. May leave PostgreSQL stopped. `strayed`: it wrote on a timeline of another node.
+    // Precondition: no rewind has touched the data directory. Returns a line about the report for
+    // the operator; empty: nothing is lost. Fails only if a rewind must wait for the primary.
+    task<result<std::string>> run(rejoin_server rejoin, bool strayed);
 
     // Removes the temporary server of a cancelled run or of an earlier daemon.
     task<void> clean_up();

@@ -41,7 +41,7 @@ struct server_host_context {
     // This and the next function return a line for the operator, or nothing.
     std::function<task<std::string>(duration limit)> archive_the_rest{};
     // R49: before a rewind or a clone; and the cleanup after a call that did not finish.
-    std::function<task<std::string>(rejoin_server, bool strayed)> save_lost_rows{};
+    std::function<task<result<std::string>>(rejoin_server, bool strayed)> save_lost_rows{};
     std::function<task<void>()> clean_up_lost_rows{};
     // R40: before a copy of another major version replaces the data, moves both to that version's
     // directory.

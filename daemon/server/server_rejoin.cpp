@@ -55,10 +55,10 @@ task<bool> server_rejoin::must_restart_to_stream() {
     });
 }
 
-task<std::string> server_rejoin::save_lost_rows(rejoin_server t) {
+task<result<std::string>> server_rejoin::save_lost_rows(rejoin_server t) {
     // After pg_rewind the data directory no longer has them, and cannot be started alone.
     const auto marks = co_await marks_.find();
-    if (!marks || marks->interrupted || marks->rewound) co_return "";
+    if (!marks || marks->interrupted || marks->rewound) co_return std::string();
     // All of a dead end is lost, and its history file has the fork.
     const durable_state& durable = context_.cluster.durable();
     const timeline_id strayed = last_.core.strayed;
@@ -81,7 +81,8 @@ task<std::vector<std::string>> server_rejoin::save_lost_data(rejoin_server t) {
     if (wal)
         lines.push_back(postgres::describe(*wal) +
                         (wal->aside.empty() ? "; the WAL could not be saved" : ""));
-    lines.push_back(co_await save_lost_rows(t));
+    const auto rows = co_await save_lost_rows(t);
+    lines.push_back(rows ? *rows : rows.error().message);
     std::erase(lines, std::string());
     co_return lines;
 }
@@ -137,7 +138,7 @@ task<result<std::string>> server_rejoin::clone_again(std::string source, std::st
         lost = ", " + postgres::describe(*set_aside);
         co_await loss_.note(*set_aside);
     }
-    co_await save_lost_rows(t);
+    if (const auto saved = co_await save_lost_rows(t); !saved) co_return saved;
     const auto used = co_await copies_.use();
     if (!used) co_return used.error();
     if (!copies_.linked()) cloned_ = from.empty() ? clone_origin::member : clone_origin::backup;
@@ -165,7 +166,7 @@ task<result<std::string>> server_rejoin::run(rejoin_server t) {
     if (t.afresh) co_return co_await clone_again(source, "requested by an operator", t);
     if (t.clone_only) co_return co_await clone_again(source, t.why_clone, t);
 
-    co_await save_lost_rows(t);
+    if (const auto saved = co_await save_lost_rows(t); !saved) co_return saved;
     postgres::rewind_request request;
     request.source_conninfo = source;
     request.source_timeline = context_.last_timeline();

@@ -45,7 +45,7 @@ private:
     task<result<std::string>> clone_again(std::string source, std::string why, rejoin_server t);
     task<result<std::string>> repair_as_ordered(clone_wish wish, rejoin_server t);
     task<std::optional<postgres::lost_wal>> set_wal_aside(rejoin_server t);
-    task<std::string> save_lost_rows(rejoin_server t);
+    task<result<std::string>> save_lost_rows(rejoin_server t);
 
     postgres::server_controller& server_;
     server_copies& copies_;

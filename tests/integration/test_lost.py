@@ -8,7 +8,6 @@ import os
 import re
 import signal
 import stat
-import time
 
 import psycopg2
 import pytest
@@ -694,7 +693,7 @@ def test_a_rejoin_that_is_repeated_without_the_primary_adds_no_failed_report(duo
 
 
 @with_all
-def test_lost_rows_are_saved_although_the_primary_is_unreachable_for_a_moment(duo):
+def test_a_rewind_waits_until_the_primary_has_told_the_fork(duo):
     roles(duo)[1].replctl("standby", "switchover", limit=120)   # timeline 1 has no history to ask for
     duo.wait_healthy(60)
     primary, standby = roles(duo)
@@ -702,20 +701,16 @@ def test_lost_rows_are_saved_although_the_primary_is_unreachable_for_a_moment(du
     primary.sql("create table blink (id int primary key); insert into blink values (1)")
     wait_for(lambda: standby.value("select count(*) = 1 from blink"), 30, "the standby has the table")
 
-    def rejected():
-        return primary.server_log_text().count(standby.address)
-    with settings(duo, lost_rows_timeout="15s"):
-        standby.stop_daemon()
-        standby.sql("select pg_promote()", deadline=60)
-        standby.sql("update blink set id = 2")
-        with server_file(primary, "pg_hba.conf", first=f"host replication all {standby.address}/32 reject\n"):
-            logged = len(standby.log_text())
-            duo.start_daemon(standby)
-            wait_for(lambda: "rejoining this node" in standby.log_text()[logged:], 60, "the rejoin begins")
-            before = rejected()
-            wait_for(lambda: rejected() > before + 2, 60, "it asks the primary in vain")
-            time.sleep(5)   # the outage outlasts the share of the timeout in which the WAL before the fork is read
-        assert duo.wait_healthy(90) is primary
+    def attempts():
+        return standby.log_text().count("rejoining this node")
+    standby.stop_daemon()
+    standby.sql("select pg_promote()", deadline=60)
+    standby.sql("update blink set id = 2")
+    with server_file(primary, "pg_hba.conf", first=f"host replication all {standby.address}/32 reject\n"):
+        before = attempts()
+        duo.start_daemon(standby)
+        wait_for(lambda: attempts() > before + 1, 60, "the rejoin is repeated")
+    assert duo.wait_healthy(90) is primary
     incident, = primary.replctl("cluster", "lost", form="json", check=False).json["incidents"]
     assert [row["table"] for row in incident["rows"]] == ["blink"] and not omissions(incident), incident
 
