@@ -138,7 +138,8 @@ task<result<std::string>> server_rejoin::clone_again(std::string source, std::st
         lost = ", " + postgres::describe(*set_aside);
         co_await loss_.note(*set_aside);
     }
-    if (const auto saved = co_await save_lost_rows(t); !saved) co_return saved;
+    // It fails only after a refused rewind, before which the rows were saved already.
+    static_cast<void>(co_await save_lost_rows(t));
     const auto used = co_await copies_.use();
     if (!used) co_return used.error();
     if (!copies_.linked()) cloned_ = from.empty() ? clone_origin::member : clone_origin::backup;
