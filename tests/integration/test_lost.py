@@ -724,5 +724,6 @@ def test_a_large_logical_message_does_not_delay_the_rewind(duo):
     loss.old.sql("select pg_logical_emit_message(true, 'lab', repeat('x', 16 * 1024 * 1024))", deadline=30)
     loss.fail_over()
     loss.rejoin()
-    rejoin, = wait_for(lambda: [each for each in events(loss.new, "node_rejoin") if each not in earlier], 30, "the event")
+    rejoin, = wait_for(lambda: [each for each in events(loss.new, "node_rejoin")
+                                if each not in earlier and each["node_name"] == loss.old.name], 30, "the event")
     assert re.search(r"losing [1-9]\d* transactions", rejoin["details"]), rejoin
