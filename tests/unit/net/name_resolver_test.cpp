@@ -29,9 +29,9 @@ TEST_CASE("numeric addresses need no lookup, names do") {
 TEST_CASE("an event of a closed descriptor does not fail a lookup") {
     for (int round = 0; round < 20; ++round) {
         event_loop loop;
-        auto lookup =
-            name_resolver::resolve(std::make_shared<name_resolver>(), "localhost", 80, 5s);
-        CHECK(loop.wait(testing::after_stale_event(std::move(lookup))));
+        const auto resolver = std::make_shared<name_resolver>();
+        CHECK(loop.wait(
+            testing::after_stale_event(name_resolver::resolve(resolver, "localhost", 80, 5s))));
     }
 }
 
