@@ -8,6 +8,7 @@
 #include "core/quorum.hpp"
 #include "core/units.hpp"
 #include "core/upstream.hpp"
+#include "postgres/format/wal_file.hpp"
 #include "services/verdicts.hpp"
 
 namespace repld {
@@ -227,6 +228,14 @@ private:
 
     void archiver(const api::server_facts& facts) {
         const archiver_remark found = check_archiver(facts);
+        // Every node has the history files, and the archive often has them from an earlier primary.
+        if (found.is == archiver_remark::state::fails && facts.archive_ready == 1 &&
+            postgres::parse_history_name(facts.archive_failed_wal.value_or("")))
+            return add(
+                "archiver", grade::warning,
+                fmt::format("archive_command has rejected {}; no WAL is waiting",
+                            facts.archive_failed_wal.value_or("")),
+                R"(If "replctl cluster show" still reports it afterwards, fix the command.)");
         const bool waits =
             found.is == archiver_remark::state::fails || found.is == archiver_remark::state::slow;
         add("archiver", waits ? grade::blocked : grade::good, found.text,

@@ -181,6 +181,10 @@ TEST_CASE("what a stop would end or wait for is blocked or told") {
     CHECK(f.of("archiver") == check_verdict::good);
     primary["archive_failing"] = true;
     CHECK(f.of("archiver") == check_verdict::blocked);
+    primary["archive_failed_wal"] = "00000002.history";
+    CHECK(f.of("archiver") == check_verdict::warning);
+    primary["archive_ready"] = 2;
+    CHECK(f.of("archiver") == check_verdict::blocked);
     primary["archive_mode"] = "off";
     CHECK(f.of("archiver") == check_verdict::good);
     primary["long_transactions"] = 2;
