@@ -314,7 +314,6 @@ def test_a_standby_that_misses_two_promotions_in_one_segment_catches_up_in_a_qui
 
 def test_what_a_server_promoted_without_repld_has_left_is_not_archived(trio, archive):
     """It was fenced before its archiver had stored the history file of a timeline that nobody gave out."""
-    history_is_archived(trio)   # what earlier promotions left to the archiver would block the switchover
     switch_over(trio, standby_of(trio))
     archive.add_row()
     living = timeline_of(trio.primary())
