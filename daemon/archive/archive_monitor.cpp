@@ -72,6 +72,7 @@ bool archive_monitor::keeps_ledger() const {
 
 void archive_monitor::learn(const node_status& other) {
     keeper_.learn(other.archived_history);
+    keeper_.suspect_foreign(other.timeline);
     if (!loaded_) return;
     const bool was_broken = store_.now().ledger.broken.has_value();
     store_.adopt(other);
