@@ -330,6 +330,7 @@ task<result<void>> mesh_core::dial(self_ptr self, peer_ptr peer, std::string hos
         peer->listed.clear();
         for (const auto& address : *addresses) peer->listed.push_back(address.address());
     }
+    const auto resolved = *addresses;
     // Even if the name leads to another host now, this node reaches its peer.
     if (listed && peer->proven) {
         const asio::ip::tcp::endpoint before(*peer->proven, port);
@@ -347,7 +348,9 @@ task<result<void>> mesh_core::dial(self_ptr self, peer_ptr peer, std::string hos
             if (self->stopped_ || peer->removed || peer->live()) co_return result<void>{};
             auto socket = co_await connect(self, peer, address);
             if (!socket) {
-                if (!answered) last = socket.error();
+                // The remembered address may be a gateway's, which would mislead in a message.
+                const bool is_known = std::ranges::count(resolved, address) > 0;
+                if (!answered && (is_known || last.code == errc::refused)) last = socket.error();
                 break;
             }
             auto opened = co_await open_link(self, peer, *socket, proof);

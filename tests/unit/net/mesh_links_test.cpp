@@ -95,6 +95,18 @@ TEST_CASE("one side that knows the address is enough") {
     REQUIRE(loop.until([&] { return b.messages.size() == 1; }));
 }
 
+TEST_CASE("a failed dial names the configured address, not the source of the last link") {
+    event_loop loop;
+    test_node a(loop, {.id = 1});
+    auto b = std::make_unique<test_node>(loop, test_node::options{.id = 2});
+    a.mesh->set_peers({{.node = 2, .host = "127.0.0.2", .port = b->endpoint().port}});
+    b->set_peers({&a});
+    REQUIRE(loop.until([&] { return both_linked(a, *b); }));
+    b.reset();
+    REQUIRE(loop.until([&] { return !a.mesh->links()[0].last_failure.empty(); }));
+    CHECK(a.mesh->links()[0].last_failure.find("127.0.0.2") != std::string::npos);
+}
+
 TEST_CASE("a peer that is restarted goes down, comes up, and is linked again") {
     event_loop loop;
     test_node a(loop, {.id = 1});
