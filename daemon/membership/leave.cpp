@@ -7,6 +7,7 @@
 #include "api/membership.hpp"
 #include "api/names.hpp"
 #include "async/delay.hpp"
+#include "core/quorum.hpp"
 #include "membership/peers.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/format/member_mark.hpp"
@@ -100,6 +101,13 @@ error cannot_remove_primary(const cluster_state& state, const member& primary) {
                                        "without repld, run \"replctl cluster dissolve\".");
 }
 
+bool ends_failover(cluster_state state, node_id leaving) {
+    constexpr std::size_t voters_needed = 3;
+    if (wanted_voters(state).size() < voters_needed) return false;
+    for (member& m : state.members) m.leaving = m.leaving || m.id == leaving;
+    return wanted_voters(state).size() < voters_needed;
+}
+
 task<leave_reply> remove_other_member(const leave_context& ctx, member target,
                                       const api::leave_request& request, const std::string& by) {
     const node_status* status = ctx.peers.status(target.id);
@@ -120,6 +128,11 @@ task<leave_reply> remove_other_member(const leave_context& ctx, member target,
             "before you promote PostgreSQL on \"{}\", give it its own archive or restart it with "
             "archive_mode = off; otherwise a restore from the cluster's archive would follow that "
             "server's timeline and miss the cluster's changes",
+            target.name));
+    if (ends_failover(*ctx.cluster.state(), target.id))
+        reply.notices.push_back(fmt::format(
+            "without \"{}\" there are fewer than 3 voters, so the cluster cannot fail over until "
+            "another node or a witness joins",
             target.name));
     if (request.dry_run) co_return reply;
 

@@ -126,6 +126,17 @@ def test_the_port_of_postgresql_is_recognized(members):
     assert outcome.code == 2 and "address of PostgreSQL" in outcome.err and f"{primary.address}:7432" in outcome.err, outcome
 
 
+def test_a_removal_that_ends_automatic_failover_says_so(members):
+    standby = next(host for host in members.data_hosts() if host.name in ("n2", "n3") and host is not members.primary())
+
+    def warns():
+        return "voters" in standby.replctl("node", "leave", "--dry-run").err
+    assert not warns()
+    members["w"].replctl("node", "leave")
+    assert warns()
+    members["w"].replctl("witness", "join", members["n1"].peer)
+
+
 def test_wrong_or_used_token_is_refused(members):
     x, witness = members["x"], members["w"]
     token = members["n1"].replctl("cluster", "token").out.strip()
