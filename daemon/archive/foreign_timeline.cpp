@@ -26,7 +26,16 @@ constexpr timeline_id foreign_timelines_max = 16;
 }  // namespace
 
 bool foreign_timeline::is_due(timeline_id living) const {
-    return asked_for_ != living || platform::boot_now() >= next_;
+    const boot_time now = platform::boot_now();
+    const bool is_expected = suspected_ > living && above(living) == 0 && now < suspected_until_;
+    return asked_for_ != living || now >= next_ || is_expected;
+}
+
+// Its history file may still be on its way to the archive.
+void foreign_timeline::suspect(timeline_id timeline) {
+    if (timeline <= suspected_) return;
+    suspected_ = timeline;
+    suspected_until_ = platform::boot_now() + look_interval;
 }
 
 task<void> foreign_timeline::look(postgres::local_server& server, std::string restore_command,

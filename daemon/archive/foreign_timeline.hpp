@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <filesystem>
 #include <string>
-#include <utility>
 
 #include "async/asio.hpp"
 #include "core/cluster_state.hpp"
@@ -25,10 +24,8 @@ public:
     [[nodiscard]] bool is_due(timeline_id living) const;
     task<void> look(postgres::local_server& server, std::string restore_command, timeline_id living,
                     std::filesystem::path scratch);
-    // A member's server is on this timeline: the first time, the next look is due at once.
-    void suspect(timeline_id timeline) {
-        if (std::exchange(suspected_, std::max(suspected_, timeline)) < timeline) next_ = {};
-    }
+    // A member's server is on this timeline. If that is news, looks are due for a while.
+    void suspect(timeline_id timeline);
     // 0: none above `living`, as far as is known.
     [[nodiscard]] timeline_id above(timeline_id living) const {
         return found_ > living ? found_ : 0;
@@ -41,6 +38,7 @@ private:
     timeline_id highest_ = 0;
     timeline_id found_ = 0;
     timeline_id suspected_ = 0;
+    boot_time suspected_until_{};
     timeline_id asked_for_ = 0;
     boot_time next_{};
     duration pause_{};  // after a question without an answer

@@ -286,12 +286,16 @@ def test_the_verdict_outlives_a_dissolved_cluster(new_lab):
 
 @with_all
 def test_a_member_on_a_timeline_of_its_own_makes_the_primary_ask_the_archive(new_lab):
-    """Without waiting for the next periodic check, which is two minutes away."""
+    """Without waiting for the next periodic check, which is two minutes away. The archive serves the file late."""
     lab = build(new_lab(), data=3)
     rogue = lab["n3"]
     rogue.stop_daemon()
     rogue.value("select pg_promote()")
     history = pathlib.Path(Archive(lab).path, "00000002.history")
     wait_for(history.exists, 30, "it has archived its timeline")
+    late = history.rename(history.with_suffix(".late"))
     lab.start_daemon(rogue)
+    lab.wait_healthy(90)
+    holds_for(lambda: verdict(lab["n1"])["answer"] != "no", 6, "the first check finds nothing")
+    late.rename(history)
     assert await_verdict(lab["n1"], "no")["file"] == history.name
