@@ -229,7 +229,10 @@ private:
     void archiver(const api::server_facts& facts) {
         const archiver_remark found = check_archiver(facts);
         // Every node has the history files, and the archive often has them from an earlier primary.
-        if (found.is == archiver_remark::state::fails && facts.archive_ready == 1 &&
+        // An archiver that hangs, or goes on failing, has the verdict "no".
+        const bool is_broken =
+            facts.archive_path && facts.archive_path->answer == api::archive_verdict::no;
+        if (found.is == archiver_remark::state::fails && facts.archive_ready == 1 && !is_broken &&
             postgres::parse_history_name(facts.archive_failed_wal.value_or("")))
             return add(
                 "archiver", grade::warning,

@@ -185,6 +185,9 @@ TEST_CASE("what a stop would end or wait for is blocked or told") {
     CHECK(f.of("archiver") == check_verdict::warning);
     primary["archive_ready"] = 2;
     CHECK(f.of("archiver") == check_verdict::blocked);
+    primary["archive_ready"] = 1;
+    primary["archive_path"] = {{"answer", "no"}, {"text", "archiving has stopped"}};
+    CHECK(f.of("archiver") == check_verdict::blocked);
     primary["archive_mode"] = "off";
     CHECK(f.of("archiver") == check_verdict::good);
     primary["long_transactions"] = 2;
