@@ -101,11 +101,16 @@ error cannot_remove_primary(const cluster_state& state, const member& primary) {
                                        "without repld, run \"replctl cluster dissolve\".");
 }
 
+bool has_members_for_failover(const cluster_state& state) {
+    const auto data_nodes = std::ranges::count_if(
+        state.members, [](const member& m) { return m.role == node_role::data && !m.leaving; });
+    return data_nodes >= 2 && wanted_voters(state).size() >= 3;
+}
+
 bool ends_failover(cluster_state state, node_id leaving) {
-    constexpr std::size_t voters_needed = 3;
-    if (wanted_voters(state).size() < voters_needed) return false;
+    if (!has_members_for_failover(state)) return false;
     for (member& m : state.members) m.leaving = m.leaving || m.id == leaving;
-    return wanted_voters(state).size() < voters_needed;
+    return !has_members_for_failover(state);
 }
 
 task<leave_reply> remove_other_member(const leave_context& ctx, member target,
@@ -131,8 +136,7 @@ task<leave_reply> remove_other_member(const leave_context& ctx, member target,
             target.name));
     if (ends_failover(*ctx.cluster.state(), target.id))
         reply.notices.push_back(fmt::format(
-            "without \"{}\" there are fewer than 3 voters, so the cluster cannot fail over until "
-            "another node or a witness joins",
+            "without \"{}\" the cluster cannot fail over; that takes a standby and 3 voters",
             target.name));
     if (request.dry_run) co_return reply;
 
