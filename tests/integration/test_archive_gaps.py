@@ -296,6 +296,6 @@ def test_a_member_on_a_timeline_of_its_own_makes_the_primary_ask_the_archive(new
     late = history.rename(history.with_suffix(".late"))
     lab.start_daemon(rogue)
     lab.wait_healthy(90)
-    holds_for(lambda: verdict(lab["n1"])["answer"] != "no", 6, "the first check finds nothing")
+    holds_for(6, lambda: verdict(lab["n1"])["answer"] != "no", "the first check finds nothing")
     late.rename(history)
     assert await_verdict(lab["n1"], "no")["file"] == history.name
