@@ -232,8 +232,9 @@ class Stage(contextlib.ExitStack):
 
         def attempt():
             shutil.rmtree(path, ignore_errors=True)
-            return self.app.pg("pg_basebackup", "-d", self.source, "-D", path, "-c", "fast", "--no-sync", limit=300)
-        wait_for(attempt, 30, f"the backup {name}")   # on a lossy link the connection can time out
+            primary = self.lab.primary()   # on its own host: a long, lossy link would take minutes
+            return primary.pg("pg_basebackup", "-d", primary.local_dsn, "-D", path, "-c", "fast", "--no-sync", limit=300)
+        wait_for(attempt, 30, f"the backup {name}")
         return path
 
     def subscribe(self, slot):
