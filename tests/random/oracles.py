@@ -187,7 +187,7 @@ EXPECTED = [
      "a server is cut off, hangs or stops"),
     (r"error: cannot rejoin:.* (server closed the connection|SSL connection has been closed|EOF detected|Connection refused|shutting down|timeout expired|"
      r"terminating connection|must not be in recovery mode)|cannot rejoin: could not ask the primary where|"
-     r"a rewind of its data directory was interrupted|the rewound server needs WAL from the primary",
+     r"a rewind of its data directory was interrupted|the clone of this node is outdated|the rewound server needs WAL from the primary",
      "a fault ends a rejoin; the node stays down until it is repeated, which is judged as healing"),
     (r"error: could not start PostgreSQL.* The postmaster exited", "a fault kills it; an error of its own is judged in its log"),
     (r"error: could not start PostgreSQL: .* file_edits is off", "repld only diagnoses then; the advised repair is judged as healing"),
