@@ -10,9 +10,10 @@ import pytest
 from conftest import needs_product
 from guarded import wait_writes
 from lab import sandbox
-from lab.lab import Lab, find_program, wait_for
+from lab.lab import Lab, find_program, holds_for, wait_for
 
 SETTINGS = {"failover_limit": "off"}
+DEFAULT_LEASE = 6
 
 
 def released_programs():
@@ -201,6 +202,9 @@ def test_a_downgrade_by_the_manual_leaves_no_slot_behind(lab):
     released = os.path.join(sandbox.directory(), "released")
     first, _, witness, _ = in_order(lab)
     upgrade_under_writers(lab, first, witness, programs=released)
+    if release_of(first) == 1:
+        # That release cannot be elected during its wait after a start (R9), even in a switchover.
+        holds_for(DEFAULT_LEASE, lambda: lab.primary() is primary, "the primary stays")
     switch_to(lab, first)
     last, _ = fail_over(lab)
     assert not last.programs
