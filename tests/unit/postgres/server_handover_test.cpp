@@ -109,6 +109,7 @@ TEST_CASE("a stop does not wait for whom nothing can come from any more, and the
     CHECK(all_gone(group, *a));
     held.release();
     must(group.loop().run(a->server().start_as_standby(10s)));
+    REQUIRE(group.loop().run_until([&] { return a->observe().core.position.has_value(); }));
     CHECK(a->observe().core.position->end > report.checkpoint.end);
 }
 

@@ -151,7 +151,7 @@ TEST_CASE("a standby whose archive does not answer starts without it, and has it
     archive.hang();
     must(group.loop().run(b->server().start_as_standby(30s)));
     CHECK(b->sql("SELECT pg_is_in_recovery()") == "t");
-    CHECK(b->observe().core.position);
+    CHECK(group.loop().run_until([&] { return b->observe().core.position.has_value(); }));
     must(group.loop().run(b->server().keep_settings()));
     CHECK(*must(postgres::read_auto_setting(b->data(), "restore_command")) == "false");
     // A person's settings of that time stay.

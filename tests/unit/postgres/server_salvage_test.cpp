@@ -65,6 +65,7 @@ TEST_CASE("salvage: a standby gets what the killed primary had not sent, and is 
     CHECK(two.b->sql("SELECT count(*) FROM t") == std::to_string(rows));
     // The old primary's own recovery finds the same end: it follows as it is.
     must(two.group.loop().run(two.a->server().start_as_standby(20s)));
+    REQUIRE(two.group.loop().run_until([&] { return two.a->observe().core.position.has_value(); }));
     CHECK(two.a->observe().core.position == end);
     must(two.group.loop().run(two.a->server().follow(two.b->conninfo_as("a"), "")));
     two.b->sql("INSERT INTO t VALUES (0)");
