@@ -453,7 +453,8 @@ task<result<salvage_report>> server_controller::salvage(wal_position target, wal
     const duration took = platform::boot_now() - begun;
     const auto end = co_await held->disk.run(std::move(find), took + stall_limit);
     if (!end || !(*end > *frozen)) {
-        report.missing = "the received WAL is invalid";
+        report.missing = end ? "the received WAL is invalid"
+                             : "could not verify the received WAL: " + end.error().message;
         co_return report;
     }
     const auto taken = co_await held->take_up(

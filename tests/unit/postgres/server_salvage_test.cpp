@@ -108,6 +108,23 @@ TEST_CASE("salvage: what does not come is done without") {
     CHECK(report.position == end);
 }
 
+TEST_CASE("salvage: a failure to read the received WAL is reported with its cause") {
+    pair_of_servers two;
+    two.crash_after(100000);
+    const wal_position end = two.end_of_a();
+    const auto wal = two.b->data() / "pg_wal";
+    const auto aside = two.b->data() / "pg_wal.aside";
+    const auto give = two.from_a(end);
+    int answers = 0;
+    const auto report = two.salvage(end, [&](wal_position from, duration limit) {
+        if (++answers == 2) std::filesystem::rename(wal, aside);
+        return give(from, limit);
+    });
+    std::filesystem::rename(aside, wal);
+    CHECK(report.bytes == 0);
+    CHECK_THAT(report.missing, Catch::Contains(wal.string()));
+}
+
 TEST_CASE("a record at a fork is erased only if it is invalid and need not be archived") {
     using namespace postgres;
     pair_of_servers two;
