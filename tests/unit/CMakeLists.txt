@@ -17,6 +17,15 @@ endif()
 # For tests with real servers.
 set(own_memory ${PROJECT_SOURCE_DIR}/tests/tools/own_memory.sh)
 
+# Seconds after which a test program counts as hung. A sanitized build is unoptimized, and up to ten times slower.
+set(unit_timeout 120)
+set(unit_filter "")
+if(REPLD_SANITIZE)
+  set(unit_timeout 1200)
+  # There, encoding megabytes of JSON blocks the event loop for longer than the time limits under test.
+  set(unit_filter "~[throughput]")
+endif()
+
 function(repld_unit part)
   add_executable(unit_${part} ${ARGN})
   target_link_libraries(unit_${part} PRIVATE repld_${part} repld_catch repld_options)
@@ -24,8 +33,8 @@ function(repld_unit part)
   if(part MATCHES "^(postgres|schema)$")
     set(wrapper ${own_memory})
   endif()
-  add_test(NAME unit.${part} COMMAND ${wrapper} $<TARGET_FILE:unit_${part}>)
-  set_tests_properties(unit.${part} PROPERTIES LABELS unit TIMEOUT 120)
+  add_test(NAME unit.${part} COMMAND ${wrapper} $<TARGET_FILE:unit_${part}> ${unit_filter})
+  set_tests_properties(unit.${part} PROPERTIES LABELS unit TIMEOUT ${unit_timeout})
   # These wait for real time, beside one other test of that kind (../integration/CMakeLists.txt) or alone.
   if(part MATCHES "^(process|postgres)$")
     set_tests_properties(unit.${part} PROPERTIES PROCESSORS 2)

@@ -157,7 +157,7 @@ TEST_CASE("requests beyond the bound of a connection are refused, the others are
     CHECK(answered == static_cast<int>(requests_per_connection_max));
 }
 
-TEST_CASE("a large answer arrives whole") {
+TEST_CASE("a large answer arrives whole", "[throughput]") {
     event_loop loop;
     linked_pair pair(loop);
     json request = ask("echo");

@@ -180,7 +180,8 @@ TEST_CASE("a cluster that floods its witness takes its share and no more") {
     REQUIRE(host.loop.until([&] { return blog.messages.size() == 1; }, 200ms));
 }
 
-TEST_CASE("a link that is read later, because too much came over it, is not taken for silent") {
+TEST_CASE("a link that is read later, because too much came over it, is not taken for silent",
+          "[throughput]") {
     one_port host;
     test_node::options here = host.witness("shop", 's');
     test_node::options there = member_of("shop", 's');
