@@ -1,6 +1,6 @@
 #include "logging/redact.hpp"
 
-#include <chrono>
+#include <ctime>
 #include <random>
 
 #include "catch.hpp"
@@ -84,9 +84,9 @@ TEST_CASE("redaction takes time in proportion to the text") {
     for (const auto& piece : pieces) {
         std::string text;
         while (text.size() < 1'000'000) text += piece;
-        const auto begin = std::chrono::steady_clock::now();
+        const std::clock_t begin = std::clock();  // CPU time, which other load does not change
         (void)redact(text);
-        CHECK(std::chrono::steady_clock::now() - begin < std::chrono::seconds(5));
+        CHECK(std::clock() - begin < 5 * CLOCKS_PER_SEC);
     }
 }
 
