@@ -112,6 +112,18 @@ def test_a_witness_with_a_slow_disk_joins(new_lab):
     lab.wait_healthy(60)
 
 
+def test_a_failover_is_possible_as_soon_as_a_slow_witness_has_joined(new_lab):
+    lab = new_lab()
+    slow_disk.install(lab)
+    old, new = lab.build(data=2, witness=False, settings_=PATIENT).data_hosts()
+    witness = lab.add("w", 9, role="witness")
+    lab.start_daemon(witness)
+    slow_disk.slow_fsync(witness, 1)
+    lab.join(witness, old)
+    old.power_off()
+    wait_for(lambda: lab.primaries([new]), 60, "n2 takes over")
+
+
 @with_all
 @pytest.mark.parametrize("event", ["lost_host", "crash", "switchover"])
 @pytest.mark.parametrize("slow", ["n1", "n2", "n3"])

@@ -7,6 +7,7 @@
 #include "async/name_resolver.hpp"
 #include "checks/reach.hpp"
 #include "config/endpoint.hpp"
+#include "core/quorum.hpp"
 #include "membership/after_patroni.hpp"
 #include "membership/entry.hpp"
 #include "membership/peers.hpp"
@@ -230,6 +231,20 @@ task<result<void>> become_member(const join_context& ctx, const api::admission& 
                     "automatically."};
 }
 
+// R22: a member gets its vote after its admission, and a failover may depend on that vote.
+// False if it is due a vote and does not have it yet.
+task<bool> await_vote(cluster_service& cluster) {
+    const auto settled = [&cluster] {
+        const cluster_state* state = cluster.state();
+        return state == nullptr || state->voters.contains(cluster.id()) ||
+               !wanted_voters(*state).contains(cluster.id());
+    };
+    // The voters store the admission, then the joint configuration.
+    const duration limit =
+        member_limit + cluster.interval() + 2 * cluster.core().speeds().for_any_vote();
+    co_return co_await cluster.changes.until(settled, platform::boot_now() + limit);
+}
+
 task<join_reply> describe_joined(const join_context& ctx, const api::admission& admitted,
                                  const join_run& run) {
     const std::string name = ctx.host.config.node.name;
@@ -343,7 +358,12 @@ task<join_reply> join_cluster(const join_context& ctx, node_role role,
     run.step("registering", fmt::format("registering with {}", admitted->leader));
     const auto joined = co_await become_member(ctx, *admitted, run);
     if (!joined) co_return joined.error();
-    co_return co_await describe_joined(ctx, *admitted, run);
+    join_reply reply = co_await describe_joined(ctx, *admitted, run);
+    if (const bool settled = co_await await_vote(ctx.cluster); !settled)
+        reply.notices.emplace_back(
+            "this node does not vote yet, because a member is not responding to the primary; run "
+            "\"replctl cluster whatif\" to see whether a failover is possible");
+    co_return reply;
 }
 
 // A member joins again to learn the new address of another one. Nothing but the link changes.
