@@ -310,6 +310,15 @@ def test_a_replacement_that_was_interrupted_after_its_clone_can_be_repeated(duo,
 
 
 @with_all
+def test_a_join_waits_for_a_long_heartbeat_interval(new_lab):
+    lab = new_lab().build(data=1, witness=False, settings_={"lease_duration": "60s", "heartbeat_interval": "20s"})
+    witness = lab.add("w", 9, role="witness")
+    lab.start_daemon(witness)
+    lab.join(witness, lab["n1"])
+    assert [node["name"] for node in lab.show(witness)["nodes"]] == ["n1", "w"]
+
+
+@with_all
 def test_a_join_names_pgpassword_as_the_cause(duo):
     primary, standby = roles(duo)
     standby.daemon_prefix = ["env", "PGPASSWORD=of-another-role"]

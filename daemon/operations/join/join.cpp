@@ -220,8 +220,12 @@ task<result<void>> become_member(const join_context& ctx, const api::admission& 
     if (ctx.cluster.state() == nullptr)
         ctx.addresses.dial_only(admitted.leader_id, admitted.leader_address);
     const auto listed = [&ctx] { return ctx.cluster.is_member(); };
-    const bool in_time = co_await ctx.cluster.changes.until(
+    bool in_time = co_await ctx.cluster.changes.until(
         listed, platform::boot_now() + member_limit + ctx.cluster.core().speeds().for_any_vote());
+    // It comes with the next heartbeat, whose interval is part of that state.
+    if (!in_time && ctx.peers.is_linked(admitted.leader_id))
+        in_time =
+            co_await ctx.cluster.changes.until(listed, platform::boot_now() + longest_lease / 3);
     if (in_time) co_return result<void>{};
     co_return error{errc::timed_out,
                     "the primary has admitted this node but has not connected to it yet",
