@@ -310,6 +310,18 @@ def test_a_replacement_that_was_interrupted_after_its_clone_can_be_repeated(duo,
 
 
 @with_all
+def test_a_join_says_when_a_missing_member_prevents_failover(new_lab):
+    lab = new_lab().build(data=2, witness=False, settings_=PATIENT)
+    lab["n2"].power_off()
+    wait_for(lambda: not lab.show(lab["n1"])["nodes"][1]["reachable"], 30, "n2 is missed")
+    for name, number, warns in (("w", 9, True), ("w2", 8, False)):
+        witness = lab.add(name, number, role="witness")
+        lab.start_daemon(witness)
+        assert ("no failover" in lab.join(witness, lab["n1"]).err) == warns
+        assert lab.show(witness)["quorum"]["voters"] == (1 if warns else 3)
+
+
+@with_all
 def test_a_join_waits_for_a_long_heartbeat_interval(new_lab):
     lab = new_lab().build(data=1, witness=False, settings_={"lease_duration": "60s", "heartbeat_interval": "20s"})
     witness = lab.add("w", 9, role="witness")

@@ -235,20 +235,6 @@ task<result<void>> become_member(const join_context& ctx, const api::admission& 
                     "automatically."};
 }
 
-// R22: a member gets its vote after its admission, and a failover may depend on that vote.
-// False if it is due a vote and does not have it yet.
-task<bool> await_vote(cluster_service& cluster) {
-    const auto settled = [&cluster] {
-        const cluster_state* state = cluster.state();
-        return state == nullptr || state->voters.contains(cluster.id()) ||
-               !wanted_voters(*state).contains(cluster.id());
-    };
-    // The voters store the admission, then the joint configuration.
-    const duration limit =
-        member_limit + cluster.interval() + 2 * cluster.core().speeds().for_any_vote();
-    co_return co_await cluster.changes.until(settled, platform::boot_now() + limit);
-}
-
 task<join_reply> describe_joined(const join_context& ctx, const api::admission& admitted,
                                  const join_run& run) {
     const std::string name = ctx.host.config.node.name;
@@ -362,12 +348,7 @@ task<join_reply> join_cluster(const join_context& ctx, node_role role,
     run.step("registering", fmt::format("registering with {}", admitted->leader));
     const auto joined = co_await become_member(ctx, *admitted, run);
     if (!joined) co_return joined.error();
-    join_reply reply = co_await describe_joined(ctx, *admitted, run);
-    if (const bool settled = co_await await_vote(ctx.cluster); !settled)
-        reply.notices.emplace_back(
-            "this node does not vote yet, because a member is not responding to the primary; run "
-            "\"replctl cluster whatif\" to see whether a failover is possible");
-    co_return reply;
+    co_return co_await describe_joined(ctx, *admitted, run);
 }
 
 // A member joins again to learn the new address of another one. Nothing but the link changes.
@@ -433,6 +414,23 @@ task<std::optional<join_reply>> joined_before(const join_context& ctx, node_role
     co_return reply;
 }
 
+// The cluster has the members for a majority without any one of them, but they do not vote yet.
+bool lacks_voters(const cluster_state* state) {
+    return state != nullptr && state->voters.size() < 3 && wanted_voters(*state).size() >= 3;
+}
+
+// R22: members get their votes after their admission, and no failover is possible until then.
+task<void> await_voters(cluster_service& cluster, const request_context& call) {
+    // Without a leader, the state may be that of an earlier membership.
+    const auto settled = [&] { return cluster.leader() != 0 && !lacks_voters(cluster.state()); };
+    if (settled()) co_return;
+    call.report("registering", "waiting for the primary to update the voters");
+    // The voters store the admission, then the joint configuration.
+    const duration limit =
+        member_limit + cluster.interval() + 2 * cluster.core().speeds().for_any_vote();
+    co_await cluster.changes.until(settled, platform::boot_now() + limit);
+}
+
 task<join_reply> run_join(const join_context& ctx, node_role role, const api::join_options& request,
                           const request_context& call) {
     if (ctx.cluster.is_member()) {
@@ -447,6 +445,12 @@ task<join_reply> run_join(const join_context& ctx, node_role role, const api::jo
     auto reply = co_await join_cluster(ctx, role, request, call);
     // Whoever looks at the cluster next must not find this node still joining.
     ctx.peers.publish_status();
+    if (!reply || request.dry_run) co_return reply;
+    co_await await_voters(ctx.cluster, call);
+    if (lacks_voters(ctx.cluster.state()))
+        reply.notices.emplace_back(
+            "no failover is possible yet, because fewer than three members vote; check with "
+            "\"replctl cluster show\" that all members are reachable");
     co_return reply;
 }
 
