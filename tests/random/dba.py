@@ -70,10 +70,14 @@ def _resize(host, size):
     subprocess.run(["mount", "-o", f"remount,size={size}", host.dir], check=True, timeout=20)
 
 
+def _fill(host):
+    host.run("sh", "-c", "cat /dev/zero >> filler", check=False)
+
+
 def fill_disk(_, host):
     disk = os.statvfs(host.dir)
     _resize(host, (disk.f_blocks - disk.f_bfree) * disk.f_frsize + (32 << 20))
-    host.run("sh", "-c", "cat /dev/zero > filler", check=False)
+    _fill(host)
 
 
 def free_disk(stage, host):
@@ -103,11 +107,17 @@ def _alter_system(host, words):
     wait_for(lambda: [host.sql(f"alter system {words}"), host.sql("select pg_reload_conf()")], 100, f"{host.name} is reconfigured")
 
 
-def expect(stage, host, pattern):
+def expect(stage, host, pattern, sustain=lambda _: None):
     """Runs `doctor` until it reports what is wrong with the host."""
     def complaints():
+        sustain(host)
         return list(oracles.doctor(host.replctl("doctor", form="json", check=False, limit=120).json["findings"], host.name, pattern))
     try:
         wait_for(lambda: not complaints(), 30, "doctor reports it")
     except NotInTime:
         stage.complain("doctor", complaints())
+
+
+def expect_full(stage, host):
+    """A checkpoint or a restartpoint may free space, so the disk is filled up before each look."""
+    expect(stage, host, "full|space", _fill)

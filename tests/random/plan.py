@@ -156,7 +156,7 @@ def outside_actions(dice, cluster):
         Action("drill", asynchronous + drill, [f"members: {JOIN} --if-needed", f"any: cluster settings synchronous {synchronous}"], 5, alone=True),
         Action("test restore", ["any: !test_restore", "any: !wait 1"], move_on, alone=True),
         Action("manual promotion", ["standby: !promote " + dice.choice(["up", "down", "down"]), "any: !wait 1"], move_on, alone=True),
-        Action("full disk", ["node: !fill_disk", "primary: !burst", "node: !expect full|space", "any: !wait 5"], ["node: !free_disk"], 5, alone=True),
+        Action("full disk", ["node: !fill_disk", "primary: !burst", "node: !expect_full", "any: !wait 5"], ["node: !free_disk"], 5, alone=True),
         Action("no program", [*replace, "standby: !remove_program", join, "standby: !expect archiv", *forced, "any: !wait 1"],
                ["standby: !install_program", join + " --if-needed"], alone=True),
         Action("no certificate", [*replace, join, "standby: !remove_certificate", "standby: !expect certificate", "any: !wait 1"],
