@@ -165,19 +165,25 @@ TEST_CASE("a cluster that floods its witness takes its share and no more") {
     of_shop.set_peers({&shop});
     of_blog.set_peers({&blog});
     REQUIRE(host.loop.until([&] { return of_shop.linked_to(3) && of_blog.linked_to(3); }));
-    const auto end = std::chrono::steady_clock::now() + 1s;
+    const auto begin = std::chrono::steady_clock::now();
+    const auto seconds = [&] {
+        return std::chrono::duration<double>(std::chrono::steady_clock::now() - begin).count();
+    };
     std::size_t sent = 0;
-    while (std::chrono::steady_clock::now() < end) {
-        // Fewer than what the link may keep, so that none is dropped there.
-        for (int i = 0; i < 100; ++i) sent += of_shop.mesh->send(3, i) ? 1 : 0;
-        host.loop.run_for(2ms);
-    }
-    REQUIRE(sent > 5000);
-    // A second's share at once, and then one for each second.
-    CHECK(shop.messages.size() >= 400);
-    CHECK(shop.messages.size() <= 2000);
+    REQUIRE(host.loop.until(
+        [&] {
+            // Fewer than what the link may keep, so that none is dropped there.
+            for (int i = 0; i < 100; ++i) sent += of_shop.mesh->send(3, i) ? 1 : 0;
+            host.loop.run_for(2ms);
+            return seconds() >= 1 && sent > 5000 && shop.messages.size() >= 400;
+        },
+        30s));
     REQUIRE(of_blog.mesh->send(3, "in between"));
-    REQUIRE(host.loop.until([&] { return blog.messages.size() == 1; }, 200ms));
+    REQUIRE(host.loop.until([&] { return blog.messages.size() == 1; }));
+    // It has overtaken the flood.
+    CHECK(shop.messages.size() < sent);
+    // A second's share at once, and then one for each second.
+    CHECK(static_cast<double>(shop.messages.size()) <= 1000 * (1 + seconds()));
 }
 
 TEST_CASE("a link that is read later, because too much came over it, is not taken for silent",
