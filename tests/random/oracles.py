@@ -185,7 +185,8 @@ EXPECTED = [
     (r'FATAL: .* database "repld"|42P01 .* "repld.events"', "`cluster dissolve` drops that database, and `cluster create` fills it again"),
     (r"error: could not log in .* (could not connect|57P03|not yet accepting|not respond in time|server closed|postmaster exit)",
      "a server is cut off, hangs or stops"),
-    (r"error: cannot rejoin:.* (server closed the connection|SSL connection has been closed|EOF detected|Connection refused|"
+    (r"error: (cannot rejoin:|could not start PostgreSQL: could not connect).* "
+     r"(server closed the connection|SSL connection has been closed|EOF detected|Connection refused|"
      r"shutting down|timeout expired|terminating connection|must not be in recovery mode)|"
      r"cannot rejoin: could not ask the primary where|"
      r"a rewind of its data directory was interrupted|the clone of this node is outdated|the rewound server needs WAL from the primary",
