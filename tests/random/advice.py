@@ -42,6 +42,8 @@ def refusals(lab, host, type_in, tried):
         if not harmless and not has_dry_run(where, words):
             continue   # typed when the step is undone, or the cluster does not heal
         line = words if harmless else words + " --dry-run"
+        if " join " in words and not lab.primaries():
+            continue   # a join needs the primary, which may still be in crash recovery
         if words.startswith("cluster parameter "):
             line += " --skip-unavailable"   # a node may still be down, and the refusal then names this option
         if all(type_in(where, line) in REFUSED and (where, words) in advised(lab, host) for _ in range(3)):
