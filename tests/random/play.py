@@ -18,7 +18,7 @@ import plan
 from hands import Hands, say
 from lab import consumers
 from lab.lab import PATIENCE, NotInTime, wait_for
-from stage import STREAM, Stage, rows
+from stage import SHOW_LAG, STREAM, Stage, rows
 
 # Seconds: for healing; before routine advice is followed; before any other advice is; beyond a prediction of whatif; for VACUUM.
 HEAL, ROUTINE_AFTER, UNAIDED, SLACK, VACUUM_AFTER = 100, 4, 30, 8, 25
@@ -396,7 +396,10 @@ class Play:
     def finish(self, patience=90):
         """What takes too long for every step: leftovers and both restores."""
         say("---- the end")
-        self._heal(self._daemons_flaw)   # the warning about a skipped timeline comes only once pg_receivewal is back
+        # The warning about a skipped timeline comes a few seconds after pg_receivewal is back.
+        with contextlib.suppress(NotInTime):
+            wait_for(self._daemons_flaw, SHOW_LAG, "a late warning")
+        self._heal(self._daemons_flaw)
         # The standbys need their overrides until the primary has been restarted with a lowered limit.
         if self.lab.primary().value("select pending_restart from pg_settings where name = 'max_connections'"):
             self._follow(self.lab.primary(), "cluster restart --pending")
