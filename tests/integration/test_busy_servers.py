@@ -3,6 +3,7 @@ import contextlib
 import os
 import pathlib
 import re
+from concurrent.futures import ThreadPoolExecutor, wait
 
 from conftest import PATIENT, SETTINGS, with_all
 from lab import sandbox, settings, slow_disk
@@ -69,8 +70,8 @@ def test_a_query_does_not_keep_a_candidate_from_fetching_wal(new_lab):
     assert candidate.value("select to_regclass('latest')")
 
 
-def test_a_join_waits_while_the_archive_is_replayed(new_lab):
-    lab = new_lab()
+def behind_the_archive(lab, megabytes):
+    """A primary, and a host whose copy of it restores one megabyte of WAL per second."""
     archive = pathlib.Path(lab.dir, "archive")
     archive.mkdir()
     sandbox.give(str(archive))
@@ -80,10 +81,36 @@ def test_a_join_waits_while_the_archive_is_replayed(new_lab):
     copy.pg("pg_basebackup", "-d", primary.dsn, "-D", copy.data, "-c", "fast")
     settings.write_postgres(copy)
     copy.run("touch", os.path.join(copy.data, "standby.signal"))
-    write_wal(primary, 80)
-    wait_for(lambda: len(os.listdir(archive)) > 80, 60, "the WAL is archived")
+    write_wal(primary, megabytes)
+    wait_for(lambda: len(os.listdir(archive)) > megabytes, 60, "the WAL is archived")
     lab.start_daemon(copy)
-    copy.replctl("node", "join", primary.peer, "--token", primary.replctl("cluster", "token").out.strip(), limit=240)
+    return primary, copy
+
+
+def join(copy, primary):
+    return copy.replctl("node", "join", primary.peer, "--token", primary.replctl("cluster", "token").out.strip(), limit=240, check=False)
+
+
+def test_a_join_waits_while_the_archive_is_replayed(new_lab):
+    lab = new_lab()
+    primary, copy = behind_the_archive(lab, 80)
+    assert join(copy, primary).code == 0
+    assert lab.wait_healthy(30) is primary
+
+
+def test_a_join_that_cannot_stream_ends_although_the_archive_feeds_it(new_lab):
+    lab = new_lab()
+    primary, copy = behind_the_archive(lab, 20)
+    with ThreadPoolExecutor() as pool:
+        joining = pool.submit(join, copy, primary)
+        wait_for(lambda: copy.value("show primary_slot_name"), 60, "the join has begun")
+        # The next daemon does not know of the join, and drops its slot.
+        primary.stop_daemon()
+        lab.start_daemon(primary)
+        while not wait([joining], 3).done:
+            primary.sql("select pg_logical_emit_message(true, 'lab', ''), pg_switch_wal()")
+    assert joining.result().code == 5
+    assert join(copy, primary).code == 0
     assert lab.wait_healthy(30) is primary
 
 

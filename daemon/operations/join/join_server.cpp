@@ -4,6 +4,7 @@
 
 #include <filesystem>
 #include <functional>
+#include <limits>
 
 #include "async/delay.hpp"
 #include "checks/reach.hpp"
@@ -303,8 +304,11 @@ error not_streaming(const std::string& leader, const postgres::observation& seen
                        : "Run SELECT pg_wal_replay_resume() on this node, and join again.";
     } else if (seen.core.state == server_state::stopped) {
         why.hint += " Joining again starts the server.";
-    } else if (own_data) {
-        why.hint += " If its WAL has diverged from the primary's, use --replace to clone instead.";
+    } else {
+        why.hint += " If the primary or its repld was restarted meanwhile, join again.";
+        if (own_data)
+            why.hint +=
+                " If its WAL has diverged from the primary's, use --replace to clone instead.";
     }
     return why;
 }
@@ -326,6 +330,27 @@ task<result<bool>> verify_wal_up_to(server_service& server, const api::admission
         "server's WAL, for example from the archive.",
         fmt::format("Use --replace --from {} to move the data aside and clone.", admitted.leader)};
 }
+
+// The archive also keeps feeding a server that cannot stream. So replay counts as progress only if
+// the primary's lead has shrunk each time that replay reaches the position last seen there.
+struct replay_pursuit {
+    lsn goal{};
+    std::uint64_t lead = std::numeric_limits<std::uint64_t>::max();
+
+    task<bool> gains_on(std::string conninfo, lsn replay) {
+        if (replay < goal) co_return true;
+        auto primary = co_await postgres::connection::open(std::move(conninfo), probe_limit);
+        if (!primary) co_return false;
+        const auto rows = co_await (*primary)->query_simple(
+            "SELECT pg_catalog.pg_current_wal_lsn() AS position", probe_limit);
+        if (!rows || rows->empty()) co_return false;
+        const lsn end = parse_lsn(rows->text(0, "position")).value_or(lsn{});
+        if (end < replay || end.value - replay.value >= lead) co_return false;
+        goal = end;
+        lead = end.value - replay.value;
+        co_return true;
+    }
+};
 
 task<result<void>> start_and_follow(const join_context& ctx, const api::admission& admitted,
                                     std::string conninfo, join_run& run) {
@@ -362,6 +387,7 @@ task<result<void>> start_and_follow(const join_context& ctx, const api::admissio
     if (!followed) co_return followed.error();
     boot_time deadline = platform::boot_now() + stream_limit;
     lsn replayed = seen.replay;
+    replay_pursuit progress;
     boot_time report_at = platform::boot_now() + stream_report_interval;
     while (platform::boot_now() < deadline) {
         seen = co_await ctx.server->observe();
@@ -388,7 +414,8 @@ task<result<void>> start_and_follow(const join_context& ctx, const api::admissio
             if (seen.replay_paused) break;
             report_at += stream_report_interval;
             // Recovery streams only after all the WAL that it has, or that the archive has.
-            const bool replays = std::exchange(replayed, seen.replay) < seen.replay;
+            bool replays = std::exchange(replayed, seen.replay) < seen.replay;
+            if (replays) replays = co_await progress.gains_on(conninfo, seen.replay);
             if (replays) deadline = std::max(deadline, report_at + stream_report_interval);
             run.call.report("following",
                             replays ? fmt::format("replaying WAL at {}", to_string(seen.replay))
