@@ -93,8 +93,13 @@ def join(copy, primary):
 
 def test_a_join_waits_while_the_archive_is_replayed(new_lab):
     lab = new_lab()
-    primary, copy = behind_the_archive(lab, 80)
-    assert join(copy, primary).code == 0
+    primary, copy = behind_the_archive(lab, 50)
+    with ThreadPoolExecutor() as pool:
+        joining = pool.submit(join, copy, primary)
+        # A burst of writes leaves the primary further ahead than it was at first.
+        wait_for(lambda: copy.value("select pg_last_wal_replay_lsn() > '0/2000000'"), 90, "half of the backlog is replayed")
+        write_wal(primary, 80)
+    assert joining.result().code == 0
     assert lab.wait_healthy(30) is primary
 
 

@@ -331,24 +331,27 @@ task<result<bool>> verify_wal_up_to(server_service& server, const api::admission
         fmt::format("Use --replace --from {} to move the data aside and clone.", admitted.leader)};
 }
 
-// The archive also keeps feeding a server that cannot stream. So replay counts as progress only if
-// the primary's lead has shrunk each time that replay reaches the position last seen there.
+// The archive also keeps feeding a server that cannot stream. So replay counts as progress only
+// while it gains on the primary, whose lead is measured whenever replay reaches its last position.
 struct replay_pursuit {
     lsn goal{};
-    std::uint64_t lead = std::numeric_limits<std::uint64_t>::max();
+    std::uint64_t least_lead = std::numeric_limits<std::uint64_t>::max();
+    int setbacks_left = 3;  // for bursts of writes
 
     task<bool> gains_on(std::string conninfo, lsn replay) {
+        if (setbacks_left == 0) co_return false;
         if (replay < goal) co_return true;
-        auto primary = co_await postgres::connection::open(std::move(conninfo), probe_limit);
+        auto primary =
+            co_await postgres::connection::open(std::move(conninfo), stream_report_interval);
         if (!primary) co_return false;
         const auto rows = co_await (*primary)->query_simple(
-            "SELECT pg_catalog.pg_current_wal_lsn() AS position", probe_limit);
+            "SELECT pg_catalog.pg_current_wal_lsn() AS position", stream_report_interval);
         if (!rows || rows->empty()) co_return false;
-        const lsn end = parse_lsn(rows->text(0, "position")).value_or(lsn{});
-        if (end < replay || end.value - replay.value >= lead) co_return false;
-        goal = end;
-        lead = end.value - replay.value;
-        co_return true;
+        goal = std::max(replay, parse_lsn(rows->text(0, "position")).value_or(replay));
+        const std::uint64_t lead = goal.value - replay.value;
+        if (lead >= least_lead) --setbacks_left;
+        least_lead = std::min(least_lead, lead);
+        co_return setbacks_left > 0;
     }
 };
 
@@ -412,11 +415,11 @@ task<result<void>> start_and_follow(const join_context& ctx, const api::admissio
         if (platform::boot_now() >= report_at) {
             // A paused server starts no walreceiver.
             if (seen.replay_paused) break;
-            report_at += stream_report_interval;
             // Recovery streams only after all the WAL that it has, or that the archive has.
             bool replays = std::exchange(replayed, seen.replay) < seen.replay;
             if (replays) replays = co_await progress.gains_on(conninfo, seen.replay);
-            if (replays) deadline = std::max(deadline, report_at + stream_report_interval);
+            if (replays) deadline = platform::boot_now() + stream_limit;
+            report_at = platform::boot_now() + stream_report_interval;
             run.call.report("following",
                             replays ? fmt::format("replaying WAL at {}", to_string(seen.replay))
                                     : "waiting for PostgreSQL to stream");
