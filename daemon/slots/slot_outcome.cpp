@@ -28,7 +28,7 @@ bool copy_is_verified(const slot_info& copy, bool ours, const promotion_facts& f
     const copy_state state = known == facts.states.end() ? copy_state::unknown : known->second;
     if (state == copy_state::waiting_for_consumer || state == copy_state::plugin_missing)
         return false;
-    if (!copy.is_logical() && facts.fork_is_boundary) return false;
+    if (!copy.is_logical() && facts.ends_at_boundary) return false;
     if (!copy.is_logical() && facts.unserved_before.valid() &&
         copy.restart <= facts.unserved_before)
         return false;

@@ -28,7 +28,9 @@ struct promotion_facts {
     // The previous fork, if it is in the same WAL segment and the server archives. The promotion
     // has then renamed the only file from which a walsender would serve the WAL before it.
     lsn unserved_before{};
-    bool fork_is_boundary = false;  // of a segment, where pg_receivewal cannot resume
+    // The fork, or a torn record after it, reaches the end of a segment. pg_receivewal gets torn
+    // records too, and cannot resume from there.
+    bool ends_at_boundary = false;
 };
 
 struct slot_outcome {

@@ -204,6 +204,7 @@ task<void> slot_promotion::expect_left_slots() {
 
 task<result<void>> slot_promotion::prepare_promotion(postgres::server_controller& server) {
     former_.reset();
+    received_ = {};
     if (!copies_.report) co_await expect_left_slots();
     if (!copies_.report || copies_.report->slots.empty()) co_return result<void>{};
     // The former primary's lease is over, so it has stopped serving by now.
@@ -215,6 +216,7 @@ task<result<void>> slot_promotion::prepare_promotion(postgres::server_controller
                    copies_.plan.states.at(name) != copy_state::waiting_for_consumer;
         });
     const std::optional<wal_position> position = server_->last().core.position;
+    if (position) received_ = position->end;
     if (loads) {
         const auto loaded = co_await load_before_promotion(server);
         if (!loaded) co_return loaded;
@@ -504,7 +506,10 @@ task<void> slot_promotion::finish_promotion() {
     if (!fork && fork.error().code == errc::timed_out) co_return;
     promotion_facts facts = facts_at({parent, fork.value_or(lsn{})}, local->version);
     facts.unserved_before = earlier_fork;
-    facts.fork_is_boundary = is_segment_boundary(facts.fork.end, server_->last().wal_segment_size);
+    facts.ends_at_boundary =
+        is_segment_boundary(facts.fork.end, server_->last().wal_segment_size) ||
+        (received_ > facts.fork.end &&
+         !is_same_segment(received_, facts.fork.end, server_->last()));
     if (!fork) facts.report.reset();  // no position can be compared
     slot_names names = store_.record().expected;
     if (copies_.report) names = expected_slots(*copies_.report);

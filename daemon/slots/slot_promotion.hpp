@@ -60,6 +60,7 @@ private:
 
     std::optional<api::final_slots_response> former_;
     bool was_synchronized_ = false;
+    lsn received_{};  // before the promotion; beyond the fork if the last record was torn
     timeline_id judged_timeline_ = 0;
     std::map<std::string, std::string> early_copies_;  // by slot
     int copying_ = 0;                                  // databases whose early copies are under way

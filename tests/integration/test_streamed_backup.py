@@ -3,6 +3,7 @@ import os
 import re
 import shutil
 import signal
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -156,6 +157,25 @@ def test_a_receiver_at_a_timeline_that_ends_with_its_segment_is_reported_and_can
         add_row(trio, receiver)
         wait_for(lambda: warning not in trio.show()["warnings"], 20, "the warning ends")
     wait_for(lambda: trio.primary().sql("select pg_drop_replication_slot('edge')"), 20, "the slot is dropped")
+
+
+@with_all
+def test_a_slot_is_not_called_intact_after_a_torn_record_that_crosses_segments(new_lab):
+    lab = new_lab()
+    build(lab, data=2)
+    old, new = lab.data_hosts()
+    old.sql("select pg_create_physical_replication_slot('backup', true)")
+    consumers.wait_for_copies(old, "ready")
+    beyond = old.value("select pg_current_wal_lsn() + (20 << 20)")
+    writer = "select pid from pg_stat_activity where query ~ '^select pg_logical_emit_message'"
+    with ThreadPoolExecutor() as pool:
+        pool.submit(old.sql, "select pg_logical_emit_message(true, 'lab', repeat('x', 250 << 20))", deadline=120)
+        pid = wait_for(lambda: old.value(writer), 30, "the record is being prepared")
+        old.sql(f"do $$ begin while pg_current_wal_flush_lsn() < '{beyond}' loop perform pg_sleep(0.001); end loop; "
+                f"copy (select where false) to program 'kill -STOP {pid}'; end $$", deadline=90)
+        wait_for(lambda: new.value("select pg_last_wal_receive_lsn() >= %s::pg_lsn", [beyond]), 60, "the standby has a part of it")
+        old.kill_postmaster()
+    assert wait_for(lambda: events(new, "slot_failover"), 90, "the slots are reported")[0]["evidence"] == {"backup": "unknown"}
 
 
 @with_all
