@@ -180,13 +180,14 @@ EXPECTED = [
     (r' 58P02 ERROR:  could not create file "pg_replslot/\w+/state.tmp"', "older minor releases leave that file behind on a full disk"),
     (r"the standby was promoted during online backup", "a failover promotes the source of a clone, which then fails"),
     (r"walsender \((n\d|_repld_catch_up)\) 58P01 ", "a standby that has missed two promotions in one segment reads the archive instead"),
+    (r"walsender \(repld\) 58P01 ", "a slot is being created on such a standby; repld retries, and the consumers are judged"),
     (r"\((repld|lab|n\d)\) (42704|42710|55000|55006|0A000) .* replication slot|could not find logical decoding starting point",
      "a slot is not there yet, is in use or has changed meanwhile; the caller retries"),
     (r'FATAL: .* database "repld"|42P01 .* "repld.events"', "`cluster dissolve` drops that database, and `cluster create` fills it again"),
     (r"error: could not log in .* (could not connect|57P03|not yet accepting|not respond in time|server closed|postmaster exit)",
      "a server is cut off, hangs or stops"),
     (r"error: (cannot rejoin:|could not start PostgreSQL: could not connect).* "
-     r"(server closed the connection|SSL connection has been closed|EOF detected|Connection refused|"
+     r"(server closed the connection|SSL connection has been closed|EOF detected|unexpected eof|Connection refused|"
      r"shutting down|timeout expired|terminating connection|must not be in recovery mode)|"
      r"cannot rejoin: could not ask the primary where|"
      r"a rewind of its data directory was interrupted|the clone of this node is outdated|the rewound server needs WAL from the primary",
@@ -196,7 +197,8 @@ EXPECTED = [
     (r"error: repld cannot log in .*The login is still waiting", "a frozen server"),
     (r"client backend \(n\d\) 55000 ERROR:  recovery is in progress", "a standby compares its WAL with a node that is not promoted yet"),
     (r"error: replication slots after the promotion", "the consumers are judged against this report"),
-    (r"error: the switchover .* was (dropped because|refused: .* (is not streaming|is unreachable|cannot connect|archive_command is failing))",
+    (r"error: the switchover .* was (dropped because|refused: .* "
+     r"(is not streaming|is unreachable|is not connected|cannot connect|archive_command is failing))",
      "a fault came before a scheduled switchover"),
     (r"error: a quorum was forced without this node", "the operator has declared that host lost"),
 ]
