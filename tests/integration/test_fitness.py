@@ -67,7 +67,7 @@ def namespace_pid(pid):
     try:
         with open(f"/proc/{pid}/status", encoding="utf-8") as status:
             return next(int(line.split()[-1]) for line in status if line.startswith("NSpid:"))
-    except FileNotFoundError:
+    except OSError:  # it has ended
         return None
 
 

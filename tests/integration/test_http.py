@@ -167,7 +167,7 @@ def test_lost_lease(trio):
 def test_answer_is_not_remembered(trio):
     """A daemon that stood still for longer than its lease finds the question before it finds anything else."""
     old = trio.primary()
-    pid = next(pid for pid in old.pids() if os.path.basename(os.readlink(f"/proc/{pid}/exe")) == "repld")
+    pid = old.daemon.pid
     with socket.create_connection((old.address, settings.HTTP_PORT), timeout=10) as link:
         link.sendall(b"OPTIONS /primary ")
         time.sleep(0.1)

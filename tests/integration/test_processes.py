@@ -60,7 +60,8 @@ def problems(host):
 def zombies(parent):
     found = []
     for path in pathlib.Path(f"/proc/{parent}/task").glob("*/children"):
-        found += [pid for pid in map(int, path.read_text().split()) if processes.state(pid) == "Z"]
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
+            found += [pid for pid in map(int, path.read_text().split()) if processes.state(pid) == "Z"]
     return found
 
 

@@ -9,6 +9,7 @@ import psycopg2
 
 from conftest import LEASE, with_all
 from hosts import others
+from lab import processes
 from lab.lab import holds_for, wait_for
 
 
@@ -32,9 +33,8 @@ def output(running):
 def interrupt(lab, host, running):
     """Ctrl-C, as a terminal sends it; the output until then, and the exit code."""
     for pid in host.pids():
-        with open(f"/proc/{pid}/cmdline", encoding="utf-8", errors="replace") as file:
-            if file.read().startswith(lab.binary("replctl") + "\0"):
-                os.kill(pid, signal.SIGINT)
+        if processes.arguments(pid)[:1] == [lab.binary("replctl")]:
+            processes.send(pid, signal.SIGINT)
     rest, _ = running.communicate(timeout=20)
     return (running.printed + rest).decode(), running.returncode
 
