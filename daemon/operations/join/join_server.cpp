@@ -4,13 +4,13 @@
 
 #include <filesystem>
 #include <functional>
-#include <limits>
 
 #include "async/delay.hpp"
 #include "checks/reach.hpp"
 #include "checks/server_checks.hpp"
 #include "operations/join/join_config.hpp"
 #include "operations/join/join_history.hpp"
+#include "operations/join/replay_pursuit.hpp"
 #include "operations/rejoin/clone.hpp"
 #include "operations/streaming.hpp"
 #include "postgres/client/connection.hpp"
@@ -331,29 +331,16 @@ task<result<bool>> verify_wal_up_to(server_service& server, const api::admission
         fmt::format("Use --replace --from {} to move the data aside and clone.", admitted.leader)};
 }
 
-// The archive also keeps feeding a server that cannot stream. So replay counts as progress only
-// while it gains on the primary, whose lead is measured whenever replay reaches its last position.
-struct replay_pursuit {
-    lsn goal{};
-    std::uint64_t least_lead = std::numeric_limits<std::uint64_t>::max();
-    int setbacks_left = 3;  // for bursts of writes
-
-    task<bool> gains_on(std::string conninfo, lsn replay) {
-        if (setbacks_left == 0) co_return false;
-        if (replay < goal) co_return true;
-        auto primary =
-            co_await postgres::connection::open(std::move(conninfo), stream_report_interval);
-        if (!primary) co_return false;
-        const auto rows = co_await (*primary)->query_simple(
-            "SELECT pg_catalog.pg_current_wal_lsn() AS position", stream_report_interval);
-        if (!rows || rows->empty()) co_return false;
-        goal = std::max(replay, parse_lsn(rows->text(0, "position")).value_or(replay));
-        const std::uint64_t lead = goal.value - replay.value;
-        if (lead >= least_lead) --setbacks_left;
-        least_lead = std::min(least_lead, lead);
-        co_return setbacks_left > 0;
-    }
-};
+task<bool> gains_on_primary(replay_pursuit& pursuit, std::string conninfo, lsn replay) {
+    if (!pursuit.lap_is_over(replay)) co_return pursuit.gains();
+    auto primary = co_await postgres::connection::open(std::move(conninfo), stream_report_interval);
+    if (!primary) co_return false;
+    const auto rows = co_await (*primary)->query_simple(
+        "SELECT pg_catalog.pg_current_wal_lsn() AS position", stream_report_interval);
+    if (!rows || rows->empty()) co_return false;
+    pursuit.begin_lap(replay, parse_lsn(rows->text(0, "position")).value_or(replay));
+    co_return pursuit.gains();
+}
 
 task<result<void>> start_and_follow(const join_context& ctx, const api::admission& admitted,
                                     std::string conninfo, join_run& run) {
@@ -417,7 +404,7 @@ task<result<void>> start_and_follow(const join_context& ctx, const api::admissio
             if (seen.replay_paused) break;
             // Recovery streams only after all the WAL that it has, or that the archive has.
             bool replays = std::exchange(replayed, seen.replay) < seen.replay;
-            if (replays) replays = co_await progress.gains_on(conninfo, seen.replay);
+            if (replays) replays = co_await gains_on_primary(progress, conninfo, seen.replay);
             if (replays) deadline = platform::boot_now() + stream_limit;
             report_at = platform::boot_now() + stream_report_interval;
             run.call.report("following",

@@ -59,4 +59,5 @@ repld_unit(daemon
   upgrade_checks_test.cpp
   upgrade_steps_test.cpp
   witness_folder_test.cpp
-  ../net/authority.cpp ../../compat/files_test.cpp ../../compat/messages_test.cpp)
+  ../net/authority.cpp ../../compat/files_test.cpp ../../compat/messages_test.cpp
+  replay_pursuit_test.cpp)
