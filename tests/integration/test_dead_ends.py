@@ -128,7 +128,7 @@ def test_a_standby_that_restores_past_its_fork_before_its_promotion_is_elected_a
     archive.add_row()
     archive.stop()
     guards = [host.guard_pid() for host in standbys]
-    senders = [pid for (pid,) in old.sql("select pid from pg_stat_replication")]
+    senders = old.walsenders()
     for pid in guards + senders:
         os.kill(pid, signal.SIGSTOP)
     row, segment = archive.add_row(wait=False)

@@ -142,8 +142,8 @@ def test_a_rewind_keeps_what_the_configuration_refers_to(trio):
     divergent = os.path.join(old.dir, "state", "divergent")
     for number in range(12):
         old.run("mkdir", "-p", os.path.join(divergent, f"timeline-0-from-0-{number:X}"))
-    for sender in old.sql("select pid from pg_stat_replication"):
-        old.run("kill", "-STOP", str(sender[0]))
+    for sender in old.walsenders():
+        old.run("kill", "-STOP", str(sender))
     old.sql("create table lost as select 1")
     written = old.value("select pg_current_wal_lsn() - '0/0'") % (16 << 20)
     lose_and_return(trio, old)

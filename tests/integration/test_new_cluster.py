@@ -181,7 +181,7 @@ def test_latest_ignores_a_diverged_tail_but_not_a_timeline_beyond_a_gap(archived
     before_fork = old.value("select last_archived_wal from pg_stat_archiver")
     old.sql("insert into orders values (1)")
     wait_for(lambda: successor.value("select count(*) from orders") == 3, 30, "the standby has the rows")
-    os.kill(old.value("select pid from pg_stat_replication"), signal.SIGSTOP)
+    os.kill(old.walsenders()[0], signal.SIGSTOP)
     add_orders(old, 4)
     old.power_off()
     wait_for(lambda: successor.sql("select timeline from repld.status where role = 'primary'", database="repld") == [(2,)], 60, "a failover")

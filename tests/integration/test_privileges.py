@@ -16,7 +16,7 @@ def ask(host, statement, database="repld"):
 
 CAN = {
     "the metadata": "select count(*) > 0 from repld.nodes",
-    "other nodes' replication": "select bool_and(flush_lsn is not null) from pg_stat_replication",
+    "other nodes' replication": "select bool_and(flush_lsn is not null) from pg_stat_replication where state <> 'startup'",
     "every setting": "select setting <> '' from pg_settings where name = 'data_directory'",
     "names of WAL files": "select count(*) > 0 from pg_ls_waldir()",
     "pg_rewind: directories": "select count(*) > 3 from pg_ls_dir('.', true, false)",

@@ -17,13 +17,13 @@ def write_unsent_record(primary, standbys):
     primary.sql("select pg_switch_wal()")
     mark = primary.value("select pg_logical_emit_message(true, 'lab', '')")
     wait_for(lambda: all(host.value("select pg_last_wal_replay_lsn() >= %s", [mark]) for host in standbys), 30, "both are in the new segment")
-    senders = primary.sql("select pid from pg_stat_replication")
-    for pid, in senders:
+    senders = primary.walsenders()
+    for pid in senders:
         os.kill(pid, signal.SIGSTOP)
     (start, end), = primary.sql(FILL_SEGMENT)
     if all(host.value("select pg_last_wal_receive_lsn()") == start for host in standbys):
         return primary.sql("select pg_walfile_name(%s), pg_walfile_name(%s)", [start, end])[0]
-    for pid, in senders:
+    for pid in senders:
         os.kill(pid, signal.SIGCONT)
     return None
 

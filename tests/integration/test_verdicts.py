@@ -250,7 +250,7 @@ def test_a_synchronous_pair_is_restarted_as_advised(new_lab):
 def test_the_metrics_of_a_loss_outlive_a_restart(new_lab):
     lab = pair(new_lab, **SETTINGS)
     n1, n2 = lab.data_hosts()
-    processes.send(n1.value("select pid from pg_stat_replication"), signal.SIGSTOP)
+    processes.send(n1.walsenders()[0], signal.SIGSTOP)
     n1.sql("insert into kept values (2)")
     n1.power_off()
     wait_for(lambda: lab.primaries([n2]), 30, "n2 takes over")

@@ -155,6 +155,10 @@ class Host:
         pid = self.postmaster()
         return processes.children(pid) if pid else []
 
+    def walsenders(self):
+        """Without repld's short-lived test connections, which never leave the state "startup"."""
+        return [pid for pid, in self.sql("select pid from pg_stat_replication where state <> 'startup'")]
+
     def kill_postmaster(self, number=signal.SIGKILL):
         """kill -9 and no more; returns CLOCK_MONOTONIC ns of just before."""
         pid = self.postmaster()
