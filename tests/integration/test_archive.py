@@ -152,10 +152,10 @@ def test_half_a_file_does_not_count_as_archived(trio, archive):
     slow = f"test %f = {cut} && test -f {hangs} && head -c 100000 %p > {archive.path}/%f && sleep 60; {before}"
     with open(os.path.join(old.data, "postgresql.auto.conf"), "a", encoding="utf-8") as file:
         file.write(f"archive_command = '{slow}'\n")
-    archive.go_on()
     trio["w"].replctl("cluster", "settings", "rejoin", "follow")   # a stop would wait for a rewind, and that for the command
     trio.start_daemon(old)
-    wait_for(lambda: os.path.exists(there), 60, "the command hangs")
+    wait_for(lambda: os.path.getsize(there) == 100000, 60, "the command hangs")
+    archive.go_on()   # any earlier, the new primary could archive the segment first
     old.stop_daemon()
     trio["w"].replctl("cluster", "settings", "rejoin", "rewind")
     os.unlink(hangs)

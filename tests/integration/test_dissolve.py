@@ -1,6 +1,7 @@
 """`cluster dissolve`: replication goes on without repld, and the cluster can be created again."""
 import os
 import shutil
+import time
 
 import pytest
 
@@ -76,12 +77,15 @@ def test_replication_outlives_repld(lab):
         # Longer than the lease that the guard had.
         writes_continue(record, 7)
         assert [host.postmaster() for host in lab.data_hosts()] == servers and not os.path.exists(demoted)
-        for host in (n2, n3):
+        assert not record.failed(n1)
+        for host in (n2, n3):   # commits wait meanwhile: n2 is the only synchronous standby
             host.stop_server()
             host.start_server()
         writes_continue(record, 0.2)
+        resumed = time.monotonic_ns()
         assert_independent(lab)
-        assert not record.failed(n1) and not record.lost(n1)
+        assert {write.reason for write in record.refused(n1.name)} <= {"timed_out"}
+        assert not record.failed(n1, resumed) and not record.lost(n1)
     for host in lab.hosts.values():
         lab.start_daemon(host)
     create_again(lab)

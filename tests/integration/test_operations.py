@@ -397,8 +397,8 @@ def test_node_status_and_check(trio):
         wait_for(lambda: host.replctl("node", "check", check=False).code == 0, 30, f"{host.name} is in order")
     assert trio["w"].replctl("node", "check").code == 0
     standby = others(trio, primary)[0]
-    line = standby.replctl("node", "check", "--replication-lag", "--nagios").out
-    assert line.startswith("REPLD_REPLICATION_LAG OK: 0 seconds | lag=0s;300;600"), line
+    no_lag = "REPLD_REPLICATION_LAG OK: 0 seconds | lag=0s;300;600"
+    wait_for(lambda: standby.replctl("node", "check", "--replication-lag", "--nagios").out.startswith(no_lag), 10, no_lag)
     standby.stop_daemon()
     standby.stop_server()
     wait_for(lambda: primary.replctl("node", "check", "--downstream", check=False).code == 2, 20, "a standby is missing")

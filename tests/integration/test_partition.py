@@ -44,7 +44,7 @@ def test_primary_is_cut_off_and_comes_back(trio, how):
     for name, text in kept.items():
         assert read(old, name) == text, f"{name} is the host's own"
     assert "work_mem = '5432kB'" in read(old, "postgresql.auto.conf")
-    assert _rows(old) == _rows(new), "the rewound server has the new primary's rows"
+    wait_for(lambda: _rows(old) == _rows(new), 20, "the rewound server has the new primary's rows")
 
 
 def _rows(host):

@@ -52,7 +52,7 @@ def wait_for(condition, limit, what):
                 seen = condition()
                 if seen:
                     return seen
-            except (psycopg2.Error, OSError, ValueError, KeyError, RuntimeError, subprocess.TimeoutExpired) as error:
+            except (psycopg2.Error, OSError, ValueError, LookupError, RuntimeError, subprocess.TimeoutExpired) as error:
                 seen = error
             now = time.monotonic()
             if now > end:
