@@ -31,7 +31,8 @@ def test_a_copy_of_the_primary_is_refused_and_reported(shelf):
     try:
         copy.pg("pg_basebackup", "-d", primary.local_dsn, "-D", copy.data, "--checkpoint=fast", "--no-sync")
         settings.write_postgres(copy)
-        copy.run("cp", "-a", primary.key_file, os.path.join(primary.dir, "state"), copy.dir)
+        wait_for(lambda: copy.run("cp", "-af", primary.key_file, os.path.join(primary.dir, "state"), copy.dir), 10,
+                 "the state is copied between two saves")
         term, postmaster = lab.show(primary)["term"], primary.postmaster()
         lab.start_daemon(copy)
         refusal = f"refused node {primary.node_id} at {copy.address}"

@@ -1,5 +1,6 @@
 """A cluster whose remote role has a password that can be recognised: it is in files of its owner alone, and in no log,
 event, output, process list or table."""
+import contextlib
 import os
 import resource
 import signal
@@ -62,7 +63,7 @@ def files_with(lab, secret):
             path = os.path.join(where, name)
             if not os.path.isfile(path) or os.path.islink(path):
                 continue
-            with open(path, "rb") as file:
+            with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:   # a temporary file may be gone
                 if secret.encode() in file.read():
                     found[os.path.relpath(path, lab.dir)] = stat.S_IMODE(os.stat(path).st_mode)
     return found
