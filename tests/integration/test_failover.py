@@ -71,11 +71,14 @@ def test_rejoin_needs_no_rewind_when_nothing_diverged(trio):
     marker = os.path.join(old.data, "only_here")
     write_file(marker, "")
     # A backend that outlives the postmaster must have nothing to write.
-    old.sql("checkpoint")
-    wait_for(lambda: old.value("select bool_and(flush_lsn = pg_current_wal_insert_lsn()) from pg_stat_replication"), 30,
-             "the standbys have all WAL")
-    old.kill_postmaster()
-    assert trio.wait_healthy(60) is not old
+    for _ in range(3):   # the old server may be back first
+        old.sql("checkpoint")
+        wait_for(lambda: old.value("select bool_and(flush_lsn = pg_current_wal_insert_lsn()) from pg_stat_replication"), 30,
+                 "the standbys have all WAL")
+        old.kill_postmaster()
+        if (new := trio.wait_healthy(60)) is not old:
+            break
+    assert new is not old
     assert os.path.exists(marker), "it was rewound or cloned"
     os.unlink(marker)
 

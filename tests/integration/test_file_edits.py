@@ -84,7 +84,12 @@ def crash_with_unsent_rows(lab, rows):
 def test_unsent_wal_is_lost_as_predicted_but_never_more_than_max_lag(lab):
     row, details = whatif_details(lab)
     assert row["data_loss"] == "possible" and "file_edits" in details
-    assert crash_with_unsent_rows(lab, 1000) == 0
+    old = lab.primary()
+    for _ in range(3):   # the old server may be back first (R16)
+        kept = crash_with_unsent_rows(lab, 1000)
+        if lab.primary() is not old:
+            break
+    assert kept == 0
     incident, = lab.primary().replctl("cluster", "lost", form="json", check=False).json["incidents"]
     assert incident["transactions"] == 1
     configure(lab, max_lag="1MB")

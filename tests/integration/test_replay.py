@@ -46,9 +46,11 @@ def test_paused_standbys_are_promoted_with_all_that_they_have_received(trio):
     primary.sql("insert into held select generate_series(1, 1000)")
     for host in both:
         wait_for(lambda: replay(host, "status")["bytes_behind"] > 1000, 10, "it has received the rows")
-    primary.kill_postmaster()
+    trio.wait_replicated(primary)
+    primary.power_off()   # after a crash of PostgreSQL alone it could be elected again
     new = wait_for(lambda: trio.primaries(both), 20, "one of them leads")[0]
     assert count(new, "held") == before + 1000
+    trio.start_daemon(primary)
     for host in both:
         if host is not new:
             replay(host, "resume")
