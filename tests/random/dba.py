@@ -1,4 +1,4 @@
-"""What a DBA does to hosts without repld. Each function is the command "!NAME" of the plan."""
+"""What a DBA does to hosts without repld. Most functions are the command "!NAME" of the plan."""
 import contextlib
 import os
 import pathlib
@@ -32,11 +32,23 @@ def drill(stage, host):
 
 def test_restore(stage, _):
     """On a host outside the cluster, with archiving left on."""
-    with stage.restore("base", stage.tool.fetch, f"archive_mode = on\narchive_command = '{stage.tool.store}'\n") as copy:
+    store = f"{stage.tool.store} && echo %f >> {stage.foreign_files}"
+    with stage.restore("base", stage.tool.fetch, f"archive_mode = on\narchive_command = '{store}'\n") as copy:
         copy.sql(FOREIGN_ROWS, deadline=60)
         segment = copy.value("select pg_walfile_name(pg_switch_wal())")
         with contextlib.suppress(NotInTime):   # the archive may have that name already
             wait_for(lambda: stage.tool.has(copy, segment), 10, "the copy has archived")
+
+
+def clean_archive(stage, timeline):
+    """As `cluster show` advises once a test restore has taken the cluster's own timeline ID."""
+    names = stage.foreign_files.read_text(encoding="ascii").split()
+    foreign = {name for name in names if name.startswith(f"{timeline:08X}")}
+    for name in foreign:
+        stage.app.run("find", stage.archive, "-type", "f", "-name", f"{name}*", "-delete")
+    stage.foreign_files.write_text("".join(f"{name}\n" for name in names if name not in foreign), encoding="ascii")
+    if foreign:
+        stage.take_backup("base")
 
 
 def promote(stage, host, daemon):

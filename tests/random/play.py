@@ -13,6 +13,7 @@ import psycopg2
 
 import advice
 import archives
+import dba
 import oracles
 import plan
 from hands import Hands, say
@@ -24,7 +25,7 @@ from stage import SHOW_LAG, STREAM, Stage, rows
 HEAL, ROUTINE_AFTER, UNAIDED, SLACK, VACUUM_AFTER = 100, 4, 30, 8, 25
 UNARCHIVED_HISTORY = """select count(*) from pg_ls_dir('pg_wal') name where name ~ '[.]history$'
     and name < pg_walfile_name(pg_current_wal_lsn()) and pg_stat_file('pg_wal/archive_status/' || name || '.done', true) is null"""
-ROUTINE = re.compile(r"cluster (slots --acknowledge|restart --pending|settings gap_acknowledged)|node rejoin --allow|\w+ join")
+ROUTINE = re.compile(r"cluster (slots --acknowledge|restart --pending|settings gap_acknowledged)|node rejoin --allow|\w+ join|!clean_archive")
 REPAIR = re.compile(r"cluster (resume|force-quorum|password|key|slots --ack|restart --pending|settings gap_ack)|"
                     r"standby (promote|clone|switchover)|node (rejoin|undrain|service --action (re)?start|sync)")
 NOT_STREAMING = ((4, ["standby", "follow"]), (5, ["{join}", "{peer}"]))
@@ -210,6 +211,8 @@ class Play:
                 if "pg_drop_replication_slot" in warning["hint"]:
                     for slot, named in re.findall(r'slots? "(\w+)".* not ready on "(\w+)"', warning["text"]):
                         yield self.lab[named], f"select pg_drop_replication_slot('{slot}')"
+                for timeline in re.findall(r"any other server that archives timeline (\d+)", warning["hint"]):
+                    yield host, f"!clean_archive {timeline}"
                 if warning.get("advisory") or advice.AFTER_SQL.search(warning["hint"]):
                     continue
                 for words, named, later in advice.QUOTED.findall(warning["hint"]):
@@ -254,6 +257,10 @@ class Play:
         if words.startswith("select "):
             with contextlib.suppress(psycopg2.Error):
                 host.sql(words)
+            return
+        if words.startswith("!clean_archive"):
+            say(words)
+            dba.clean_archive(self.stage, int(words.split()[1]))
             return
         if "gap_acknowledged" in words:
             self.stage.take_backup("base.stream")

@@ -2,6 +2,7 @@
 import contextlib
 import itertools
 import os
+import pathlib
 import random
 import re
 import shutil
@@ -44,6 +45,8 @@ class Stage(contextlib.ExitStack):
         self.samples, self.readers, self.poolers, self._wrong_since = [], {}, {}, {}
         self.slots = ["offset", "decoder", STREAM]
         self.archive = self._folder("archive")
+        self.foreign_files = pathlib.Path(lab.dir, "foreign_files")   # the names that test restores have archived
+        settings.write_file(str(self.foreign_files), "")
         self.tool, self.verdicts = archives.TOOLS[layout.archive or "cp"](self.archive), []
         self.lease = float(layout.settings.get("lease_duration", "6s").removesuffix("s"))
         self.rogues = []   # (node, from, until) of promotions by hand
