@@ -333,7 +333,7 @@ task<result<wal_position>> server_controller::catch_up(std::string source_connin
         co_await pause_for(catch_up_look_again);
     }
     // Always: the next promise of this node requires that it is frozen.
-    auto frozen = co_await freeze(std::max(until(deadline), freeze_min));
+    auto frozen = co_await freeze(std::max(until(deadline), freeze_limit));
     if (!frozen || !told) co_return frozen ? result<wal_position>(told.error()) : frozen;
     if (*frozen < target) {
         co_return time_is_up(

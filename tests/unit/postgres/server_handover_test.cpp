@@ -173,7 +173,32 @@ TEST_CASE("a candidate that is behind fetches WAL from a standby and is frozen a
     REQUIRE_FALSE(more);
     CHECK(more.error().code == errc::timed_out);
     CHECK(b->sql("SHOW primary_conninfo").empty());
-    CHECK(c->sql("SELECT count(*) FROM pg_stat_replication") == "0");
+    CHECK(b->sql("SELECT count(*) FROM pg_stat_wal_receiver") == "0");
+    CHECK(c->wait_for("SELECT count(*) FROM pg_stat_replication", "0"));
+}
+
+TEST_CASE("a catch-up that times out still waits for a slow walreceiver to exit", "[timing]") {
+    test_group group;
+    auto a = group.primary("a");
+    auto b = group.standby("b", *a);
+    streams(*a, "1");
+    must(group.loop().run(b->server().freeze(2s)));
+    const boot_time deadline = platform::boot_now() + 3s;
+    std::optional<bool> frozen;
+    const auto run = [](test_server& s, std::string source, boot_time by,
+                        std::optional<bool>* has_no_walreceiver) -> task<void> {
+        const wal_position never{1, lsn{~std::uint64_t{0} / 2}};
+        const auto reached = co_await s.server().catch_up(std::move(source), never, by);
+        *has_no_walreceiver = !reached && title_of_walreceiver(s).empty();
+    };
+    asio::co_spawn(group.loop().executor(), run(*b, a->conninfo_as("b"), deadline, &frozen),
+                   asio::detached);
+    REQUIRE(b->wait_for("SELECT status FROM pg_stat_wal_receiver", "streaming"));
+    held_process walreceiver(std::stoi(b->sql("SELECT pid FROM pg_stat_wal_receiver")));
+    group.loop().run_until([&] { return platform::boot_now() > deadline + 300ms; });
+    walreceiver.release();
+    REQUIRE(group.loop().run_until([&] { return frozen.has_value(); }));
+    CHECK(frozen == true);
 }
 
 TEST_CASE("a walreceiver whose upstream has ended its timeline is frozen like any other") {
