@@ -124,14 +124,23 @@ class Play:
             # A prediction is for the links that are up, and a restarted daemon is still dialing.
             with contextlib.suppress(NotInTime):
                 wait_for(lambda: leader.replctl("cluster", "matrix", check=False).code == 0, 5, "all links are up")
+        lost_earlier = self._lost_so_far(leader) if predict and "primary: !off" in self.commands else set()
         predicted = self._steady_forecast(host) if predict else None
         primary = self.hands.leader().name if predict else None
         self.counts["fault " + fault.kind] += 1
         with self.hands.fault(fault.kind, host, leader if host is not leader else self.hands.cast()["standby"]):
             end = time.monotonic() + (min(fault.hold, 1) if fault.kind in ("postmaster", "backend", "guard", "replctl") else fault.hold)
             if predicted and predicted[0]["verdict"] != "unknown":
-                self.forecast = predicted[0], primary, self._writer_after(predicted[0], host)
+                self.forecast = predicted[0], primary, self._writer_after(predicted[0], host), lost_earlier
             time.sleep(max(0, end - time.monotonic()))
+
+    def _lost_so_far(self, primary):
+        """An action's own failover may lose writes, which a later forecast is not about."""
+        acknowledged = self.stage.record.acknowledged() + self.stage.pooled.acknowledged()
+        with contextlib.suppress(psycopg2.Error):
+            present = rows(primary)
+            return {write for write in acknowledged if (write.writer, write.number) not in present}
+        return set()
 
     def _steady_forecast(self, host):
         """A node that has just joined is admitted within a heartbeat, which may fall between a forecast and its fault."""
@@ -343,8 +352,9 @@ class Play:
                                                           bool(kinds & {"backend", "postmaster"})))
         failed_over = None if kinds or re.search("!off|!stop|!fill_disk|--failover", commands) else False
         if self.forecast:
-            row, primary, writer = self.forecast
-            self.complain("whatif", oracles.whatif(row, primary, writer, lost if len(step.faults) == 1 and not forced else []))
+            row, primary, writer, lost_earlier = self.forecast
+            lost_by_fault = set(lost) - lost_earlier if len(step.faults) == 1 and not forced else set()
+            self.complain("whatif", oracles.whatif(row, primary, writer, lost_by_fault))
             failed_over = len(step.faults) == 1 and writer not in (None, primary) or None
         self.complain("summary", oracles.summaries(events, writes, lost, failed_over))
         self._check_surroundings()
