@@ -158,10 +158,22 @@ class Play:
         self.counts["whatif " + row["verdict"]] += 1
         since = time.monotonic_ns() + int((self.stage.lease + 1) * oracles.SECOND)
         limit = max(row["downtime_seconds"] or 0, self.stage.lease + 1) + SLACK * PATIENCE
-        with contextlib.suppress(NotInTime):
-            return wait_for(lambda: [write.node for write in self.stage.record.acknowledged(since=since) if write.node != lost.name],
-                            limit / PATIENCE, "a write")[0]
-        return None
+        torn_before = self._torn_restarts()
+
+        def writer_within(seconds):
+            with contextlib.suppress(NotInTime):
+                return wait_for(lambda: [write.node for write in self.stage.record.acknowledged(since=since) if write.node != lost.name],
+                                seconds, "a write")[0]
+            return None
+        writer = writer_within(limit / PATIENCE)
+        # limits.md: the forecast omits the restart of a synchronous standby at a torn record, with its three logins.
+        if not writer and self.settings["synchronous"] != "0" and self._torn_restarts() > torn_before:
+            self.counts["whatif delayed by a torn record"] += 1
+            writer = writer_within(5 + 30 * self.stage.layout.world.round_trip)
+        return writer
+
+    def _torn_restarts(self):
+        return sum(host.log_text().count("replay is waiting for the rest of a WAL record") for host in self.stage.data)
 
     # ---- healing --------------------------------------------------------------------------------------
 
