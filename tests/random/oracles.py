@@ -210,6 +210,7 @@ EXPECTED_AFTER = {
     "!promote": r"\(repld\) 55000 .* standby promotion is ongoing",
     "!drill": r"error: repld cannot log in to .* No such file or directory",   # it listens on another port
     "switchover": r"error: cannot rejoin: .*terminating connection due to administrator",   # it stops the rejoin's source
+    "!clean_archive": r"error: the archived copy of .* differs from this server's",   # a test restore has put it there
     "!remove_program": r"archive command failed with exit code 127",
 }
 
