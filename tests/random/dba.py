@@ -24,7 +24,9 @@ def drill(stage, host):
     host.stop_server(check=False)
     path.write_text(before + DRILL, encoding="utf-8")
     host.start_server(300)
-    host.pg("psql", "-X", "-d", f"{host.local_dsn} port={DRILL_PORT}", "-v", "ON_ERROR_STOP=1", "-c", "select pg_promote()",
+    # A recovery conflict can cancel pg_promote() while the remaining WAL is replayed.
+    host.pg("pg_ctl", "promote", "-w", "-t", "110", "-D", host.data, limit=120)
+    host.pg("psql", "-X", "-d", f"{host.local_dsn} port={DRILL_PORT}", "-v", "ON_ERROR_STOP=1",
             "-c", FOREIGN_ROWS, "-c", "select pg_logical_emit_message(true, 'ballast', repeat('x', 10000000))", limit=120)
     host.stop_server()
     path.write_text(before, encoding="utf-8")
