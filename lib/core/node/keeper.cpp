@@ -438,6 +438,7 @@ void keeper::take(const standby_step& step) {
                          fmt::format("restarting PostgreSQL: {}", describe(step)));
             }
             timeline_released_ = timeline_released_ || step.cause == step_cause::pinned;
+            if (step.cause == step_cause::pinned) restarted_at_ = server_.position;
             postgres_.run(start_standby{others_.leader_to_follow()});
             return;
         case step_action::detach:
@@ -457,9 +458,12 @@ void keeper::note_streaming() {
     rejoin_failures_ = 0;
     failed_rejoin_.reset();
     standing_.forget_failed_promotions();
-    timeline_released_ = false;
     stalled_since_.reset();
-    left_dead_end_.reset();
+    // A walreceiver also shows "streaming" just before the primary refuses it.
+    if (server_.position > restarted_at_) {
+        timeline_released_ = false;
+        left_dead_end_.reset();
+    }
     const timeline_id last = durable_.state()->last_timeline();
     if (server_.position && server_.position->timeline == last && !durable_.origin.diverged) {
         postgres_.leave_old_era();
@@ -729,6 +733,7 @@ bool keeper::leave_dead_end(const cluster_state& known) {
         left_dead_end_ == followed_->under)
         return false;
     left_dead_end_ = followed_->under;
+    restarted_at_ = server_.position;
     out_.say(severity::warning, "server_start",
              fmt::format("PostgreSQL is not streaming and may be waiting for abandoned timeline "
                          "{}; restarting it",

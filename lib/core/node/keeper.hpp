@@ -93,7 +93,8 @@ private:
     // Pointed at its upstream, it does not stream since then.
     std::optional<boot_time> stalled_since_;
     std::optional<ballot> left_dead_end_;  // started again under this lead; has not streamed since
-    boot_time not_before_{};               // of the next step under `led_under_`
+    std::optional<wal_position> restarted_at_;  // at the last start that is tried only once
+    boot_time not_before_{};                    // of the next step under `led_under_`
     ballot led_under_{};
     boot_time retry_at_{};     // after a failed rejoin
     boot_time fence_again_{};  // after a fence without a lease that failed

@@ -190,6 +190,7 @@ TEST_CASE("R26 a standby that may aim at a dead end is started again, once and n
     // Living; lost with its primary; left out; a stranger's after the cluster's.
     const timeline_id other = GENERATE(5U, 3U, 4U, 6U);
     seen.heard_of = {other};
+    seen.position = at_lsn(4000);
     lone_node n(stored(2, value));
     std::uint64_t round = 0;
     const auto stalls = [&](int seconds) {
@@ -208,6 +209,16 @@ TEST_CASE("R26 a standby that may aim at a dead end is started again, once and n
     n.forget();
     stalls(30);
     CHECK_FALSE(gives<start_standby>(n));
+
+    // Only a stream that has brought WAL earns it another start.
+    for (const bool brings_wal : {false, true}) {
+        if (brings_wal) seen.position->end.value += 8;
+        seen.streaming = true;
+        stalls(2);
+        seen.streaming = false;
+        stalls(10);
+        CHECK(gives<start_standby>(n) == brings_wal);
+    }
 }
 
 TEST_CASE("B7 a standby that keeps its timeline is started again when another one begins, once") {
