@@ -88,8 +88,10 @@ class Play:
         # A standby whose replay is paused starts no walreceiver, and the command says so.
         cannot_stream = (code, command.split()[1:3]) in NOT_STREAMING and "standby: standby replay pause" in self.commands
         # The switchover at the end of a rolling restart is blocked by an archiver that has begun to fail.
-        cannot_archive = code == 5 and "cluster restart" in command and os.path.exists(f"{self.stage.archive}.away")
-        if code not in (0, 2, 25) and not disturbed and not cannot_stream and not cannot_archive:
+        # A clone from an old backup needs WAL that only the archive has.
+        needs_archive = code == 5 and "cluster restart" in command or code == 4 and "clone --yes --command" in command
+        lacks_archive = needs_archive and os.path.exists(f"{self.stage.archive}.away")
+        if code not in (0, 2, 25) and not disturbed and not cannot_stream and not lacks_archive:
             self.complain("command", [f"{command} ended with {code} without a fault"])
         return code in (0, 25)
 
