@@ -5,8 +5,9 @@ import time
 
 import pytest
 
-from conftest import LEASE, with_all
+from conftest import LEASE, SETTINGS, with_all
 from hosts import others
+from lab import slow_disk
 from lab.lab import PATIENCE, holds_for, wait_for
 
 CRASHES = 10
@@ -118,6 +119,29 @@ def test_an_election_that_begins_late_still_salvages(trio):
         new = wait_for(trio.primary, 30, "a primary")
         file.truncate(size)
     assert new.value("select count(*) from burst") == ROWS
+
+
+@with_all
+def test_a_standby_on_an_earlier_timeline_waits_for_a_slow_recovery(new_lab):
+    """The new primary crashes before any standby follows it, and its daemon misses some requests for votes."""
+    lab = new_lab()
+    slow_disk.install(lab)
+    lab.build(data=2, witness=True, settings_=SETTINGS)
+    first, second = lab.data_hosts()
+    write_unsent(lab, first)
+    first.kill_postmaster()
+    wait_for(lambda: lab.primaries([second]), 30, "a failover")
+    wait_for(lambda: first.value("select pg_is_in_recovery()"), 60, "the old primary is a standby")
+    second.sql("insert into burst values (0)")
+    slow_disk.slow_fsync(second, 0.01)
+    second.kill_postmaster()
+    wait_for(lambda: "waiting for the WAL of" in first.log_text(), 30, "the standby waits")
+    second.daemon.send_signal(signal.SIGSTOP)
+    try:
+        holds_for(0.6, lambda: not lab.primaries([first]), "the standby is not promoted")
+    finally:
+        second.daemon.send_signal(signal.SIGCONT)
+    assert wait_for(lab.primary, 90, "a primary").value("select count(*) from burst") == ROWS + 1
 
 
 def test_standbys_that_were_shut_down_first_wait_for_the_primary(trio):

@@ -359,6 +359,7 @@ void election::hear(const envelope& from, const prevote_answer& m) {
         out_.change().hear_written(told);
     }
     if (m.newer) others_.hear_value(*m.newer);
+    if (from.from == others_.newest().value.leader) others_.hear_recovery(m.recovers);
     missing_.hear_offer(*c, from.from, m);
     judge_opinions();
 }
@@ -383,8 +384,10 @@ void election::hear(const envelope& from, const release& m) {
         how = fmt::format("{} released its lease: {}", durable_.name_of(from.from), m.why);
     const bool covered = voter_.close(m.closed, how, promise_follows);
     // After a later leader the release changes nothing.
-    if (m.end && !others_.leader() && from.from != config_.id)
+    if (m.end && !others_.leader() && from.from != config_.id) {
         missing_.note_unsent(m.closed, *m.end);
+        others_.hear_recovery(!m.host_ends);
+    }
     if (m.host_ends && !others_.leader()) others_.hear_shutdown();
     if (auto* c = candidate(); c && c->at == candidacy::phase::asking) plan_to_ask_again(*c);
     if (covered) successor_.hear(m);

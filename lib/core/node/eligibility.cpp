@@ -251,12 +251,6 @@ std::optional<salvage_wal> eligibility::worth_salvaging() const {
                        now_ + wal_wait_limit(others_.newest().value.settings)};
 }
 
-bool eligibility::is_worth_awaiting(const prevote_answer& of_last_primary) const {
-    if (!of_last_primary.recovers || standing_.waives_missing_wal()) return false;
-    const std::optional<wal_position>& end = of_last_primary.unsent;
-    return !end || end->timeline != server_.position->timeline;
-}
-
 // The position that this server will have in a moment. Nodes with less WAL must not go first
 // meanwhile.
 std::optional<wal_position> eligibility::position_soon() const {

@@ -31,8 +31,6 @@ public:
 
     [[nodiscard]] std::uint64_t known_loss() const;
     [[nodiscard]] std::optional<salvage_wal> worth_salvaging() const;
-    // R35: that answer of the last primary promises WAL that cannot be fetched yet.
-    [[nodiscard]] bool is_worth_awaiting(const prevote_answer& of_last_primary) const;
 
 private:
     [[nodiscard]] std::optional<wal_position> position_soon() const;

@@ -66,6 +66,11 @@ public:
     [[nodiscard]] const std::optional<unsent_wal>& unsent() const { return unsent_; }
     // A source that did not give it in time would hold up the next attempt as well.
     void ask_no_more_for_unsent();
+    // R35: the last primary's report on its recovery holds until the next one, or until it stalls.
+    void hear_recovery(bool goes_on) {
+        recovers_until_ = goes_on ? out_.now() + salvage_stall_limit : boot_time{};
+    }
+    [[nodiscard]] bool last_primary_recovers() const { return out_.now() < recovers_until_; }
 
     // --- the newest value that others told of and that this node has not accepted
     void hear_value(const accepted_value& told);
@@ -110,6 +115,7 @@ private:
     node_id claimed_leader_ = 0;
     boot_time claimed_at_{};
     std::optional<unsent_wal> unsent_;
+    boot_time recovers_until_{};
     std::optional<accepted_value> shown_{};
     ballot seen_pause_of_{};  // the ballot of the newest paused value that others have told of
     ballot past_pause_of_{};

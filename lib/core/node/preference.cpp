@@ -65,10 +65,25 @@ std::optional<std::string> preference::ahead_of_forced(const candidacy& c) const
     return std::nullopt;
 }
 
-// R35: its answer would tell of WAL to fetch, and is likely to come.
+// R35: the last primary has WAL that cannot be fetched yet. One late answer does not end the wait.
+bool preference::awaits_recovery(const candidacy& c) const {
+    const cluster_state& known = others_.newest().value;
+    if (known.sync || known.leader == config_.id || !others_.last_primary_recovers() ||
+        standing_.waives_missing_wal())
+        return false;
+    std::optional<wal_position> end;
+    if (const auto o = c.opinions.find(known.leader); o != c.opinions.end())
+        end = o->second.unsent;
+    else if (others_.unsent() && others_.unsent()->at == known.leader)
+        end = others_.unsent()->end;
+    return !end || end->timeline != c.position.timeline;
+}
+
+// R35: its answer would tell of WAL to fetch or to wait for, and is likely to come.
 bool preference::misses_last_primary(const candidacy& c, const cluster_state& known) const {
-    if (known.sync || known.leader == config_.id || c.opinions.contains(known.leader) ||
-        (others_.unsent() && others_.unsent()->at == known.leader) ||
+    if (known.sync || known.leader == config_.id || c.opinions.contains(known.leader)) return false;
+    if (awaits_recovery(c)) return true;
+    if ((others_.unsent() && others_.unsent()->at == known.leader) ||
         durable_.is_closed(others_.newest().under))
         return false;
     if (others_.silent_for(known.leader)) return !others_.fell_silent_as_leader(known.leader);
@@ -80,10 +95,9 @@ bool preference::misses_last_primary(const candidacy& c, const cluster_state& kn
 // recovers (R35).
 std::optional<std::string> preference::worth_waiting_for(const candidacy& c) const {
     const cluster_state& known = *durable_.state();
-    const node_id last = others_.newest().value.leader;
-    if (const auto o = c.opinions.find(last);
-        o != c.opinions.end() && eligibility_.is_worth_awaiting(o->second))
-        return fmt::format("waiting for the WAL of {}", durable_.name_of(last));
+    if (awaits_recovery(c))
+        return fmt::format("waiting for the WAL of {}",
+                           durable_.name_of(others_.newest().value.leader));
     if (!standing_.is_patient() || known.sync || eligibility_.known_loss() == 0)
         return std::nullopt;
     for (const member& m : known.members)

@@ -29,6 +29,7 @@ public:
     [[nodiscard]] std::optional<std::string> worth_waiting_for(const candidacy& c) const;
 
 private:
+    [[nodiscard]] bool awaits_recovery(const candidacy& c) const;
     [[nodiscard]] std::optional<std::string> ahead_of_forced(const candidacy& c) const;
 
     const node_config& config_;

@@ -73,6 +73,31 @@ TEST_CASE("R35 salvage: nothing is fetched from beyond the place where an electi
     }
 }
 
+TEST_CASE("R35 a standby on an earlier timeline waits for a recovery despite late answers") {
+    cluster_state value = agreed();
+    value.timelines.push_back({2, 1, lsn{5000}, {1, 1}});
+    lone_node n(stored(2, value));
+    const wal_position end = at_lsn(end_of_dead, 2);
+    stand_after_release(n, end);
+    // Node 3 answers at once. The old primary answers later, and only during every other half
+    // second.
+    const auto stands_within = [&](duration limit, bool old_primary_answers) {
+        for (duration passed{}; passed < limit && n.tasks.empty(); passed += 50ms) {
+            const auto* asked = n.last<prevote_request>(3);
+            prevote_answer yes{asked != nullptr ? asked->attempt : 0, true, "", {1, 1}};
+            n.see_standby(5000, 1);
+            n.receive(3, yes);
+            n.pass(50ms);
+            yes.unsent = end;
+            yes.recovers = true;
+            if (old_primary_answers && passed % 1s >= 500ms) n.receive(1, yes);
+        }
+        return n.last_task<freeze_server>() != nullptr;
+    };
+    CHECK_FALSE(stands_within(10s, true));
+    CHECK(stands_within(salvage_stall_limit + 1s, false));
+}
+
 TEST_CASE("R35 salvage: in synchronous mode the election does not wait for what nobody was told") {
     cluster_state value = agreed();
     value.sync = synchronous_set{{1, 2}, 1, {}};
