@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 from conftest import SETTINGS, Shelf, needs_product
-from hosts import folder
+from hosts import copy_whole, folder
 from lab.lab import wait_for
 
 PORT = 6599
@@ -24,7 +24,7 @@ def build(lab, data=3):
     `offered` has the checksums of all that it was called for."""
     archive, offered = folder(lab, "archive"), folder(lab, "offered")
     command = (f"test ! -f {lab.dir}/down && echo $(sha256sum < %p) $PWD >> {offered}/%f && "
-               f"test ! -f {archive}/%f && cp %p {archive}/%f")
+               f"test ! -f {archive}/%f && {copy_whole(archive)}")
     lab.build(data=data, witness=True, settings_=SETTINGS, options={"postgres": {
         "archive_mode": "on", "archive_command": f"'{command}'", "restore_command": f"'cp {archive}/%f %p'"}})
     primary = lab.primary()

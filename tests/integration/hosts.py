@@ -17,6 +17,12 @@ def folder(lab, name):
     return path
 
 
+def copy_whole(archive):
+    """The end of an archive_command. A restore that finds a segment while `cp` is writing it fails."""
+    part = f"{archive}.$PPID.part"
+    return f"cp %p {part} && mv {part} {archive}/%f"
+
+
 def lose_and_return(lab, old, meanwhile=lambda: None):
     """The host loses power; `meanwhile` is called while the others go on, then it is back. Returns the primary."""
     old.power_off()

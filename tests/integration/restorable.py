@@ -6,7 +6,7 @@ import time
 import pytest
 
 from conftest import SETTINGS, needs_product
-from hosts import folder
+from hosts import copy_whole, folder
 from lab.lab import wait_for
 
 
@@ -14,7 +14,7 @@ def options(lab):
     """The manual's archive of `cp`, and base backups in folders."""
     archive, backups = folder(lab, "archive"), folder(lab, "backups")
     return {
-        "postgres": {"archive_mode": "on", "archive_command": f"'test ! -f {archive}/%f && cp %p {archive}/%f'",
+        "postgres": {"archive_mode": "on", "archive_command": f"'test ! -f {archive}/%f && {copy_whole(archive)}'",
                      "restore_command": f"'cp {archive}/%f %p'"},
         "backup": {"tool": "command", "list": f'find {backups} -name backup_manifest -printf "%T@ %h\\n"',
                    "restore": "cp -a %b/. %d", "wal": f"cp {archive}/%f %p"}}

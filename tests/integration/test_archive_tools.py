@@ -8,7 +8,7 @@ import archived
 from archived import (fail_a_promotion, history_is_archived, promote_by_hand, standby_of, start_restored,
                       switch_over)
 from conftest import with_all
-from hosts import folder, lose_and_return
+from hosts import copy_whole, folder, lose_and_return
 from lab.lab import wait_for
 from lab.versions import fetched
 
@@ -103,7 +103,7 @@ def test_barman(trio):
 
     barman("check", "main")
     # `barman get-wal` does the same, but a standby asks for many files, and each starts Python.
-    archive_by(trio, lambda host: f"test ! -f {incoming}/%f && cp %p {incoming}/%f",
+    archive_by(trio, lambda host: f"test ! -f {incoming}/%f && {copy_whole(incoming)}",
                lambda host: f"cp $(find {home}/main -name %f | head -n 1) %p")
     archived_by_tool(trio)
     barman("archive-wal", "main")

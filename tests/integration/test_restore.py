@@ -5,6 +5,7 @@ import shutil
 import pytest
 
 from conftest import SETTINGS, needs_product, with_all
+from hosts import copy_whole
 from restorable import archive_everything
 from lab import sandbox, settings
 from lab.lab import holds_for, wait_for
@@ -18,7 +19,7 @@ def archived(new_lab):
     lab.archive = os.path.join(lab.dir, "archive")
     os.mkdir(lab.archive)
     sandbox.give(lab.archive)
-    command = f"'test -f {lab.archive}/%f || cp %p {lab.archive}/%f'"
+    command = f"'test -f {lab.archive}/%f || ({copy_whole(lab.archive)})'"
     lab.build(data=2, settings_=SETTINGS, options={"postgres": {"archive_mode": "on", "archive_command": command}})
     return lab
 

@@ -9,7 +9,7 @@ import pytest
 from archived import has_segment
 from restorable import back_up, has_data, mistake, note_of, options, side_query
 from conftest import SETTINGS, needs_product, with_all
-from hosts import folder
+from hosts import copy_whole, folder
 from lab import sandbox
 from lab.lab import wait_for
 from lab.overlay import memory, run
@@ -133,7 +133,7 @@ def test_barman(new_lab):
     folder(lab, "barman/main")
     incoming, config = folder(lab, "barman/main/incoming"), os.path.join(lab.dir, "barman.conf")
     lab.build(data=1, witness=False, settings_=SETTINGS, options={
-        "postgres": {"archive_mode": "on", "archive_command": f"'test ! -f {incoming}/%f && cp %p {incoming}/%f'"},
+        "postgres": {"archive_mode": "on", "archive_command": f"'test ! -f {incoming}/%f && {copy_whole(incoming)}'"},
         "backup": {"tool": "barman", "options": f"-c {config}"}})
     primary = lab["n1"]
     dsn = f"host={primary.run_dir} port={primary.port} user=postgres dbname=postgres"
