@@ -359,7 +359,8 @@ void election::hear(const envelope& from, const prevote_answer& m) {
         out_.change().hear_written(told);
     }
     if (m.newer) others_.hear_value(*m.newer);
-    if (from.from == others_.newest().value.leader) others_.hear_recovery(m.recovers);
+    if (from.from == others_.newest().value.leader)
+        others_.expect_wal(m.recovers || m.position > c->position);
     missing_.hear_offer(*c, from.from, m);
     judge_opinions();
 }
@@ -386,7 +387,7 @@ void election::hear(const envelope& from, const release& m) {
     // After a later leader the release changes nothing.
     if (m.end && !others_.leader() && from.from != config_.id) {
         missing_.note_unsent(m.closed, *m.end);
-        others_.hear_recovery(!m.host_ends);
+        others_.expect_wal(!m.host_ends);
     }
     if (m.host_ends && !others_.leader()) others_.hear_shutdown();
     if (auto* c = candidate(); c && c->at == candidacy::phase::asking) plan_to_ask_again(*c);
@@ -491,8 +492,10 @@ void election::go_first_or_defer(candidacy& c, const cluster_state& known, bool 
         if (!all_said && !late) return;
         return standing_.fail(*why, first_wait);
     }
-    if (const auto missed = preference_.worth_waiting_for(c))
+    if (const auto missed = preference_.worth_waiting_for(c)) {
+        standing_.forget_failures();  // a backoff would outlast the report that it waits on
         return standing_.fail(*missed, first_wait);
+    }
     freeze_self(c);
 }
 

@@ -25,7 +25,7 @@ bool others::follow(const contact& now) {
     led_at_ = out_.now();
     expects_primary_ = false;
     unsent_.reset();
-    hear_recovery(false);
+    expect_wal(false);
     return news;
 }
 

@@ -66,11 +66,12 @@ public:
     [[nodiscard]] const std::optional<unsent_wal>& unsent() const { return unsent_; }
     // A source that did not give it in time would hold up the next attempt as well.
     void ask_no_more_for_unsent();
-    // R35: the last primary's report on its recovery holds until the next one, or until it stalls.
-    void hear_recovery(bool goes_on) {
-        recovers_until_ = goes_on ? out_.now() + salvage_stall_limit : boot_time{};
+    // R35: the last primary recovers, or has recovered with more WAL than this node. That report
+    // stands in for its next answer, for as long as a salvage may stall.
+    void expect_wal(bool expected) {
+        expects_wal_until_ = expected ? out_.now() + salvage_stall_limit : boot_time{};
     }
-    [[nodiscard]] bool last_primary_recovers() const { return out_.now() < recovers_until_; }
+    [[nodiscard]] bool expects_wal() const { return out_.now() < expects_wal_until_; }
 
     // --- the newest value that others told of and that this node has not accepted
     void hear_value(const accepted_value& told);
@@ -115,7 +116,7 @@ private:
     node_id claimed_leader_ = 0;
     boot_time claimed_at_{};
     std::optional<unsent_wal> unsent_;
-    boot_time recovers_until_{};
+    boot_time expects_wal_until_{};
     std::optional<accepted_value> shown_{};
     ballot seen_pause_of_{};  // the ballot of the newest paused value that others have told of
     ballot past_pause_of_{};

@@ -68,15 +68,15 @@ std::optional<std::string> preference::ahead_of_forced(const candidacy& c) const
 // R35: the last primary has WAL that cannot be fetched yet. One late answer does not end the wait.
 bool preference::awaits_recovery(const candidacy& c) const {
     const cluster_state& known = others_.newest().value;
-    if (known.sync || known.leader == config_.id || !others_.last_primary_recovers() ||
-        standing_.waives_missing_wal())
-        return false;
-    std::optional<wal_position> end;
+    if (known.sync || known.leader == config_.id || standing_.waives_missing_wal()) return false;
+    const auto is_fetchable = [&](const std::optional<wal_position>& end) {
+        return end && end->timeline == c.position.timeline;
+    };
     if (const auto o = c.opinions.find(known.leader); o != c.opinions.end())
-        end = o->second.unsent;
-    else if (others_.unsent() && others_.unsent()->at == known.leader)
-        end = others_.unsent()->end;
-    return !end || end->timeline != c.position.timeline;
+        return o->second.recovers && !is_fetchable(o->second.unsent);
+    const auto& unsent = others_.unsent();
+    return others_.expects_wal() &&
+           !(unsent && unsent->at == known.leader && is_fetchable(unsent->end));
 }
 
 // R35: its answer would tell of WAL to fetch or to wait for, and is likely to come.

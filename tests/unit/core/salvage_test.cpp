@@ -76,26 +76,35 @@ TEST_CASE("R35 salvage: nothing is fetched from beyond the place where an electi
 TEST_CASE("R35 a standby on an earlier timeline waits for a recovery despite late answers") {
     cluster_state value = agreed();
     value.timelines.push_back({2, 1, lsn{5000}, {1, 1}});
-    lone_node n(stored(2, value));
+    lone_node n(stored(2, value), GENERATE(1U, 2U, 3U, 4U));
     const wal_position end = at_lsn(end_of_dead, 2);
     stand_after_release(n, end);
-    // Node 3 answers at once. The old primary answers later, and only during every other half
-    // second.
-    const auto stands_within = [&](duration limit, bool old_primary_answers) {
+    prevote_answer old_primary{0, true, "", {1, 1}};
+    old_primary.unsent = end;
+    old_primary.recovers = true;
+    // Node 3 answers at once. The old primary answers 50 ms later, or not at all.
+    const auto stands_within = [&](duration limit, bool both_answer) {
         for (duration passed{}; passed < limit && n.tasks.empty(); passed += 50ms) {
             const auto* asked = n.last<prevote_request>(3);
-            prevote_answer yes{asked != nullptr ? asked->attempt : 0, true, "", {1, 1}};
+            old_primary.attempt = asked != nullptr ? asked->attempt : 0;
             n.see_standby(5000, 1);
-            n.receive(3, yes);
+            n.receive(3, prevote_answer{old_primary.attempt, true, "", {1, 1}});
             n.pass(50ms);
-            yes.unsent = end;
-            yes.recovers = true;
-            if (old_primary_answers && passed % 1s >= 500ms) n.receive(1, yes);
+            if (both_answer) n.receive(1, old_primary);
         }
         return n.last_task<freeze_server>() != nullptr;
     };
-    CHECK_FALSE(stands_within(10s, true));
-    CHECK(stands_within(salvage_stall_limit + 1s, false));
+    REQUIRE_FALSE(stands_within(10s, true));
+    REQUIRE_FALSE(stands_within(800ms, false));
+    SECTION("when it has recovered") {
+        old_primary.recovers = false;
+        old_primary.position = end;
+        old_primary.could_lead = old_primary.can_serve = true;
+        CHECK_FALSE(stands_within(1s, true));
+    }
+    SECTION("but not when it stays silent") {
+        CHECK(stands_within(salvage_stall_limit, false));
+    }
 }
 
 TEST_CASE("R35 salvage: in synchronous mode the election does not wait for what nobody was told") {
