@@ -1,7 +1,9 @@
 """`cluster restore`: a moment in the past beside the cluster, and in its place (docs/restore.md)."""
 import concurrent.futures
+import contextlib
 import json
 import os
+import pathlib
 import signal
 import subprocess
 import time
@@ -167,6 +169,32 @@ def test_a_restore_is_shown_and_aborted_from_any_node(archived):
     has_data(archived, restored=False)
 
 
+@contextlib.contextmanager
+def begin_held(host, moment):
+    """Like begin(), but the restored server cannot finish its start within the block: a file that it reads is a FIFO."""
+    name = "replorigin_checkpoint"
+    checkpointer = host.value("select pid from pg_stat_activity where backend_type = 'checkpointer'")
+    os.kill(checkpointer, signal.SIGSTOP)
+    with begin(host, moment) as command:
+        try:
+            wait_for(lambda: at_step(host, "replacing"), 120, "the staging server is stopped")
+            path = pathlib.Path(note_of(host)["place"], "data", "pg_logical", name)
+            content = path.read_bytes()
+            path.rename(f"{path}.saved")
+            host.run("mkfifo", str(path))
+            pipe = os.open(path, os.O_RDWR)
+            directory = os.open(path.parent, os.O_RDONLY)   # stays valid when the data is moved
+        finally:
+            os.kill(checkpointer, signal.SIGCONT)
+        try:
+            yield command
+        finally:
+            os.replace(f"{name}.saved", name, src_dir_fd=directory, dst_dir_fd=directory)
+            os.write(pipe, content)   # for a server that outlived its daemon
+            os.close(pipe)
+            os.close(directory)
+
+
 @pytest.mark.parametrize("dies, moment", [
     ("daemon", "serving"), ("host", "exchanged"),
     pytest.param("daemon", "replacing", marks=with_all), pytest.param("host", "serving", marks=with_all),
@@ -175,7 +203,7 @@ def test_a_restore_is_shown_and_aborted_from_any_node(archived):
 def test_death_in_the_middle(archived, dies, moment):
     """Before the restored data are to serve the old ones do so again, from then on the restored ones."""
     primary = archived["n1"]
-    with begin(primary, mistake(primary)) as command:
+    with begin_held(primary, mistake(primary)) as command:
         wait_for(lambda: at_step(primary, moment), 120, f"the restore is at \"{moment}\"")
         if dies == "daemon":
             primary.stop_daemon(signal.SIGKILL)
@@ -221,11 +249,11 @@ def test_another_node_is_promoted_in_the_middle(archived):
     primary, standby = archived["n1"], archived["n2"]
     moment = mistake(primary)
     wait_for(lambda: standby.value("select count(*) from later") == 1000, 20, "the standby has later data")
-    with begin(primary, moment) as command:
+    with begin_held(primary, moment) as command:
         wait_for(lambda: at_step(primary, "exchanged"), 120, "the old data are aside")
         primary.power_off()
         command.wait(30)
-    assert archived.show(standby)["paused"], "the host died too late for this test"
+    assert archived.show(standby)["paused"]
     holds_for(4, lambda: not archived.primaries([standby]), "the standby is not elected in two leases")
     standby.replctl("cluster", "resume", "--force", "--yes")
     archived.wait_healthy(60, members=[standby, archived["w"]])
