@@ -48,8 +48,9 @@ def test_upgrade(new_lab):
     lab.wait_healthy()
     standby.replctl("standby", "switchover", limit=60)
     assert cluster.serves(17) is standby
-    standby.kill_postmaster()
+    standby.power_off()
     wait_for(lambda: lab.primary() is primary, 30, "a failover")
+    lab.start_daemon(standby)
     cluster.serves(17)
 
 

@@ -58,8 +58,9 @@ def test_of_equal_standbys_the_one_without_a_backlog_is_elected(trio, hosts):
     primary, slow, ready = hosts
     slow_disk.make_backlog(primary, [slow], 40)
     replay_for_a_while(slow)
-    primary.kill_postmaster()
+    primary.power_off()
     assert wait_for(lambda: trio.primaries([slow, ready]), 60, "a new primary") == [ready]
+    trio.start_daemon(primary)
 
 
 @with_all
@@ -282,7 +283,7 @@ def test_a_promotion_wakes_the_wal_summarizer(new_lab):
     for _ in range(20):
         processes.send(summarizer, signal.SIGUSR1)
         standby.sql("select pg_sleep(0.01)")
-    primary.kill_postmaster()
+    primary.power_off()
     wait_for(lambda: lab.primaries([standby]), 10, "the standby is promoted")
 
 

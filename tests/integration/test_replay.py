@@ -85,8 +85,9 @@ def test_delay_of_the_configuration_file(trio):
         wait_for(lambda: delayed.value("select to_regclass('late')") is not None, 15, "it has it four seconds later")
         warned = other.replctl("standby", "switchover", "--to", delayed.name, "--dry-run", check=False)
         assert "of WAL to replay before it can be promoted" in warned.out + warned.err, warned
-        primary.kill_postmaster()
+        primary.power_off()
         wait_for(lambda: trio.primaries() == [other], 20, "the one without a delay leads")
+        trio.start_daemon(primary)
         trio.wait_healthy(60)
     finally:
         write_file(delayed.config, text)
