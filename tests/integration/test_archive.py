@@ -65,7 +65,7 @@ def test_a_former_primary_archives_what_it_had_not(trio, archive):
     # The two files that the standbys lack count whole, if the old primary still tells of them.
     old.replctl("cluster", "settings", "max_lag", "64MB")
     missing = [archive.add_row(wait=False)[1] for _ in range(3)]
-    wait_for(lambda: all(trio.streaming(host, old) for host in trio.data_hosts() if host is not old), 30, "streaming")
+    trio.wait_replicated(old)
     for (pid,) in old.sql("select pid from pg_stat_replication"):
         processes.send(pid, signal.SIGSTOP)
     for number in range(2):
@@ -143,7 +143,7 @@ def test_half_a_file_does_not_count_as_archived(trio, archive):
     before = old.value("show archive_command")
     _, cut = archive.add_row(wait=False)
     archive.add_row(wait=False)
-    wait_for(lambda: all(trio.streaming(host, old) for host in trio.data_hosts() if host is not old), 30, "streaming")
+    trio.wait_replicated(old)
     old.power_off()
     trio.wait_healthy(60, members=[host for host in trio.hosts.values() if host is not old])
     hangs, there = os.path.join(trio.dir, "hangs"), os.path.join(archive.path, cut)

@@ -51,8 +51,8 @@ def test_node_document(trio):
     assert told["timeline"] == primary.value(TIMELINE)
     assert told["database_system_identifier"] == str(primary.value("select system_identifier from pg_control_system()"))
     assert told["postmaster_start_time"] == primary.value(STARTED)
-    assert {(each["application_name"], each["state"]) for each in told["replication"]} == {
-        (host.node_name, "streaming") for host in others(trio, primary)}
+    wait_for(lambda: {(each["application_name"], each["state"]) for each in http.ask(primary, "/patroni").json["replication"]}
+             == {(host.node_name, "streaming") for host in others(trio, primary)}, 20, "both standbys are listed")
     assert begin - 1 <= told["dcs_last_seen"] <= time.time(), (told, begin)
     here, there = primary.value("select pg_current_wal_lsn() - '0/0'"), told["xlog"]["location"]
     assert 0 < there <= here

@@ -157,8 +157,8 @@ def test_a_damaged_state_is_the_trouble_of_its_cluster(lab):
 
     restarted(witness, damage)
     wait_for(lambda: status(witness, "blog"), 15, "the other witness answers")
-    refused = wait_for(lambda: ask(witness, "shop", "daemon", "status", check=False), 15, "replctl has an answer")
-    assert refused.code != 0 and "register.json" in refused.err, refused
+    wait_for(lambda: "register.json" in ask(witness, "shop", "daemon", "status", check=False).err, 15, "replctl names the file")
+    assert ask(witness, "shop", "daemon", "status", check=False).code != 0
     assert "shop.yaml: " in witness.log_text()
     lose_primary(lab, "blog")
     # Mended: no restart is needed.
