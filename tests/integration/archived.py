@@ -121,7 +121,9 @@ class Archive:
         for host in self.lab.data_hosts():
             kept = os.path.join(host.dir, "state", "unarchived")
             for name in os.listdir(kept) if os.path.isdir(kept) else []:
-                os.replace(os.path.join(kept, name), os.path.join(self.path, name))
+                if not name.endswith(".new"):   # repld is still writing it
+                    with contextlib.suppress(FileNotFoundError):   # repld has removed it meanwhile
+                        os.replace(os.path.join(kept, name), os.path.join(self.path, name))
 
     def restored_rows(self, archives=False):
         """An ordinary restore of the base backup to the end of the archive."""
