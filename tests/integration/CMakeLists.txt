@@ -18,7 +18,8 @@ set(long major_upgrade:190 point_in_time:150 main:100 monitoring:70 operations:1
 set(very_long verdicts archive_gaps latency lost_oracles logical_slots slot_safety repair dissolve major_upgrade
     operations stuck_starts membership lost clone)
 # Tests in which a few 100 ms decide: they have the machine for themselves.
-set(alone test_operations.py::test_hooks test_synchronous.py::test_a_blink_of_the_network_fails_no_commit)
+set(alone test_operations.py::test_hooks test_synchronous.py::test_a_blink_of_the_network_fails_no_commit
+          test_restart.py::test_standby_restarted_by_a_person)
 list(TRANSFORM alone PREPEND --deselect= OUTPUT_VARIABLE not_alone)
 
 function(add_integration name)
