@@ -218,6 +218,8 @@ EXPECTED_AFTER = {
 
 
 def log(name, lines, commands=""):
+    # An error that quotes the server's log has its cause in the last quoted line.
+    lines = re.sub(r"(The server log ends with:)(?:\n(\t.*))+", r"\1\2", "\n".join(lines)).split("\n")
     # Recovery that has read part of a torn record can PANIC on the next timeline (docs/design/postgresql.md).
     torn = re.findall(r"\[(\d+)\] startup .* (?:invalid contrecord length|there is no contrecord flag)", "\n".join(lines))
     expected = [each for each, _ in EXPECTED] + [rf"\[{pid}\] startup .* 58P01 PANIC|\(PID {pid}\) was terminated" for pid in torn]
