@@ -171,7 +171,7 @@ EXPECTED = [
     (r"walsender .* requested starting point", "a standby asks for the rest of a torn record, until repld restarts it"),
     (r"startup .* (insufficient parameter|is a lower setting|does not contain minimum recovery|is not a child of)",
      "repld learns from a failed start that it must raise a limit or bypass the archive"),
-    (r"ERROR database \w+ is not paused", "repld resumes a pooler again when it cannot be sure"),
+    (r"ERROR (database \w+ is not paused|no such database: postgres)", "repld resumes a pooler again when it cannot be sure"),
     (r"walsender \((pg_rec\w+|\[unknown\])\) (42704|42710|55000|55006|58P01) ", "a slot is held, lost or in use; the consumers are judged"),
     (r"walsender \(pg_receivewal\) .* is not in this server's history", "it has WAL of a lost timeline; the consumers are judged"),
     (r"walsender \(pg_recvlogical\) XX000 .* catalog is missing", "a copy that was not ready is promoted; the consumers are judged"),
