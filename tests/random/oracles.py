@@ -211,6 +211,7 @@ EXPECTED_AFTER = {
     "!drill": r"error: repld cannot log in to .* No such file or directory",   # it listens on another port
     "switchover": r"error: cannot rejoin: .*terminating connection due to administrator",   # it stops the rejoin's source
     "!clean_archive": r"error: the archived copy of .* differs from this server's",   # a test restore has put it there
+    "archive outage": r"error: the archived copy of .* could not be verified",   # the audit repeats it; the healing is judged
     # A fault ends a clone that has discarded the old data. Without a fault, its exit code is judged.
     "--discard": r"error: cannot rejoin: could not copy the data directory|the repair of its data directory has not finished",
     "!remove_program": r"archive command failed with exit code 127",

@@ -60,7 +60,7 @@ class Play:
         self.stage.samples, self.undo, self.commands, self.forecast = [], [], [], None
         say(f"---- step {step.number}: {' + '.join(each.name for each in step.actions)}; {step.moment}:",
             ", ".join(each.kind for each in step.faults) or "no fault", "; the archive is unreachable" * step.outage)
-        self.faults = [each.kind for each in step.faults]
+        self.faults = [each.kind for each in step.faults] + ["archive outage"] * step.outage
         self._tried.clear()
         with self.stage.outage() if step.outage else contextlib.nullcontext():
             self._act(step)
