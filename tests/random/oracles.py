@@ -175,6 +175,8 @@ EXPECTED = [
     (r"walsender \((pg_rec\w+|\[unknown\])\) (42704|42710|55000|55006|58P01) ", "a slot is held, lost or in use; the consumers are judged"),
     (r"walsender \(pg_receivewal\) .* is not in this server's history", "it has WAL of a lost timeline; the consumers are judged"),
     (r"walsender \(pg_recvlogical\) XX000 .* catalog is missing", "a copy that was not ready is promoted; the consumers are judged"),
+    (r"walsender \((pg_recvlogical|\[unknown\])\) XX000 .* could not find record while sending logically",
+     "a consumer that is ahead connects before its slot is dropped (docs/design/edge-cases.md); the consumers are judged"),
     (r'\(repld\) (40001 |XX000 .* cannot copy replication slot "repld_seed_)',
      "recovery invalidates a slot while repld advances or copies it; repld makes a new one"),
     (r' 58P02 ERROR:  could not create file "pg_replslot/\w+/state.tmp"', "older minor releases leave that file behind on a full disk"),
