@@ -175,8 +175,6 @@ EXPECTED = [
     (r"walsender \((pg_rec\w+|\[unknown\])\) (42704|42710|55000|55006|58P01) ", "a slot is held, lost or in use; the consumers are judged"),
     (r"walsender \(pg_receivewal\) .* is not in this server's history", "it has WAL of a lost timeline; the consumers are judged"),
     (r"walsender \(pg_recvlogical\) XX000 .* catalog is missing", "a copy that was not ready is promoted; the consumers are judged"),
-    (r"walsender \((pg_recvlogical|\[unknown\])\) XX000 .* could not find record while sending logically",
-     "a consumer that is ahead connects before its slot is dropped (docs/design/edge-cases.md); the consumers are judged"),
     (r'\(repld\) (40001 |XX000 .* cannot copy replication slot "repld_seed_)',
      "recovery invalidates a slot while repld advances or copies it; repld makes a new one"),
     (r' 58P02 ERROR:  could not create file "pg_replslot/\w+/state.tmp"', "older minor releases leave that file behind on a full disk"),
@@ -220,13 +218,22 @@ EXPECTED_AFTER = {
 }
 
 
-def log(name, lines, commands=""):
+def sessions_ahead(lines, events):
+    """The walsenders of consumers that repld has reported as ahead. They can connect before their slot is dropped (docs/limits.md)."""
+    ahead = {slot for each in events if each.name == "slot_failover"
+             for slot, outcome in each.evidence.items() if outcome.startswith("consumer ahead")}
+    sessions = re.findall(r'\[(\d+)\] walsender .* STATEMENT:  START_REPLICATION SLOT "(\w+)" LOGICAL', "\n".join(lines))
+    return {pid for pid, slot in sessions if slot in ahead}
+
+
+def log(name, lines, commands="", events=()):
     # An error that quotes the server's log has its cause in the last quoted line.
     lines = re.sub(r"(The server log ends with:)(?:\n(\t.*))+", r"\1\2", "\n".join(lines)).split("\n")
     # Recovery that has read part of a torn record can PANIC on the next timeline (docs/design/postgresql.md).
     torn = re.findall(r"\[(\d+)\] startup .* (?:invalid contrecord length|there is no contrecord flag)", "\n".join(lines))
     expected = [each for each, _ in EXPECTED] + [rf"\[{pid}\] startup .* 58P01 PANIC|\(PID {pid}\) was terminated" for pid in torn]
     expected += [rf"\(PID {pid}\) was terminated" for pid in re.findall(r"\[(\d+)\] .* 53100 PANIC", "\n".join(lines))]   # the PANIC is judged
+    expected += [rf"\[{pid}\] .* could not find record while sending logically" for pid in sessions_ahead(lines, events)]
     expected += [pattern for command, pattern in EXPECTED_AFTER.items() if command in commands]
     unexpected = [line for line in lines if ERROR.search(line) and not any(re.search(each, line) for each in expected)]
     kinds = {re.sub(r"[0-9A-F/]*\d[0-9A-F/]*", "", line): line for line in reversed(unexpected)}

@@ -371,9 +371,9 @@ class Play:
             self.complain("whatif", oracles.whatif(row, primary, writer, lost_by_fault))
             failed_over = len(step.faults) == 1 and writer not in (None, primary) or None
         self.complain("summary", oracles.summaries(events, writes, lost, failed_over))
-        self._check_surroundings()
+        self._check_surroundings(events)
 
-    def _check_surroundings(self):
+    def _check_surroundings(self, events):
         monitor, held, end = self.stage.monitor, set(), time.monotonic() + VACUUM_AFTER * PATIENCE
         # While roles keep changing, the slots hand an old xmin to each other. It has to go once the cluster is left alone.
         while any("VACUUM" in what for _, what in monitor.violations) and time.monotonic() < end:
@@ -389,7 +389,7 @@ class Play:
                 text = file.read().rpartition(b"\n")[0]
             self._read[path] += len(text)
             self.complain("log", oracles.log(os.path.relpath(path, self.lab.dir), text.decode(errors="replace").splitlines(),
-                                             " ".join(self.commands + self.faults)))
+                                             " ".join(self.commands + self.faults), events))
 
     def _leftovers(self):
         for host in self.stage.data:
@@ -440,7 +440,7 @@ class Play:
         self.complain("leftovers", self._leftovers())
         self._check_archive(patience)
         self._restore("streamed WAL", "base.stream", archives.Directory(self.stage.readers[STREAM].output + ".wal"), patience)
-        self._check_surroundings()
+        self._check_surroundings(self._events())
 
     def keep_logs(self, directory):
         for path in glob.glob(f"{self.lab.dir}/**/*.log", recursive=True):
