@@ -31,7 +31,6 @@ const activity metadata_writing{"metadata", "write the metadata schema",
 
 constexpr const char* saved_events_name = "events.json";  // in the state directory
 constexpr std::size_t saved_events_bytes_max = std::size_t{16} << 20U;
-constexpr duration save_interval = std::chrono::milliseconds(50);
 constexpr duration saved_events_limit = std::chrono::milliseconds(500);
 
 constexpr duration database_check_limit = std::chrono::seconds(2);
@@ -68,46 +67,55 @@ void metadata_keeper::receive(node_id from, const json& body) {
 task<void> metadata_keeper::save_events() {
     if (!cluster_.is_member()) co_return;
     hand_over_events();
-    json events = json::array();
+    if (events_.history.pending().empty() && saved_.empty()) co_return;
+    saved_.clear();
     for (const schema::event_row& row : events_.history.pending())
-        events.push_back(encode_event(row));
-    if (events.empty()) co_return;
-    saved_ = events.size();
-    const json saved{{"version", 1}, {"events", std::move(events)}};
-    std::function<result<void>()> save =
-        [file = host_.config.paths.state / saved_events_name,
+        saved_.push_back(encode_event(row));
+    left_to_next_ = !saved_.empty();
+    co_await store_saved_events();
+}
+
+// Without events there is no file.
+task<void> metadata_keeper::store_saved_events() {
+    const json saved{{"version", 1}, {"events", saved_}};
+    std::function<result<void>()> store =
+        [file = host_.config.paths.state / saved_events_name, empty = saved_.empty(),
          text = saved.dump(-1, ' ', false, json::error_handler_t::replace)] {
-            return platform::write_file_durably(file, text, S_IRUSR | S_IWUSR);
+            return empty ? platform::remove_file_durably(file)
+                         : platform::write_file_durably(file, text, S_IRUSR | S_IWUSR);
         };
-    if (const auto done = co_await host_.disk.run(std::move(save), saved_events_limit); !done)
+    if (const auto done = co_await host_.disk.run(std::move(store), saved_events_limit); !done)
         events_.log.warning(fmt::format("could not save recent events: {}", done.error().message));
 }
 
-// Removes the file.
-task<json> metadata_keeper::take_saved_events() {
-    saved_ = 0;
-    std::function<result<std::string>()> take = [file =
+// The file stays until they are written, as this daemon may end before that, too.
+task<void> metadata_keeper::load_saved_events() {
+    std::function<result<std::string>()> read = [file =
                                                      host_.config.paths.state / saved_events_name] {
-        auto text = platform::read_file(file, saved_events_bytes_max);
-        std::error_code ignored;
-        std::filesystem::remove(file, ignored);
-        return text;
+        return platform::read_file(file, saved_events_bytes_max);
     };
-    const auto text = co_await host_.disk.run(std::move(take), saved_events_limit);
+    const auto text = co_await host_.disk.run(std::move(read), saved_events_limit);
     const json saved = json::parse(text.value_or(""), nullptr, false);
-    co_return member_of(saved, "version") == 1 ? member_of(saved, "events") : json::array();
+    if (member_of(saved, "version") != 1) co_return;
+    auto& pending = events_.history.pending();
+    std::ptrdiff_t at = 0;
+    for (const json& row : member_of(saved, "events")) {
+        pending.insert(pending.begin() + at++, decode_event(cluster_.id(), row));
+        saved_.push_back(row);
+    }
 }
 
 task<void> metadata_keeper::run() {
-    auto& pending = events_.history.pending();
-    const json saved = co_await take_saved_events();
-    std::ptrdiff_t at = 0;
-    for (const json& row : saved)
-        pending.insert(pending.begin() + at++, decode_event(cluster_.id(), row));
+    co_await load_saved_events();
+    // This report is the only warning for some consumers, so it must outlast a power cut.
+    events_.history.subscribe([this](const schema::event_row& row) {
+        if (row.event != "slot_failover") return;
+        saved_.push_back(encode_event(row));
+        host_.spawn(store_saved_events());
+    });
     bool led = false;
     boot_time writes_from{};
-    // Saved events are left to the next daemon.
-    while (!host_.stopped() && !(host_.leaving() && saved_ > 0)) {
+    while (!host_.stopped() && !left_to_next_) {
         const bool leads_writable =
             cluster_.leads() && cluster_.view().writable && cluster_.state() != nullptr;
         if (leads_writable && !led) writes_from = platform::boot_now() + clients_first;
@@ -118,10 +126,7 @@ task<void> metadata_keeper::run() {
         if (!cluster_.leads()) reachability_.reset();
         const duration delay = writes_from - platform::boot_now();
         if (leads_writable && delay > duration::zero()) {
-            // This report is the only warning for some consumers, so it must outlast a power cut.
-            const auto reports_slots = [](const auto& row) { return row.event == "slot_failover"; };
-            if (saved_ == 0 && std::ranges::any_of(pending, reports_slots)) co_await save_events();
-            timer_.expires_after(std::min<duration>(delay, save_interval));
+            timer_.expires_after(delay);
             co_await timer_.async_wait(as_result);
             continue;
         }
@@ -130,8 +135,11 @@ task<void> metadata_keeper::run() {
             co_await write();
         else
             hand_over_events();
-        if (saved_ > 0 && pending.empty() && writer_.waiting_events() == 0)
-            co_await take_saved_events();
+        const bool delivered = events_.history.pending().empty() && writer_.waiting_events() == 0;
+        if (!saved_.empty() && (delivered || !cluster_.is_member())) {
+            saved_.clear();
+            co_await store_saved_events();
+        }
         co_await host_.beat.within(timer_, cluster_.interval());
     }
 }

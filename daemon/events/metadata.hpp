@@ -23,7 +23,8 @@ public:
     void receive(node_id from, const json& message);
 
 private:
-    task<json> take_saved_events();
+    task<void> load_saved_events();
+    task<void> store_saved_events();
     task<void> write();
     task<void> resume_reachability();
     void report_reachability(const std::vector<schema::node_row>& nodes, boot_time now);
@@ -37,8 +38,9 @@ private:
     const status_board& board_;
     schema::metadata_writer writer_;
     asio::steady_timer timer_;
-    bool failed_ = false;    // the last write
-    std::size_t saved_ = 0;  // events in the file
+    bool failed_ = false;         // the last write
+    json saved_ = json::array();  // the events in the file
+    bool left_to_next_ = false;   // the next daemon writes them
     boot_time next_history_{};
     std::optional<reachability_tracker> reachability_;  // while this node is the primary
 };

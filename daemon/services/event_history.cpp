@@ -35,7 +35,9 @@ void event_history::record(const note& n) {
     if (n.name == "switchover_undone") switchover_undone_ = n.text;
     if (decisions_.size() > decisions_max) decisions_.pop_front();
     const schema::event_row* row = write(n);
-    if (row != nullptr && listener_) listener_(*row);
+    if (row == nullptr) return;
+    const schema::event_row event = *row;  // a listener may record another one
+    for (const auto& listener : listeners_) listener(event);
 }
 
 void event_history::hand_over(const std::function<bool(const schema::event_row&)>& send) {

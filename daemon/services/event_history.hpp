@@ -6,6 +6,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "core/action.hpp"
 #include "core/time.hpp"
@@ -24,7 +25,7 @@ public:
     event_history(logging::logger& log, node_id self) : log_(log), self_(self) {}
     // `listener` gets every event that record() makes from now on.
     void subscribe(std::function<void(const schema::event_row&)> listener) {
-        listener_ = std::move(listener);
+        listeners_.push_back(std::move(listener));
     }
 
     void record(const note& n);
@@ -61,7 +62,7 @@ private:
     std::string switchover_undone_;
     std::deque<schema::event_row> pending_;
     std::deque<schema::event_row> recent_;
-    std::function<void(const schema::event_row&)> listener_;
+    std::vector<std::function<void(const schema::event_row&)>> listeners_;
 };
 
 }  // namespace repld

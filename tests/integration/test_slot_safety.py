@@ -13,10 +13,10 @@ import pytest
 from psycopg2.extras import LogicalReplicationConnection, PhysicalReplicationConnection
 
 import slotted
-from conftest import needs_postgres, with_all
+from conftest import PATIENT, needs_postgres, with_all
 from hosts import folder
 from lab import processes, slow_disk, versions
-from lab.consumers import Archiver, Decoder, Load, OffsetConsumer, copies, items, primary_of, slot_names, wait_for_copies
+from lab.consumers import SERVER, Archiver, Decoder, Load, OffsetConsumer, copies, items, primary_of, slot_names, wait_for_copies
 from lab.host import Host
 from lab.lab import holds_for, wait_for
 from slotted import (
@@ -417,3 +417,32 @@ def test_a_copy_that_a_start_loads_goes_although_its_slot_is_dropped_meanwhile(n
     finally:
         primary.daemon.send_signal(signal.SIGCONT)
     wait_for(lambda: "brief" not in slot_names(standby), 30, "the copy is dropped")
+
+
+@with_all
+def test_the_report_of_a_failover_outlasts_power_cuts_before_it_is_in_the_table(new_lab):
+    """The slow disk makes the report come well after the promotion, and the constraint keeps it out of repld.events."""
+    lab = new_lab()
+    slow_disk.install(lab)
+    lab.build(data=2, settings_=dict(PATIENT, on_crash="promote"), options={"postgres": SERVER})
+    old, new = lab.data_hosts()
+    old.sql("select pg_create_logical_replication_slot('cdc', 'test_decoding')")
+    wait_for_copies(old, *USABLE)
+    old.sql("alter table repld.events add constraint held check (event <> 'slot_failover')", database="repld")
+    slow_disk.slow_fsync(new, 0.1)
+    old.kill_postmaster()
+    saved = pathlib.Path(new.dir, "state", "events.json")
+    wait_for(lambda: "slot_failover" in saved.read_text(encoding="utf-8"), 60, "the report is saved")
+    report, = json.loads(saved.read_text(encoding="utf-8"))["events"]
+    slow_disk.restore(lab)
+    old.power_off()
+    for _ in range(2):
+        new.power_off()
+        lab.start_daemon(new)
+        wait_for(lambda: new.value("select true"), 60, "its server is up")
+    wait_for(lambda: lab.primaries() == [new], 90, "it is the primary again")
+    new.sql("alter table repld.events drop constraint held", database="repld")
+    wait_for(lambda: not saved.exists(), 60, "the report is delivered")
+    # A promotion that was cut short is judged again, so there may be a later report too.
+    assert new.value("select count(*) from repld.events where event = 'slot_failover' and event_time = %s",
+                     [report["time"]], database="repld") == 1
