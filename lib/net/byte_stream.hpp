@@ -9,6 +9,7 @@
 
 #include "async/asio.hpp"
 #include "core/result.hpp"
+#include "core/time.hpp"
 
 namespace repld::net {
 
@@ -29,6 +30,8 @@ public:
     virtual result<std::size_t> write_now(const char* /*data*/, std::size_t /*size*/) {
         return std::size_t{0};
     }
+    // How long the kernel tolerates an unresponsive host at the other end, if there is a network.
+    virtual void set_host_timeout(duration /*limit*/) {}
     // Closes at once, without farewell. Allowed at any time and any number of times.
     virtual void close() noexcept = 0;
     // The address of the other end, for people: "10.0.0.12:7432".

@@ -90,6 +90,7 @@ task<result<std::shared_ptr<connection>>> open(asio::any_io_executor executor,
     const connection_limits limits{.receive_bytes_max = frame_bytes_max_hello,
                                    .idle_limit = request_idle_limit};
     auto stream = std::make_shared<connection>(executor, tls, limits);
+    stream->tolerate_outages();
     stream->start();
     hello_check anybody{};
     auto outcome = co_await exchange_hello(stream, std::move(own), std::move(anybody));

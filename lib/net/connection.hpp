@@ -74,6 +74,8 @@ public:
     // With a shorter limit the silence so far does not count: the other end was free to be silent.
     // `theirs` is the other end's limit, if that is longer. Pings are sent for that one.
     void set_idle_limit(duration limit, duration theirs = {});
+    // For a connection that nobody redials: an outage ends it only at the idle limit.
+    void tolerate_outages() { stream_->set_host_timeout(limits_.idle_limit); }
     // Null: it is read at any speed.
     void set_intake(std::shared_ptr<intake> shared) { intake_ = std::move(shared); }
 

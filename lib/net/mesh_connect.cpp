@@ -191,6 +191,7 @@ task<void> mesh_core::serve_client(self_ptr self, std::shared_ptr<connection> st
                                    link_origin origin, [[maybe_unused]] inbound_place place) {
     // A client does not know the mesh's limit. It sends its pings for this one.
     stream->set_idle_limit(request_idle_limit);
+    stream->tolerate_outages();
     stream->set_intake(self->intake_);
     request_origin asker{.from = request_origin::channel::client,
                          .node = 0,

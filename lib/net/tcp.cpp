@@ -114,6 +114,12 @@ void look_rarely(asio::ip::tcp::socket& socket) {
     look_after(socket.native_handle(), rare_look_seconds);
 }
 
+void set_user_timeout(asio::ip::tcp::socket& socket, duration limit) {
+    const auto milliseconds = std::chrono::ceil<std::chrono::milliseconds>(limit).count();
+    set_option(socket.native_handle(), IPPROTO_TCP, TCP_USER_TIMEOUT,
+               static_cast<int>(milliseconds));
+}
+
 task<result<void>> connect_tcp(tcp_socket_ptr socket, asio::ip::tcp::endpoint endpoint,
                                duration limit) {
     const auto executor = socket->get_executor();

@@ -23,6 +23,8 @@ void tune_socket(asio::ip::tcp::socket& socket);
 // For one end of thousands of quiet links: the other end looks each second, and this one every
 // three. It notices a dead host two seconds later.
 void look_rarely(asio::ip::tcp::socket& socket);
+// Replaces the time after which the kernel gives up on the other host.
+void set_user_timeout(asio::ip::tcp::socket& socket, duration limit);
 
 // errc::unreachable: it has failed. The caller may close the socket to end the attempt early.
 task<result<void>> connect_tcp(tcp_socket_ptr socket, asio::ip::tcp::endpoint endpoint,

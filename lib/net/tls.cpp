@@ -16,6 +16,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "async/asio.hpp"
+#include "net/tcp.hpp"
 #include "net/tls_context.hpp"
 
 namespace repld::net {
@@ -214,6 +215,8 @@ public:
         if (has_to_wait(wants)) return std::size_t{0};
         return failure(fault(wants));
     }
+
+    void set_host_timeout(duration limit) override { set_user_timeout(wire_.socket, limit); }
 
     void close() noexcept override {
         error_code ignored;

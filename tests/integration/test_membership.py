@@ -14,7 +14,7 @@ from hosts import events
 from lab import settings
 from lab.consumers import Archiver, primary_of
 from lab.host import Host
-from lab.lab import copy_key, wait_for
+from lab.lab import copy_key, holds_for, wait_for
 from paired import join, reinstall, roles
 
 
@@ -266,6 +266,27 @@ def test_a_replaced_host_is_not_taken_for_a_restored_one(duo):
     assert joined.code == 0, joined
     wait_for(lambda: events(primary, "state_readmitted") != readmitted, 40, "the new host may vote")
     assert events(primary, "state_went_back") == went_back
+
+
+@with_all
+def test_a_join_outlasts_a_short_outage_while_it_waits_for_the_primary(new_lab):
+    """The frozen witness holds up the removal of the old host, and with it the answer."""
+    lab = new_lab().build(data=2, settings_=dict(PATIENT, lease_duration="20s"))
+    primary, standby = roles(lab)
+    reinstall(standby, primary)
+    told = len(standby.log_text())
+    with ThreadPoolExecutor() as pool:
+        joining = pool.submit(join, standby, primary, "--replace-member")
+        wait_for(lambda: "cloning" in standby.log_text()[told:], 60, "the clone has begun")
+        lab["w"].daemon.send_signal(signal.SIGSTOP)
+        told = len(primary.log_text())
+        wait_for(lambda: "removing" in primary.log_text()[told:], 60, "the primary has the request")
+        lab.network.cut_pair(primary.name, standby.name)
+        holds_for(4, lambda: not joining.done(), "the join waits")
+        lab.network.heal()
+        lab["w"].daemon.send_signal(signal.SIGCONT)
+    assert joining.result().code == 0, joining.result()
+    assert lab.wait_healthy(60) is primary
 
 
 @with_all
