@@ -174,6 +174,8 @@ EXPECTED = [
     (r"ERROR (database \w+ is not paused|no such database: postgres)", "repld resumes a pooler again when it cannot be sure"),
     (r"walsender \((pg_rec\w+|\[unknown\])\) (42704|42710|55000|55006|58P01) ", "a slot is held, lost or in use; the consumers are judged"),
     (r"walsender \(pg_receivewal\) .* is not in this server's history", "it has WAL of a lost timeline; the consumers are judged"),
+    (r"walsender \(n\d\) XX000 .* requested timeline \d+ is not in this server's history",
+     "a standby asks for an abandoned timeline until repld restarts it (docs/limits.md); its healing is judged"),
     (r"walsender \(pg_recvlogical\) XX000 .* catalog is missing", "a copy that was not ready is promoted; the consumers are judged"),
     (r'\(repld\) (40001 |XX000 .* cannot copy replication slot "repld_seed_)',
      "recovery invalidates a slot while repld advances or copies it; repld makes a new one"),
