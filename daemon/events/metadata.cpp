@@ -61,13 +61,28 @@ void metadata_keeper::receive(node_id from, const json& body) {
     if (!cluster_.leads()) return;
     schema::event_row row = decode_event(from, body);
     events_.history.add_remote(row);
+    save_if_slot_report(row);
     writer_.add_event(std::move(row));
+}
+
+// This report is the only warning for some consumers, so it must outlast a power cut. The pending
+// events, such as the promotion, explain it.
+void metadata_keeper::save_if_slot_report(const schema::event_row& report) {
+    if (report.event != "slot_failover") return;
+    const auto add = [this](const schema::event_row& row) {
+        json event = encode_event(row);
+        if (std::find(saved_.begin(), saved_.end(), event) == saved_.end())
+            saved_.push_back(std::move(event));
+    };
+    for (const schema::event_row& row : events_.history.pending()) add(row);
+    add(report);
+    host_.spawn(store_saved_events());
 }
 
 task<void> metadata_keeper::save_events() {
     if (!cluster_.is_member()) co_return;
     hand_over_events();
-    if (events_.history.pending().empty() && saved_.empty()) co_return;
+    if (events_.history.pending().empty() && saved_.empty() && !store_failed_) co_return;
     saved_.clear();
     for (const schema::event_row& row : events_.history.pending())
         saved_.push_back(encode_event(row));
@@ -84,8 +99,10 @@ task<void> metadata_keeper::store_saved_events() {
             return empty ? platform::remove_file_durably(file)
                          : platform::write_file_durably(file, text, S_IRUSR | S_IWUSR);
         };
-    if (const auto done = co_await host_.disk.run(std::move(store), saved_events_limit); !done)
+    const auto done = co_await host_.disk.run(std::move(store), saved_events_limit);
+    if (!done && !store_failed_)
         events_.log.warning(fmt::format("could not save recent events: {}", done.error().message));
+    store_failed_ = !done;
 }
 
 // The file stays until they are written, as this daemon may end before that, too.
@@ -107,12 +124,7 @@ task<void> metadata_keeper::load_saved_events() {
 
 task<void> metadata_keeper::run() {
     co_await load_saved_events();
-    // This report is the only warning for some consumers, so it must outlast a power cut.
-    events_.history.subscribe([this](const schema::event_row& row) {
-        if (row.event != "slot_failover") return;
-        saved_.push_back(encode_event(row));
-        host_.spawn(store_saved_events());
-    });
+    events_.history.subscribe([this](const schema::event_row& row) { save_if_slot_report(row); });
     bool led = false;
     boot_time writes_from{};
     while (!host_.stopped() && !left_to_next_) {
@@ -136,10 +148,9 @@ task<void> metadata_keeper::run() {
         else
             hand_over_events();
         const bool delivered = events_.history.pending().empty() && writer_.waiting_events() == 0;
-        if (!saved_.empty() && (delivered || !cluster_.is_member())) {
-            saved_.clear();
-            co_await store_saved_events();
-        }
+        const bool obsolete = !saved_.empty() && (delivered || !cluster_.is_member());
+        if (obsolete) saved_.clear();
+        if (obsolete || store_failed_) co_await store_saved_events();
         co_await host_.beat.within(timer_, cluster_.interval());
     }
 }

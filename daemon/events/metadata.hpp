@@ -23,6 +23,7 @@ public:
     void receive(node_id from, const json& message);
 
 private:
+    void save_if_slot_report(const schema::event_row& report);
     task<void> load_saved_events();
     task<void> store_saved_events();
     task<void> write();
@@ -40,6 +41,7 @@ private:
     asio::steady_timer timer_;
     bool failed_ = false;         // the last write
     json saved_ = json::array();  // the events in the file
+    bool store_failed_ = false;   // the file may differ from saved_
     bool left_to_next_ = false;   // the next daemon writes them
     boot_time next_history_{};
     std::optional<reachability_tracker> reachability_;  // while this node is the primary

@@ -421,19 +421,25 @@ def test_a_copy_that_a_start_loads_goes_although_its_slot_is_dropped_meanwhile(n
 
 @with_all
 def test_the_report_of_a_failover_outlasts_power_cuts_before_it_is_in_the_table(new_lab):
-    """The slow disk makes the report come well after the promotion, and the constraint keeps it out of repld.events."""
+    """The slow disk makes the report come well after the promotion, and the trigger keeps it out of repld.events. The first
+    attempts to save it fail."""
     lab = new_lab()
     slow_disk.install(lab)
     lab.build(data=2, settings_=dict(PATIENT, on_crash="promote"), options={"postgres": SERVER})
     old, new = lab.data_hosts()
     old.sql("select pg_create_logical_replication_slot('cdc', 'test_decoding')")
     wait_for_copies(old, *USABLE)
-    old.sql("alter table repld.events add constraint held check (event <> 'slot_failover')", database="repld")
+    old.sql("create function public.refuse() returns trigger language plpgsql as $$ begin raise 'not yet'; end $$; "
+            "create trigger held before insert on repld.events for each row when (new.event = 'slot_failover') "
+            "execute function public.refuse()", database="repld")
+    saved = pathlib.Path(new.dir, "state", "events.json")
+    saved.mkdir()
     slow_disk.slow_fsync(new, 0.1)
     old.kill_postmaster()
-    saved = pathlib.Path(new.dir, "state", "events.json")
+    wait_for(lambda: str(saved) in new.log_text(), 60, "the failure is logged")
+    saved.rmdir()
     wait_for(lambda: "slot_failover" in saved.read_text(encoding="utf-8"), 60, "the report is saved")
-    report, = json.loads(saved.read_text(encoding="utf-8"))["events"]
+    report, = (each for each in json.loads(saved.read_text(encoding="utf-8"))["events"] if each["event"] == "slot_failover")
     slow_disk.restore(lab)
     old.power_off()
     for _ in range(2):
@@ -441,7 +447,7 @@ def test_the_report_of_a_failover_outlasts_power_cuts_before_it_is_in_the_table(
         lab.start_daemon(new)
         wait_for(lambda: new.value("select true"), 60, "its server is up")
     wait_for(lambda: lab.primaries() == [new], 90, "it is the primary again")
-    new.sql("alter table repld.events drop constraint held", database="repld")
+    new.sql("drop trigger held on repld.events", database="repld")
     wait_for(lambda: not saved.exists(), 60, "the report is delivered")
     # A promotion that was cut short is judged again, so there may be a later report too.
     assert new.value("select count(*) from repld.events where event = 'slot_failover' and event_time = %s",
