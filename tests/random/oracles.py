@@ -234,6 +234,10 @@ def log(name, lines, commands="", events=()):
     # Recovery that has read part of a torn record can PANIC on the next timeline (docs/design/postgresql.md).
     torn = re.findall(r"\[(\d+)\] startup .* (?:invalid contrecord length|there is no contrecord flag)", "\n".join(lines))
     expected = [each for each, _ in EXPECTED] + [rf"\[{pid}\] startup .* 58P01 PANIC|\(PID {pid}\) was terminated" for pid in torn]
+    # A diverged server looks for its checkpoint in the new timeline's segment, and is started again without the archive (docs/limits.md).
+    misled = re.findall(r'\[(\d+)\] startup .* restored log file "\w{24}" from archive', "\n".join(lines))
+    for pid in set(misled) & set(re.findall(r"\[(\d+)\] startup .* PANIC:  could not locate a valid checkpoint", "\n".join(lines))):
+        expected.append(rf"\[{pid}\] startup .* could not locate a valid checkpoint|\(PID {pid}\) was terminated")
     expected += [rf"\(PID {pid}\) was terminated" for pid in re.findall(r"\[(\d+)\] .* 53100 PANIC", "\n".join(lines))]   # the PANIC is judged
     expected += [rf"\[{pid}\] .* could not find record while sending logically" for pid in sessions_ahead(lines, events)]
     expected += [pattern for command, pattern in EXPECTED_AFTER.items() if command in commands]

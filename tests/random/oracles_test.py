@@ -15,6 +15,7 @@ ALONE, DEGRADED = [("n1", Server(9 * SECOND, True, 0))], Event(1, "n1", "synchro
 ROW = {"table": "lab_written", "operation": "insert", "new": {"writer": "a", "number": "1"}}
 FORECAST = {"lost": ["n1"], "verdict": "automatic", "successor": "n2", "alternatives": [], "data_loss": "none"}
 SHOWN = {"source": "w", "leader": "n1", "warnings": [], "nodes": [{"name": "n2", "role": "standby", "upstream": "n1"}]}
+NO_CHECKPOINT = "[4] startup () XX000 PANIC:  could not locate a valid checkpoint record"
 FINDING = {"node": "n2", "verdict": "problem", "finding": "the disk is full"}
 SERVERS = {"n1": Server(0, True), "n2": Server(0, False, upstream="n1")}
 
@@ -55,6 +56,8 @@ CASES: list[tuple] = [
                        lines=["[3] walsender () XX000 ERROR:  could not find record while sending logically-decoded data",
                               '[3] walsender () XX000 STATEMENT:  START_REPLICATION SLOT "s" LOGICAL 0/1']),
      [dict(events=[]), dict(events=[Event(0, "n2", "slot_failover", {"s": "intact", "other": "consumer ahead by 8 bytes"})])]),
+    (oracles.log, dict(name="log", lines=[f'[4] startup () 00000 LOG:  restored log file "{2:024}" from archive', NO_CHECKPOINT]),
+     [dict(lines=[NO_CHECKPOINT])]),
     (oracles.restore, dict(backup="b", restored={1, 2}, rows={1, 2}), [dict(restored={1}), dict(rows={1})]),
     (oracles.leftovers, dict(node="n1", slots={"s", "repld_rewind"}, wanted={"s"}, files=["pgdata.repld-old-1"], settings=[]),
      [dict(slots={"s", "repld_staged"}), dict(slots=set()), dict(files=["pgdata.repld-clone"]), dict(settings=["restore_command = 'false'"])]),
