@@ -419,6 +419,12 @@ def test_a_copy_that_a_start_loads_goes_although_its_slot_is_dropped_meanwhile(n
     wait_for(lambda: "brief" not in slot_names(standby), 30, "the copy is dropped")
 
 
+def hold_reports(primary):
+    primary.sql("create function public.refuse() returns trigger language plpgsql as $$ begin raise 'not yet'; end $$; "
+                "create trigger held before insert on repld.events for each row when (new.event = 'slot_failover') "
+                "execute function public.refuse()", database="repld")
+
+
 @with_all
 def test_the_report_of_a_failover_outlasts_power_cuts_before_it_is_in_the_table(new_lab):
     """The slow disk makes the report come well after the promotion, and the trigger keeps it out of repld.events. The first
@@ -429,9 +435,7 @@ def test_the_report_of_a_failover_outlasts_power_cuts_before_it_is_in_the_table(
     old, new = lab.data_hosts()
     old.sql("select pg_create_logical_replication_slot('cdc', 'test_decoding')")
     wait_for_copies(old, *USABLE)
-    old.sql("create function public.refuse() returns trigger language plpgsql as $$ begin raise 'not yet'; end $$; "
-            "create trigger held before insert on repld.events for each row when (new.event = 'slot_failover') "
-            "execute function public.refuse()", database="repld")
+    hold_reports(old)
     saved = pathlib.Path(new.dir, "state", "events.json")
     saved.mkdir()
     slow_disk.slow_fsync(new, 0.1)
@@ -452,3 +456,25 @@ def test_the_report_of_a_failover_outlasts_power_cuts_before_it_is_in_the_table(
     # A promotion that was cut short is judged again, so there may be a later report too.
     assert new.value("select count(*) from repld.events where event = 'slot_failover' and event_time = %s",
                      [report["time"]], database="repld") == 1
+
+
+@with_all
+def test_the_report_of_a_standby_outlasts_a_power_cut_of_the_primary(new_lab):
+    lab = new_lab()
+    lab.build(data=2, settings_=PATIENT)
+    primary, standby = lab.data_hosts()
+    hold_reports(primary)
+    report = {"event": "slot_failover", "successful": False, "evidence": json.dumps({"cdc": "lost"})}
+    sent, received = (pathlib.Path(host.dir, "state", "events.json") for host in (standby, primary))
+    standby.power_off()
+    sent.write_text(json.dumps({"version": 1, "events": [report]}), encoding="utf-8")
+    lab.start_daemon(standby)
+    wait_for(lambda: not sent.exists() and received.exists(), 60, "the primary has taken over the report")
+    for host in (standby, primary):
+        host.power_off()
+    for host in (primary, standby):
+        lab.start_daemon(host)
+    wait_for(lab.primaries, 90, "there is a primary again")[0].sql("drop trigger held on repld.events", database="repld")
+    wait_for(lambda: not sent.exists() and not received.exists(), 60, "the report is delivered")
+    query = "select node_name from repld.events join repld.nodes using (node_id) where evidence->>'cdc' = 'lost'"
+    wait_for(lambda: standby.value(query, database="repld") == standby.name, 30, "it is the standby's event")
