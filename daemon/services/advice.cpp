@@ -11,6 +11,19 @@
 
 namespace repld {
 
+namespace {
+
+bool may_refuse_sessions(const std::optional<api::obstacles>& verdict) {
+    using enum api::obstacle_cause;
+    return verdict && std::ranges::any_of(*verdict, [](const api::obstacle& each) {
+               return each.cause == server_down || each.cause == starting ||
+                      each.cause == not_responding || each.cause == disk_full ||
+                      each.cause == damaged || each.cause == no_sessions;
+           });
+}
+
+}  // namespace
+
 advice_state advice_state_of(const cluster_service& cluster, const peer_service& peers) {
     if (cluster.state() == nullptr) return {};
     const cluster_state& state = *cluster.state();
@@ -22,6 +35,9 @@ advice_state advice_state_of(const cluster_service& cluster, const peer_service&
         const node_status* status = m.id == own.id ? &own : peers.status(m.id);
         const bool streams =
             status != nullptr && (m.id == own.id || peers.is_linked(m.id)) && status->streaming;
+        if (status != nullptr && m.role == node_role::data &&
+            may_refuse_sessions(m.id == state.leader ? status->commits : status->takeover))
+            found.server_fails = true;
         if (m.role == node_role::data && m.id != state.leader) {
             ++standbys;
             found.standby_is_out = found.standby_is_out || !streams || m.drained;
@@ -63,6 +79,9 @@ std::string complete_advice(std::string hint, const std::string& node, const adv
         else if (state.standby_is_out)
             extend(command, state.has_spare ? "" : " --allow-degraded",
                    " (once every standby streams and none is drained)");
+        else if (state.server_fails)
+            extend(command, state.has_spare ? "" : " --allow-degraded",
+                   " (once every server works again)");
         else if (!state.indispensable.empty())
             extend(command, " --allow-degraded", cost);
     }

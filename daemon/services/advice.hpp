@@ -19,6 +19,7 @@ struct advice_state {
     bool paused = false;
     bool standby_is_out = false;  // one is drained, or does not stream
     bool has_spare = true;        // with all standbys back, none is indispensable
+    bool server_fails = false;    // one may refuse the session that a restart's checks need
 };
 
 [[nodiscard]] advice_state advice_state_of(const cluster_service& cluster,

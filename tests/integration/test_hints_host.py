@@ -240,6 +240,34 @@ def test_a_full_disk_is_enlarged(new_lab):
         subprocess.run(["umount", "-l", disk], check=True, timeout=20)
 
 
+def test_a_restart_is_advised_for_later_while_the_disk_of_the_primary_is_full(new_lab):
+    """A condition follows the command in parentheses."""
+    if sandbox.mode() == "loopback":
+        pytest.skip("this machine allows no mounts")
+    lab = new_lab().build(data=2, settings_=SETTINGS, options=hints.OPTIONS)
+    n2, w = lab["n2"], lab["w"]
+    with powered_off(n2):
+        os.rename(n2.data, n2.data + ".moved")
+        os.mkdir(n2.data)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256m", "tmpfs", n2.data], check=True, timeout=20)
+        subprocess.run(["cp", "-a", n2.data + ".moved/.", n2.data], check=True, timeout=60)
+    try:
+        lab.wait_healthy()
+        wait_for(lambda: n2.replctl("standby", "switchover", check=False).code == 0, 60, "n2 is the primary")
+        lab.wait_healthy(60)
+        n2.sql("select pg_create_logical_replication_slot('cdc', 'test_decoding')")
+        now = hint_of(w, "slots", "n2", '"replctl cluster restart --pending".')
+        n2.run("dd", "if=/dev/zero", f"of={n2.data}/filler", "bs=1M", check=False)
+        hint_of(w, "slots", "n2", '"replctl cluster restart --pending" (')
+        os.unlink(f"{n2.data}/filler")
+        wait_for(lambda: hint_of(w, "slots", "n2") == now, 60, "the restart is advised without a condition")
+        run(w, now, "cluster restart")
+        wait_gone(w, "slots", "n2")
+    finally:
+        n2.power_off()
+        subprocess.run(["umount", "-l", n2.data], check=True, timeout=20)
+
+
 def test_vacuum_ends_a_wraparound(new_lab):
     """The catalog says that one table was last frozen two billion transactions ago, and a lock keeps autovacuum away."""
     lab = new_lab().build(data=2, settings_=SETTINGS)

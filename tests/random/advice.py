@@ -5,7 +5,7 @@ import re
 import shlex
 import subprocess
 
-QUOTED = re.compile(r'"replctl ([^"]+)"(?: on "(\w+)")?( \((?:after the pause|once every standby))?')
+QUOTED = re.compile(r'"replctl ([^"]+)"(?: on "(\w+)")?( \((?:after the pause|once every))?')
 PLACEHOLDER = re.compile(r"\b[A-Z]{3,}\b")
 AFTER_SQL = re.compile(r"Run SELECT .* Then run")   # refused until the statement has run
 READS = re.compile(r"doctor|daemon status|node (check|status)|cluster (show|explain|diff|status|crosscheck|whatif|event|lost$|slots$)")

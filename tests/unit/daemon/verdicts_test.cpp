@@ -165,6 +165,12 @@ TEST_CASE("a restart is not advised for now while a standby is out") {
     CHECK(complete_advice(hint, "", state).find("--allow-degraded") != std::string::npos);
 }
 
+TEST_CASE("a restart is not advised for now while a server fails") {
+    const std::string hint = R"("replctl cluster restart --pending")";
+    CHECK(complete_advice(hint, "", {}) == hint);
+    CHECK(complete_advice(hint, "", {.server_fails = true}).starts_with(hint + " ("));
+}
+
 TEST_CASE("advice is completed once") {
     const advice_state pair{{"n2"}, {"n2"}};
     const std::string hint = complete_advice(
