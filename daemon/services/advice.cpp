@@ -63,7 +63,8 @@ std::string complete_advice(std::string hint, const std::string& node, const adv
         boost::replace_all(hint, fmt::format(R"("replctl {}")", command),
                            fmt::format(R"("replctl {}{}"{})", command, options, remark));
     };
-    constexpr std::string_view cost = " (commits lack a synchronous standby meanwhile)";
+    constexpr std::string_view degraded = "commits lack a synchronous standby meanwhile";
+    const std::string cost = fmt::format(" ({})", degraded);
     const std::string_view when = state.paused ? " (after the pause)" : "";
     if (!node.empty())
         boost::replace_all(hint, "\" on that node", fmt::format(R"(" on "{}")", node));
@@ -79,9 +80,11 @@ std::string complete_advice(std::string hint, const std::string& node, const adv
         else if (state.standby_is_out)
             extend(command, state.has_spare ? "" : " --allow-degraded",
                    " (once every standby streams and none is drained)");
+        else if (state.server_fails && state.indispensable.empty())
+            extend(command, "", " (once every server works again)");
         else if (state.server_fails)
-            extend(command, state.has_spare ? "" : " --allow-degraded",
-                   " (once every server works again)");
+            extend(command, " --allow-degraded",
+                   fmt::format(" (once every server works again; {})", degraded));
         else if (!state.indispensable.empty())
             extend(command, " --allow-degraded", cost);
     }

@@ -169,6 +169,9 @@ TEST_CASE("a restart is not advised for now while a server fails") {
     const std::string hint = R"("replctl cluster restart --pending")";
     CHECK(complete_advice(hint, "", {}) == hint);
     CHECK(complete_advice(hint, "", {.server_fails = true}).starts_with(hint + " ("));
+    // Another standby streams, but may not be synchronous.
+    const advice_state needed{.indispensable = {"n2"}, .has_spare = true, .server_fails = true};
+    CHECK(complete_advice(hint, "", needed).find("--allow-degraded") != std::string::npos);
 }
 
 TEST_CASE("advice is completed once") {
