@@ -44,7 +44,7 @@ class Play:
         self.stage = Stage(lab, layout, self.complain)
         self._lost, self._incidents, self._read = set(), set(), collections.Counter()
         self.cascaded, self.faults = set(), []
-        self._tried, self._may_have_backlog, self._clone_is_stuck = set(), False, False
+        self._tried, self._may_have_backlog, self._stuck_clone = set(), False, None
 
     def complain(self, oracle, texts):
         for text in texts:
@@ -62,7 +62,7 @@ class Play:
             ", ".join(each.kind for each in step.faults) or "no fault", "; the archive is unreachable" * step.outage)
         self.faults = [each.kind for each in step.faults] + ["archive outage"] * step.outage
         self._tried.clear()
-        self._clone_is_stuck = False
+        self._stuck_clone = None
         with self.stage.outage() if step.outage else contextlib.nullcontext():
             self._act(step)
         self.hands.finish()
@@ -88,13 +88,14 @@ class Play:
         code = self.hands.run(command, roles)
         outage = os.path.exists(f"{self.stage.archive}.away")
         # A clone from an old backup needs WAL that only the archive has, and cannot stream until the outage ends.
-        stuck_clone = outage and code == 4 and "clone --yes --command" in command
-        self._clone_is_stuck = stuck_clone or outage and self._clone_is_stuck
+        role = command.split(":")[0]
+        if code == 4 and "clone --yes --command" in command:
+            self._stuck_clone = role
+        stuck_clone = code == 4 and role == self._stuck_clone and ("clone --yes --command" in command or "standby follow" in command)
         # A standby whose replay is paused starts no walreceiver, and the command says so.
-        cannot_stream = (code, command.split()[1:3]) in NOT_STREAMING and (
-            self._clone_is_stuck or "standby: standby replay pause" in self.commands)
+        cannot_stream = (code, command.split()[1:3]) in NOT_STREAMING and "standby: standby replay pause" in self.commands
         # The switchover at the end of a rolling restart is blocked by an archiver that has begun to fail.
-        lacks_archive = stuck_clone or outage and code == 5 and "cluster restart" in command
+        lacks_archive = outage and (stuck_clone or code == 5 and "cluster restart" in command)
         if code not in (0, 2, 25) and not disturbed and not cannot_stream and not lacks_archive:
             self.complain("command", [f"{command} ended with {code} without a fault"])
         return code in (0, 25)
@@ -243,7 +244,7 @@ class Play:
                 if warning.get("advisory") or advice.AFTER_SQL.search(warning["hint"]):
                     continue
                 for words, named, later in advice.QUOTED.findall(warning["hint"]):
-                    if REPAIR.match(words) and "--dry-run" not in words and "standby" not in later:
+                    if REPAIR.match(words) and "--dry-run" not in words and "once every" not in later:
                         yield self.lab.hosts.get(named or warning.get("node"), host), words
 
     def _try_advice(self):
