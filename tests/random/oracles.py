@@ -6,6 +6,7 @@ from faults.verdict import overlaps
 
 SECOND = 10 ** 9
 FOREIGN = "foreign"   # the writer of the rows of a drill or a test restore
+SERVER_GONE = re.compile(r"server closed the connection|on socket .* failed: (No such file or directory|Connection refused)")
 
 
 class Server(NamedTuple):
@@ -75,7 +76,7 @@ def lost_report(lost, present, incidents, killed=False):
     if missing and all(incident["status"] == "complete" for incident in incidents):
         yield f"{len(missing)} lost writes are not listed, such as {min(missing)}"
     yield from (f"a report has failed: {each['failure']}" for each in incidents
-                if each["status"] == "failed" and not (killed and "server closed the connection" in each["failure"]))
+                if each["status"] == "failed" and not (killed and SERVER_GONE.search(each["failure"])))
     if listed & present:
         yield f"{min(listed & present)} is listed as lost, but is in the table"
 

@@ -13,6 +13,7 @@ from oracles import SECOND, Event, Server  # noqa: E402
 OLD, NEW = Write("a", 1, 1, 2, "n1", "", 1), Write("b", 1, 3, 4, "n2", "", 2)
 ALONE, DEGRADED = [("n1", Server(9 * SECOND, True, 0))], Event(1, "n1", "synchronous_degraded", {})
 ROW = {"table": "lab_written", "operation": "insert", "new": {"writer": "a", "number": "1"}}
+NO_SOCKET = 'connection to server on socket ".s.PGSQL.5432" failed: No such file or directory'
 FORECAST = {"lost": ["n1"], "verdict": "automatic", "successor": "n2", "alternatives": [], "data_loss": "none"}
 SHOWN = {"source": "w", "leader": "n1", "warnings": [], "nodes": [{"name": "n2", "role": "standby", "upstream": "n1"}]}
 NO_CHECKPOINT = "[4] startup () XX000 PANIC:  could not locate a valid checkpoint record"
@@ -35,6 +36,8 @@ CASES: list[tuple] = [
     (oracles.lost_report, dict(lost=[OLD], present=set(), incidents=[{"status": "complete", "rows": [ROW]}]),
      [dict(incidents=[]), dict(lost=[OLD, NEW]), dict(present={("a", 1)}),
       dict(incidents=[{"status": "failed", "failure": "", "rows": []}])]),
+    (oracles.lost_report, dict(lost=[], present=set(), incidents=[{"status": "failed", "failure": NO_SOCKET, "rows": []}], killed=True),
+     [dict(killed=False), dict(incidents=[{"status": "failed", "failure": "permission denied", "rows": []}])]),
     (oracles.damage, dict(rows={1, 2, 4}, known={1}, received={2, 4, 5}), [dict(received={4}), dict(received={2, 3, 4})]),
     (oracles.consumer, dict(slot="s", harm="stalls", events=[Event(0, "n2", "slot_failover", {"s": "lost"})]),
      [dict(events=[]), dict(events=[Event(0, "n2", "slot_failover", {"s": "intact"})])]),
