@@ -110,6 +110,8 @@ class Stage(contextlib.ExitStack):
         for name, seconds in (("n2", world.data_fsync), ("w", world.witness_fsync)):
             if seconds and name in lab.hosts:
                 slow_disk.slow_fsync(lab[name], seconds)
+        if world.witness_fsync >= 1 and witness:   # commands can time out until it is measured (docs/limits.md)
+            wait_for(self._witness_is_measured, 60 * PATIENCE, "doctor reports the witness's slow disk")
         if world.round_trip or world.packet_loss:
             slow_link.set_distance(lab, world.round_trip, world.packet_loss)
         self.monitor = SlotMonitor(self.data)
@@ -120,6 +122,10 @@ class Stage(contextlib.ExitStack):
         for seconds, work in ((0.2, self._init), (0.2, self._sample), (1, lambda: self._compare(next(shown_by))), (3, self._ballast),
                               (4, lambda: self.tool.cron(self.app)), (2, self.verdict)):
             threading.Thread(target=self._repeat, args=(seconds, work), daemon=True).start()
+
+    def _witness_is_measured(self):
+        findings = self.lab["n1"].replctl("doctor", form="json", check=False, limit=60).json["findings"]
+        return any((each["node"], each["check"], each["verdict"]) == ("w", "latency", "warning") for each in findings)
 
     def _repeat(self, seconds, work):
         try:
