@@ -8,16 +8,16 @@ import shutil
 import subprocess
 import sys
 
+from tree import skipped
+
 RULES = "config/prometheus/repld.rules.yml"
 CASES = "tests/tidy/alerts.yml"
-SKIPPED = 77
 
 
 def main(arguments):
     root = pathlib.Path(arguments[0] if arguments else pathlib.Path(__file__).resolve().parents[2])
     if not shutil.which("promtool"):
-        print("promtool is not installed: skipped")
-        return SKIPPED
+        return skipped("promtool is not installed")
     failed = 0
     for kind, path in (("check", RULES), ("test", CASES)):
         failed |= subprocess.run(["promtool", kind, "rules", str(root / path)], timeout=240, check=False).returncode

@@ -11,10 +11,9 @@ import shutil
 import subprocess
 import sys
 
-from tree import CPP, Tree
+from tree import CPP, Tree, skipped
 
 MAJOR = 14
-SKIPPED = 77
 BATCH = 50
 
 
@@ -23,7 +22,7 @@ def program():
         path = shutil.which(name)
         if not path:
             continue
-        said = subprocess.run([path, "--version"], capture_output=True, text=True, timeout=30, check=False).stdout
+        said = subprocess.run([path, "--version"], capture_output=True, text=True, timeout=30, check=True).stdout
         if re.search(rf"version {MAJOR}\.", said):
             return path
     return None
@@ -35,7 +34,7 @@ def differing(tree, formatter):
     for first in range(0, len(paths), BATCH):
         done = subprocess.run([formatter, "--dry-run", *paths[first:first + BATCH]], cwd=tree.root,
                               capture_output=True, text=True, errors="replace", timeout=300, check=True)
-        for path, line in re.findall(r"^(\S+?):(\d+):\d+: (?:warning|error): ", done.stderr, re.MULTILINE):
+        for path, line in re.findall(r"^(.+?):(\d+):\d+: (?:warning|error): ", done.stderr, re.MULTILINE):
             found[path].append(int(line))
     return found
 
@@ -44,8 +43,10 @@ def main(arguments):
     tree = Tree(arguments[0] if arguments else pathlib.Path(__file__).resolve().parents[2])
     formatter = program()
     if not formatter:
-        print(f"clang-format {MAJOR} is not installed: skipped")
-        return SKIPPED
+        return skipped(f"clang-format {MAJOR} is not installed")
+    if not tree.having(CPP):
+        print(f"tidy.format: no C++ files below {tree.root}", file=sys.stderr)
+        return 2
     found = differing(tree, formatter)
     for path, lines in sorted(found.items()):
         print(f"{path}:{lines[0]}: format: {len(lines)} places; {pathlib.Path(formatter).name} -i {path}")

@@ -3,7 +3,7 @@ import pathlib
 import re
 import shutil
 
-from rules_tools import run
+from rules_tools import or_failure, run
 from tree import Finding
 
 SETTINGS = pathlib.Path(__file__).resolve().with_name("mypy.ini")
@@ -16,15 +16,16 @@ def programs(tree):
             yield path
 
 
-def findings_of(tree, rule, said):
-    for path, line, text in re.findall(r"^(\S+?):(\d+):(?:\d+:)? (?!note: )(?:error: )?(.+)$", said, re.MULTILINE):
-        yield Finding(pathlib.Path(path).as_posix(), int(line), rule, text)
+def findings_of(tree, rule, command, paths):
+    done = run(*command, *paths, cwd=tree.root)
+    lines = re.findall(r"^(\S+?):(\d+):(?:\d+:)? (?!note: )(?:error: )?(.+)$", done.stdout, re.MULTILINE)
+    return or_failure([Finding(pathlib.Path(path).as_posix(), int(line), rule, text) for path, line, text in lines], done, paths[0])
 
 
 def python_passes_pyflakes(tree):
     paths = list(programs(tree))
     if paths and shutil.which("pyflakes3"):
-        yield from findings_of(tree, "pyflakes", run("pyflakes3", *paths, cwd=tree.root).stdout)
+        yield from findings_of(tree, "pyflakes", ["pyflakes3"], paths)
 
 
 def module_of(tree, path):
@@ -57,10 +58,7 @@ def python_passes_mypy(tree):
     for options, part in ((["--config-file", SETTINGS], tests),
                           (["--config-file=", "--strict", "--ignore-missing-imports"], others)):
         for group in apart(tree, part):
-            done = run("mypy", *options, "--cache-dir=build/mypy", "--no-error-summary", *group, cwd=tree.root)
-            yield from findings_of(tree, "mypy", done.stdout)
-            if done.returncode > 1:
-                yield Finding(group[0], 1, "mypy", done.stdout + done.stderr)
+            yield from findings_of(tree, "mypy", ["mypy", *options, "--cache-dir=build/mypy", "--no-error-summary"], group)
 
 
 RULES = [python_passes_pyflakes, python_passes_mypy]

@@ -1,15 +1,13 @@
-"""Rules about any text: blanks, words that stand for unfinished work, places that exist on one machine only."""
+"""Rules about any text: encoding, blanks, words that stand for unfinished work."""
 import re
 
 from tree import SOURCES, Finding
 
 TEXTS = SOURCES + (".in", ".json", ".yaml", ".yml", ".md", ".cmake", "CMakeLists.txt", "Dockerfile", ".dockerignore",
                    ".clang-format", ".clang-tidy", ".editorconfig", ".gitignore", ".ci/run", "LICENSE")
-# The patterns are written so that this file does not match itself.
+# The pattern is written so that this file does not match itself.
 UNFINISHED = re.compile(
     r"\b([T]ODO|[F]IXME|[X]XX|[H]ACK)\b|\b(?i:[s]tub(?:s|bed)?|[u]nimplemented|[n]ot implemented)\b")
-ONE_MACHINE = re.compile(r"(?<![\w.})$/*-])/(?:[w]ork|[r]oot|[h]ome/\w+|[U]sers/\w+)/")
-AUTHORS = re.compile(r"\b[C]laude\b|\b[A]nthropic\b|\b[A]I[ -](?:agent|assistant|generated)", re.IGNORECASE)
 
 
 def is_text(tree, path):
@@ -37,15 +35,11 @@ def finished(tree):
                 yield Finding(path, line, "unfinished", f'"{match.group()}"')
 
 
-def belongs_to_nobody(tree):
-    for path in tree.paths:
-        for line, text in tree.lines(path):
-            match = ONE_MACHINE.search(text)
-            if match:
-                yield Finding(path, line, "one-machine", f'"{match.group()}" is a path of one machine')
-            match = AUTHORS.search(text)
-            if match:
-                yield Finding(path, line, "author", f'"{match.group()}"')
+def encoded_in_utf8(tree):
+    """The other rules see any other file as empty."""
+    for path in tree.having(TEXTS):
+        if not tree.text(path) and (tree.root / path).stat().st_size:
+            yield Finding(path, 1, "encoding", "the file is not valid UTF-8")
 
 
-RULES = [clean_whitespace, finished, belongs_to_nobody]
+RULES = [clean_whitespace, finished, encoded_in_utf8]

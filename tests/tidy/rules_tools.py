@@ -1,4 +1,4 @@
-"""Rules that other programs know: shellcheck and systemd-analyze. Where one is missing, its rule is left out."""
+"""Rules that other programs know: shellcheck and systemd-analyze."""
 import functools
 import pathlib
 import re
@@ -14,6 +14,13 @@ def run(*command, cwd=None):
     return subprocess.run(command, cwd=cwd, capture_output=True, text=True, errors="replace", timeout=120, check=False)
 
 
+def or_failure(found, done, path):
+    """The findings of a program. One that fails without any has crashed or was killed, which is a finding too."""
+    if found or not done.returncode:
+        return found
+    return [Finding(path, 1, done.args[0], f"ended with status {done.returncode}: {done.stdout}{done.stderr}")]
+
+
 def shell_scripts(tree):
     for path in tree.paths:
         first = tree.text(path).partition("\n")[0]
@@ -26,8 +33,9 @@ def scripts_pass_shellcheck(tree):
     if not scripts or not shutil.which("shellcheck"):
         return
     done = run("shellcheck", "--format=gcc", *(str(tree.root / path) for path in scripts))
-    for path, line, text in re.findall(r"^(.+?):(\d+):\d+: (.+)$", done.stdout, re.MULTILINE):
-        yield Finding(pathlib.Path(path).relative_to(tree.root).as_posix(), int(line), "shellcheck", text)
+    found = [Finding(pathlib.Path(path).relative_to(tree.root).as_posix(), int(line), "shellcheck", text)
+             for path, line, text in re.findall(r"^(.+?):(\d+):\d+: (.+)$", done.stdout, re.MULTILINE)]
+    yield from or_failure(found, done, scripts[0])
 
 
 @functools.lru_cache(maxsize=None)

@@ -12,7 +12,7 @@ import rules_reference
 import rules_text
 import rules_tools
 import rules_units
-from tree import Tree
+from tree import Tree, skipped
 
 RULES = (rules_code.RULES + rules_text.RULES + rules_docs.RULES + rules_book.RULES + rules_reference.RULES
          + rules_monitoring.RULES + rules_units.RULES + rules_tools.RULES + rules_python.RULES)
@@ -30,14 +30,14 @@ def main(arguments):
     if not tree.paths:
         print(f"tidy: no files below {tree.root}", file=sys.stderr)
         return 2
-    for name in rules_tools.missing():
-        print(f"note: {name} is not there or does not work; its rule is left out")
     for text in rules_code.long_functions(tree):
         print(f"note: {text}; {rules_code.FUNCTION_AIM} are the aim")
     found = findings(tree)
     for finding in found:
         print(finding)
     print(f"tidy: {len(tree.paths)} files, {len(found)} findings")
+    if not found and (missing := rules_tools.missing()):
+        return skipped(f"not installed or not working: {', '.join(missing)}; the other rules passed")
     return 1 if found else 0
 
 

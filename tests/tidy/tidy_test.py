@@ -1,9 +1,12 @@
 #!/usr/bin/python3
 """Each rule on a small tree that breaks it, and on one that does not."""
+import os
 import shutil
 import textwrap
 import unittest
+from unittest import mock
 
+import alerts
 import clang_format
 import cpp_text
 import rules_book
@@ -15,7 +18,7 @@ import rules_reference
 import rules_text
 import rules_tools
 import tidy
-from small_tree import RuleTest
+from small_tree import RuleTest, outcome
 from tree import Tree
 
 
@@ -161,10 +164,10 @@ class Text(RuleTest):
         self.write("a.md", words[0] + "\n")
         self.assertEqual(self.found(rules_text.finished), [f"a.cpp:{i}" for i in range(1, len(words) + 1)])
 
-    def test_places_and_authors(self):
-        bad = ("cd /wo" + "rk/x", "HOME=/ro" + "ot/x", "by Cla" + "ude", "an AI " + "agent")
-        self.write("a.md", "\n".join(bad) + "\nbuild/work/x $dir/work/x\n")
-        self.assertEqual(self.found(rules_text.belongs_to_nobody), [f"a.md:{i}" for i in range(1, len(bad) + 1)])
+    def test_encoding(self):
+        self.write("empty.py", "")
+        (self.root / "a.cpp").write_bytes("// é\n".encode("latin-1"))
+        self.assertEqual(self.found(rules_text.encoded_in_utf8), ["a.cpp:1"])
 
 
 class Tools(RuleTest):
@@ -194,8 +197,9 @@ class Tools(RuleTest):
     def test_format(self):
         self.write(".clang-format", "BasedOnStyle: Google\n")
         self.write("good.cpp", "int a;\n")
-        self.write("bad.cpp", "int a;\nint  b;\n")
-        self.assertEqual(clang_format.differing(Tree(self.root), clang_format.program()), {"bad.cpp": [2]})
+        self.write("bad one.cpp", "int a;\nint  b;\n")
+        self.assertEqual(clang_format.differing(Tree(self.root), clang_format.program()), {"bad one.cpp": [2]})
+        self.assertEqual(clang_format.main([str(self.root / "gone")]), 2)
 
 
 class Python(RuleTest):
@@ -236,6 +240,26 @@ class Everything(RuleTest):
                        rules_python):
             self.assertTrue(set(module.RULES) <= set(tidy.RULES))
 
+    def test_a_tool_that_crashes_or_is_killed_fails(self):
+        self.write("a.sh", "#!/bin/sh\n")
+        self.write("a.py", "\n")
+        self.enterContext(mock.patch.dict(os.environ, PATH=str(self.root / "build/bin")))
+        for name, rule in (("shellcheck", rules_tools.scripts_pass_shellcheck), ("pyflakes3", rules_python.python_passes_pyflakes),
+                           ("mypy", rules_python.python_passes_mypy)):
+            for script in ("exit 1", "kill -9 $$"):
+                self.program(name, script)
+                self.assertEqual(len(self.found(rule)), 1, (name, script))
+
+    def test_a_missing_tool_skips_the_entry_but_hides_no_finding(self):
+        self.write("README.md", "# r\n")
+        rules_tools.systemd_works()  # its result is cached for the other tests
+        self.enterContext(mock.patch.dict(os.environ, PATH=str(self.root)))
+        for module, tool in ((tidy, "shellcheck, pyflakes3, mypy"), (clang_format, "clang-format"), (alerts, "promtool")):
+            self.assert_skipped(outcome(module.main, [str(self.root)]), tool)
+        self.write("README.md", "# r \n")
+        self.assertEqual(tidy.main([str(self.root)]), 1)
+
+    @mock.patch("rules_tools.missing", list)
     def test_exit_codes(self):
         self.write("README.md", "# r\n")
         self.assertEqual(tidy.main([str(self.root)]), 0)

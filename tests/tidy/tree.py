@@ -9,6 +9,12 @@ CPP = (".cpp", ".hpp")
 SOURCES = CPP + (".py", ".sh", ".service")
 
 
+def skipped(reason):
+    """The exit code that ctest reports as skipped."""
+    print(f"skipped: {reason}")
+    return 77
+
+
 @dataclasses.dataclass(frozen=True, order=True)
 class Finding:
     path: str
