@@ -1,20 +1,34 @@
 #!/bin/sh
-# Builds the programs of the released commit, out of git's history: build_released.sh COMMIT FOLDER
-# They are then in FOLDER/build. Exit code 77 where the history does not have the commit.
+# Links the programs of a released commit into DIRECTORY/build: build_released.sh COMMIT DIRECTORY
+# They are built from git's history once, and cached for all clones. Exit code 77 where the history does not have the commit.
 set -eu
-commit=$1
-mkdir -p "$2"
-folder=$(cd "$2" && pwd)
+mkdir -p "$2/build"
+directory=$(cd "$2" && pwd)
 cd "$(dirname "$0")/../.."
-git cat-file -e "$commit^{commit}" 2>/dev/null || {
-    echo "skipped: commit $commit is not in this copy's history (git fetch --unshallow)"
+commit=$(git rev-parse --verify --quiet "$1^{commit}") || {
+    echo "skipped: commit $1 is not in this copy's history (git fetch --unshallow)"
     exit 77
 }
-if [ "$(cat "$folder/commit" 2>/dev/null)" != "$commit" ]; then
-    rm -rf "$folder/source"
-    mkdir "$folder/source"
-    git archive "$commit" | tar -x -C "$folder/source"
-    cmake --preset release -S "$folder/source" -B "$folder/build" -D REPLD_TESTS=OFF >"$folder/configured"
-    cmake --build "$folder/build" --target repld replctl repld-guard
-    echo "$commit" >"$folder/commit"
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/repld/released
+# For root, the lab runs the programs as another user.
+[ "$(id -u)" != 0 ] || cache=/var/cache/repld/released
+if [ ! -d "$cache/$commit" ]; then
+    # Only the release build belongs in the cache, and its objects in no cache.
+    unset CXX CXXFLAGS LDFLAGS
+    export CCACHE_DISABLE=1
+    umask 022
+    work=$directory/building staged=$cache/$commit.$$
+    trap 'rm -rf "$work" "$staged"' EXIT
+    trap 'exit 1' HUP INT TERM
+    rm -rf "$work"
+    mkdir -p "$work" "$cache"
+    git archive "$commit" | tar -x -C "$work"
+    cmake --preset release -S "$work" -B "$work/build" -D REPLD_TESTS=OFF >/dev/null
+    cmake --build "$work/build" --target repld replctl repld-guard
+    for program in repld replctl repld-guard; do
+        install -D "$(find "$work/build" -type f -name "$program" -print -quit)" "$staged/$program"
+    done
+    # Another clone may have finished first.
+    mv -T "$staged" "$cache/$commit" || [ -d "$cache/$commit" ]
 fi
+ln -sf "$cache/$commit"/* "$directory/build"
