@@ -14,19 +14,24 @@ REFUSED = (1, 2)
 
 def advised(lab, host):
     """The complete commands that `host` prints now, as (where, words)."""
-    texts, unfit = [], False
+    texts = []
     with contextlib.suppress(ValueError, KeyError, subprocess.TimeoutExpired):
-        warnings = lab.glance(host)["warnings"]
-        texts += [each["hint"] for each in warnings]
-        unfit = any(each["check"] == "fitness" for each in warnings)   # it may block a restart (docs/limits.md)
+        texts += [each["hint"] for each in lab.glance(host)["warnings"]]
         warned = any(texts)
         explained = host.replctl("cluster", "explain", form="json", check=False).json
         texts += [line for part in (explained, *explained["nodes"]) for line in part["sentences"]]
         if warned:
             texts += [each["hint"] or "" for each in host.replctl("doctor", form="json", check=False, limit=60).json["findings"]]
     return {(lab.hosts.get(named, host), words) for text in texts for words, named, later in QUOTED.findall(text)
-            if not later and not PLACEHOLDER.search(words) and not AFTER_SQL.search(text)
-            and not (unfit and words.startswith("cluster restart"))}
+            if not later and not PLACEHOLDER.search(words) and not AFTER_SQL.search(text)}
+
+
+def recommended(host):
+    """The command with which `cluster explain` on that host would get a primary, or ""."""
+    with contextlib.suppress(ValueError, KeyError, subprocess.TimeoutExpired):
+        found = host.replctl("cluster", "explain", form="json", check=False, limit=3).json["recommendation"] or {}
+        return (found.get("command") or "").removeprefix("replctl ")
+    return ""
 
 
 @functools.cache
@@ -47,4 +52,5 @@ def refusals(lab, host, type_in, tried):
         if words.startswith("cluster parameter "):
             line += " --skip-unavailable"   # a node may still be down, and the refusal then names this option
         if all(type_in(where, line) in REFUSED and (where, words) in advised(lab, host) for _ in range(3)):
-            yield f'"replctl {words}" is advised, but {where.name} refuses it'
+            unfit = any(each["check"] == "fitness" for each in lab.glance(host)["warnings"])
+            yield f'"replctl {words}" is advised, but {where.name} refuses it' + " while a standby is unfit" * unfit

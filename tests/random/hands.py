@@ -1,5 +1,6 @@
 """Carries out the commands and the faults of one step."""
 import contextlib
+import math
 import os
 import random
 import shlex
@@ -9,11 +10,15 @@ import subprocess
 import time
 
 import dba
+import oracles
 from lab import processes
 from lab.lab import PATIENCE, wait_for
 
-UNREACHABLE = 3
+REFUSED, UNREACHABLE = 2, 3
 COMMAND_LIMIT = 150
+# Their effect on a node outlasts the command.
+LASTING = oracles.REMOVAL | {"node voter", "node drain", "cluster pause", "!promote", "!off", "!fill_disk"}
+ENDS = {"!on": "!off", "!free_disk": "!fill_disk"}
 
 
 def say(*words):
@@ -24,6 +29,8 @@ class Hands:
     def __init__(self, stage, pick):
         self.stage, self.lab, self._pick = stage, stage.lab, pick
         self.touched = set()   # names of the hosts that a fault or a local command has affected
+        self.causes = set()    # of all that the step has done so far
+        self.harms = {}        # {(cause, node): when it ended}
         self.held_off = set()  # hosts that the operator keeps off until the end of the step
         self.force = " --force" if len(stage.data) == 2 else ""   # a restart of the only synchronous standby needs it
         self._running, self._hint = [], ""
@@ -44,6 +51,14 @@ class Hands:
         return {"primary": primary, "standby": standby, "other": other, "node": dice.choice([primary, standby]),
                 "any": dice.choice([host for host in self.lab.hosts.values() if host is not standby])}
 
+    @contextlib.contextmanager
+    def _harming(self, cause, names):
+        self.causes.add(cause)
+        self.harms.update({(cause, name): math.inf for name in names})
+        yield
+        if cause not in LASTING:
+            self.harms.update({(ENDS.get(cause, cause), name): time.monotonic() for name in names})
+
     # ---- commands -------------------------------------------------------------------------------------
 
     def run(self, command, roles, anywhere=False):
@@ -59,7 +74,8 @@ class Hands:
             hosts = [leader]
         if words.startswith("!"):
             for host in hosts:
-                self._on_host(host, *words[1:].split())
+                with self._harming(words.split()[0], [host.name]):
+                    self._on_host(host, *words[1:].split())
             return 0
         cluster = self.stage.layout.settings
         fields = {**{role: host.name for role, host in roles.items()}, "peer": leader.peer, "backup": self.stage.backup,
@@ -83,6 +99,18 @@ class Hands:
     def replctl(self, host, words):
         if host in self.stage.off:
             return UNREACHABLE
+        if "--dry-run" in words:
+            return self._type(host, words)
+        cause, before = " ".join(words.split()[:2]), dict(self.harms)
+        self.causes |= oracles.causes_of(words)
+        names = [name for name in self.lab.hosts if name in words.split() or cause in ("cluster restart", "cluster dissolve")] or [host.name]
+        with self._harming(cause, names):
+            code = self._type(host, words)
+        if code == REFUSED and cause in LASTING:
+            self.harms.update({(cause, name): before.get((cause, name), -math.inf) for name in names})
+        return code
+
+    def _type(self, host, words):
         begin, arguments = time.monotonic(), shlex.split(words.removesuffix("&"))
         process = subprocess.Popen(host.words([host.binary("replctl"), "--config", host.config, *arguments]), cwd=host.dir, text=True,
                                    env=host.environment(), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
@@ -131,7 +159,8 @@ class Hands:
             if process.returncode is None:
                 process.communicate(timeout=COMMAND_LIMIT * PATIENCE)
         for host in self.held_off:
-            self.stage.power_on(host)
+            with self._harming("!on", [host.name]):
+                self.stage.power_on(host)
         self.held_off.clear()
 
     def remove_old_copies(self):
@@ -149,7 +178,9 @@ class Hands:
         stage, network = self.stage, self.lab.network
         victims = set(self.lab.hosts.values() if kind == "blackout" else [host]) - stage.off
         self.touched |= {each.name for each in victims | {host, peer if kind in ("pair", "replication") else host}}
-        with contextlib.ExitStack() as repairs:
+        # A cut between two hosts takes one node away from either end.
+        harmed = [each.name for each in ([peer] if kind in ("pair", "replication") else victims)]
+        with self._harming(kind, harmed), contextlib.ExitStack() as repairs:
             if kind in ("power", "blackout", "reboot"):
                 if kind == "reboot" and victims:
                     stage.stopped.add(host)

@@ -3,6 +3,7 @@ import collections
 import contextlib
 import datetime
 import glob
+import itertools
 import os
 import re
 import shutil
@@ -14,15 +15,18 @@ import psycopg2
 import advice
 import archives
 import dba
+import known
 import oracles
 import plan
-from hands import Hands, say
+from hands import REFUSED, Hands, say
 from lab import consumers
 from lab.lab import PATIENCE, NotInTime, wait_for
 from stage import SHOW_LAG, STREAM, Stage, rows
 
 # Seconds: for healing; before routine advice is followed; before any other advice is; beyond a prediction of whatif; for VACUUM.
 HEAL, ROUTINE_AFTER, UNAIDED, SLACK, VACUUM_AFTER = 100, 4, 30, 8, 25
+# Seconds for which advice to accept a loss has to stand before it is judged.
+STANDS = 3
 UNARCHIVED_HISTORY = """select count(*) from pg_ls_dir('pg_wal') name where name ~ '[.]history$'
     and name < pg_walfile_name(pg_current_wal_lsn()) and pg_stat_file('pg_wal/archive_status/' || name || '.done', true) is null"""
 ROUTINE = re.compile(r"cluster (slots --acknowledge|restart --pending|settings gap_acknowledged)|node rejoin --allow|\w+ join|!clean_archive")
@@ -31,8 +35,6 @@ REPAIR = re.compile(r"cluster (resume|force-quorum|password|key|slots --ack|rest
 NOT_STREAMING = ((4, ["standby", "follow"]), (5, ["{join}", "{peer}"]))
 DEGRADED = re.compile(r"^(\S+ \S+) (\S+) \S+ warning: (?:no synchronous standby is available;|only \d+ of \d+ synchronous)", re.M)
 CONFIRMED = re.compile(r"data-loss|force-quorum|resume --force|clone|node sync")
-# Commands by which the operator accepts a loss.
-FORCED = re.compile(r"data-loss|force-quorum|resume --force|promote --force")
 # Commands after which the archive may be incomplete, or have another server's files.
 HARM_ARCHIVE = re.compile(r"!(off|test_restore|promote|fill_disk)")
 
@@ -41,27 +43,42 @@ class Play:
     def __init__(self, lab, layout):
         self.lab, self.settings = lab, layout.settings
         self.violations, self.counts, self.number = [], collections.Counter(), 0
-        self.stage = Stage(lab, layout, self.complain)
+        self.stage, self.hands = Stage(lab, layout, self.complain), None
         self._lost, self._incidents, self._read = set(), set(), collections.Counter()
-        self.cascaded, self.faults = set(), []
+        self.cascaded, self.known_faults = set(), collections.Counter()
+        self._background = {"clients", *(name for name, value in layout.world._asdict().items() if value and name in oracles.SLOW)}
+        self._advised, self._judged = {}, set()
         self._tried, self._may_have_backlog, self._stuck_clone = set(), False, None
 
     def complain(self, oracle, texts):
         for text in texts:
-            say(f"VIOLATION {oracle}: {text}")
-            self.violations.append({"step": self.number, "oracle": oracle, "text": text[:500]})
+            if name := known.name_of(oracle, text, self._causes()):
+                say(f"KNOWN FAULT {name}: {text}")
+                self.known_faults[name] += 1
+            else:
+                say(f"VIOLATION {oracle}: {text}")
+                self.violations.append({"step": self.number, "oracle": oracle, "text": text[:500]})
+
+    def _causes(self):
+        return self._background | (self.hands.causes if self.hands else {"cluster create", "node join", "resynchronization"})
 
     def ask(self, *words):
         return self.hands.leader().replctl(*words, form="json", check=False, limit=60 * PATIENCE).json
 
     def step(self, step):
+        if not self.hands:
+            self._check_logs([])
+            advisers = itertools.cycle(self.lab.hosts.values())
+            self.stage.every(0.5, lambda: self._watch_advice(next(advisers)))
         self.number, self.began, self.hands = step.number, time.monotonic_ns(), Hands(self.stage, step.pick)
         self._timeline = max((write.timeline for write in self.stage.record.acknowledged()[-1:]), default=0)
         self.stage.samples, self.undo, self.commands, self.forecast = [], [], [], None
         say(f"---- step {step.number}: {' + '.join(each.name for each in step.actions)}; {step.moment}:",
             ", ".join(each.kind for each in step.faults) or "no fault", "; the archive is unreachable" * step.outage)
-        self.faults = [each.kind for each in step.faults] + ["archive outage"] * step.outage
+        self.hands.causes.update(["archive outage"] * step.outage)
+        self._forced = []   # (when, Holdings)
         self._tried.clear()
+        self._judged.clear()
         self._stuck_clone = None
         with self.stage.outage() if step.outage else contextlib.nullcontext():
             self._act(step)
@@ -78,14 +95,19 @@ class Play:
         self._may_have_backlog = disturbed and not self.stage.layout.archive
         if self.stage.layout.archive:
             self._check_archive(90)
+        self._check_logs(self._events())
+        if "!fill_disk" in self.hands.causes:
+            self._background.add("!fill_disk earlier")
         self.hands.remove_old_copies()
         self.counts["steps"] += 1
 
     # ---- actions and faults ---------------------------------------------------------------------------
 
-    def _command(self, command, roles, disturbed):
+    def _command(self, command, roles, disturbed, forced=()):
         self.commands.append(command)
         code = self.hands.run(command, roles)
+        if code != REFUSED:
+            self._forced += forced
         outage = os.path.exists(f"{self.stage.archive}.away")
         # A clone from an old backup needs WAL that only the archive has, and cannot stream until the outage ends.
         role = command.split(":")[0]
@@ -110,12 +132,13 @@ class Play:
                     self.cascaded.add(roles["standby"])
                 *first, last = action.commands
                 done = all(self._command(command, roles, False) for command in first)
+                forced = self._holdings(last) if done else []
                 if done and action is step.actions[-1] and step.moment == "during" and step.faults:
-                    running = background.submit(self._command, last, roles, True)
+                    running = background.submit(self._command, last, roles, True, forced)
                 elif done:
-                    done = self._command(last, roles, False)
+                    done = self._command(last, roles, False, forced)
                 self.counts[("action " if done else "refused ") + action.name] += 1
-            # limits.md: a node does not vote while it reads its lost rows, and on a full disk only if it finds a free block.
+            # No forecast holds after these: a node does not vote while it reads its lost rows, and on a full disk only if it finds a free block.
             settled = step.moment == "after" and step.actions[-1].name not in ("scheduled", "abort", "manual promotion", "full disk")
             for fault in step.faults:
                 time.sleep(fault.delay)
@@ -173,14 +196,54 @@ class Play:
                                 seconds, "a write")[0]
             return None
         writer = writer_within(limit / PATIENCE)
-        # limits.md: the forecast omits the restart of a synchronous standby at a torn record, with its three logins.
         if not writer and self.settings["synchronous"] != "0" and self._torn_restarts() > torn_before:
-            self.counts["whatif delayed by a torn record"] += 1
-            writer = writer_within(5 + 30 * self.stage.layout.world.round_trip)
+            writer = writer_within(5 + 30 * self.stage.layout.world.round_trip)   # a restart, with three logins
+            self.complain("whatif", ["writes resumed late, after a restart at a torn record"] * bool(writer))
         return writer
 
     def _torn_restarts(self):
         return sum(host.log_text().count("replay is waiting for the rest of a WAL record") for host in self.stage.data)
+
+    # ---- accepting a loss -----------------------------------------------------------------------------
+
+    def _watch_advice(self, host):
+        words, now = advice.recommended(host), time.monotonic()
+        if self._advised.setdefault(host, (words, now))[0] != words:
+            self._advised[host] = words, now
+        elif now - self._advised[host][1] >= STANDS:
+            self._judge_advice(host, words)
+
+    def _judge_advice(self, adviser, words):
+        if not oracles.FORCED.search(words) or (adviser, words, True) in self._judged:
+            return
+        harms = {harm for harm, end in dict(self.hands.harms).items() if time.monotonic() - end < SHOW_LAG * PATIENCE}
+        confirmations = min((server.confirmations for _, server in self.stage.samples[:] if server.writable), default=0)
+        wrong = list(oracles.loss_advice(adviser.name, words, harms, self.lab.hosts, [host.name for host in self.stage.data], confirmations))
+        if (adviser, words, bool(wrong)) not in self._judged:
+            self._judged.add((adviser, words, bool(wrong)))
+            say(f"{adviser.name} advises: {words}")
+            self.counts["loss advice judged"] += 1
+            self.complain("loss advice", wrong)
+
+    def _holdings(self, command):
+        """[(now, Holdings)] before a forced promotion. If a node cannot be read, nothing is excused."""
+        if not oracles.FORCED.search(command) or "clone" in command:
+            return []
+        acknowledged = {(write.writer, write.number) for write in self.stage.record.acknowledged() + self.stage.pooled.acknowledged()}
+        try:
+            held = {host.name: self.stage.rows_on_disk(host) for host in self.stage.data
+                    if host not in self.stage.off and os.path.exists(f"{host.data}/global/pg_control")}
+        except (NotInTime, RuntimeError, psycopg2.Error) as error:
+            say("no loss is excused:", error)
+            return []
+        nowhere = acknowledged.difference(*held.values())
+        say(f"{len(nowhere - {(write.writer, write.number) for write in self._lost})} acknowledged writes are on none of {list(held)}")
+        return [(time.monotonic(), oracles.Holdings(nowhere, held))]
+
+    def _still_reachable(self, since, holdings):
+        """A later fault may take a holder away; the other rules judge that loss."""
+        hit = {node for (cause, node), end in self.hands.harms.items() if cause in plan.FAULTS and end > since}
+        return holdings._replace(held={node: held for node, held in holdings.held.items() if node not in hit})
 
     # ---- healing --------------------------------------------------------------------------------------
 
@@ -288,6 +351,7 @@ class Play:
             return
         if words.startswith("!clean_archive"):
             say(words)
+            self.hands.causes.add("!clean_archive")
             dba.clean_archive(self.stage, int(words.split()[1]))
             return
         if "gap_acknowledged" in words:
@@ -296,8 +360,14 @@ class Play:
                 self.counts["gaps in the archive"] += 1
                 self.stage.take_backup("base")
         line = words + (" --yes" if CONFIRMED.search(words) else "")
-        if all(self.hands.replctl(host, line) in advice.REFUSED and (host, words) in self._advice() for _ in range(3)):
-            self.complain("advice", [f'"replctl {words}" is advised, but {host.name} refuses it'])
+        self._judge_advice(host, words)
+        for _ in range(3):
+            forced, code = self._holdings(words), self.hands.replctl(host, line)
+            if code != REFUSED:
+                self._forced += forced
+            if code not in advice.REFUSED or (host, words) not in self._advice():
+                return
+        self.complain("advice", [f'"replctl {words}" is advised, but {host.name} refuses it'])
 
     # ---- oracles --------------------------------------------------------------------------------------
 
@@ -338,6 +408,7 @@ class Play:
                 if f"cluster slots --acknowledge {slot}" not in self.commands:
                     self.complain("consumer", oracles.consumer(slot, harm, self._events()))
                 self.counts["consumers resynchronized"] += 1
+                self.hands.causes.add("resynchronization")
                 wait_for(lambda: not self.stage.subscribe(slot), 60, f"{slot} is created again")
                 self.stage.wait_for_copies()
 
@@ -356,13 +427,13 @@ class Play:
         self.counts["writes"] = len(acknowledged)
         commands, kinds = " ".join(self.commands), {each.kind for each in step.faults}
         wanted = 0 if "settings synchronous" in commands else int(self.settings["synchronous"])
-        forced = bool(FORCED.search(commands))
+        forced = [self._still_reachable(*each) for each in self._forced]
         unsalvaged = kinds and (self.settings["file_edits"] == "off" or any(each.name == "salvage_failed" for each in events))
-        excuse = forced or not wanted and (kinds - set(plan.HARMLESS) or unsalvaged or "!off" in commands)
+        excuse = not wanted and (kinds - set(plan.HARMLESS) or unsalvaged or "!off" in commands)
         self.complain("one writer", oracles.one_writer(writes, PATIENCE))
-        self.complain("commit rule", oracles.commit_rule(samples, 0 if forced or "dissolve" in commands else wanted,
+        self.complain("commit rule", oracles.commit_rule(samples, 0 if "dissolve" in commands else wanted,
                                                          self.settings["strict"] == "on", events))
-        self.complain("loss", oracles.loss(lost, excuse, [each for each in samples if each[0] not in self.hands.touched and not forced]))
+        self.complain("loss", oracles.loss(lost, excuse, [each for each in samples if each[0] not in self.hands.touched], forced))
         incidents = [each for each in self.ask("cluster", "lost")["incidents"] if each["id"] not in self._incidents]
         self._incidents |= {each["id"] for each in incidents}
         # A host that was declared lost keeps its writes in its old data directory, and a wiped one has none.
@@ -372,13 +443,13 @@ class Play:
         failed_over = None if kinds or re.search("!off|!stop|!fill_disk|--failover", commands) else False
         if self.forecast:
             row, primary, writer, lost_earlier = self.forecast
-            lost_by_fault = set(lost) - lost_earlier if len(step.faults) == 1 and not forced else set()
+            lost_by_fault = set(oracles.not_accepted(lost, forced)) - lost_earlier if len(step.faults) == 1 else set()
             self.complain("whatif", oracles.whatif(row, primary, writer, lost_by_fault))
             failed_over = len(step.faults) == 1 and writer not in (None, primary) or None
         self.complain("summary", oracles.summaries(events, writes, lost, failed_over))
-        self._check_surroundings(events)
+        self._check_slots()
 
-    def _check_surroundings(self, events):
+    def _check_slots(self):
         monitor, held, end = self.stage.monitor, set(), time.monotonic() + VACUUM_AFTER * PATIENCE
         # While roles keep changing, the slots hand an old xmin to each other. It has to go once the cluster is left alone.
         while any("VACUUM" in what for _, what in monitor.violations) and time.monotonic() < end:
@@ -388,13 +459,15 @@ class Play:
         held, monitor.violations = held | monitor.violations, set()
         # How long a standby may take to follow is judged as healing.
         self.complain("replay and VACUUM", [f"{node}: {what}" for node, what in held if "follow" not in what])
+
+    def _check_logs(self, events):
         for path in sorted(glob.glob(f"{self.lab.dir}/[nw]*/**/*.log", recursive=True)):
             with open(path, "rb") as file:
                 file.seek(self._read[path])
                 text = file.read().rpartition(b"\n")[0]
             self._read[path] += len(text)
             self.complain("log", oracles.log(os.path.relpath(path, self.lab.dir), text.decode(errors="replace").splitlines(),
-                                             " ".join(self.commands + self.faults), events))
+                                             self._causes(), events))
 
     def _leftovers(self):
         for host in self.stage.data:
@@ -445,7 +518,8 @@ class Play:
         self.complain("leftovers", self._leftovers())
         self._check_archive(patience)
         self._restore("streamed WAL", "base.stream", archives.Directory(self.stage.readers[STREAM].output + ".wal"), patience)
-        self._check_surroundings(self._events())
+        self._check_slots()
+        self._check_logs(self._events())
 
     def keep_logs(self, directory):
         for path in glob.glob(f"{self.lab.dir}/**/*.log", recursive=True):

@@ -63,7 +63,8 @@ def play(options, layout, steps):
             if options.logs:
                 game.keep_logs(options.logs)
     print(json.dumps({"seed": options.seed, **layout._asdict(), "world": layout.world._asdict(), "steps": game.counts.pop("steps", 0),
-                      "aborted": aborted, "counts": dict(sorted(game.counts.items())), "violations": game.violations}))
+                      "aborted": aborted, "counts": dict(sorted(game.counts.items())), "known_faults": game.known_faults,
+                      "violations": game.violations}))
     return int(bool(aborted or game.violations))
 
 

@@ -4,6 +4,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
+import dba  # noqa: E402
 import plan  # noqa: E402
 import play  # noqa: E402
 from lab import sandbox, versions  # noqa: E402
@@ -11,10 +12,10 @@ from lab.lab import Lab, NotInTime, wait_for  # noqa: E402
 
 
 def noticed(game, *commands):
-    """The oracles that object to a step of these commands."""
+    """The oracles that object to a step of these commands, each an action of its own."""
     before = len(game.violations)
     try:
-        game.step(plan.Step(0, 0, [plan.Action("sabotage", list(commands or ["any: cluster cleanup"]))], "after", []))
+        game.step(plan.Step(0, 0, [plan.Action("sabotage", [each]) for each in commands or ["any: cluster cleanup"]], "after", []))
     except NotInTime:
         pass
     return {each["oracle"] for each in game.violations[before:]}
@@ -30,6 +31,16 @@ def sabotage(game, stage, primary, standby):
     primary.sql("delete from items where id = 0")
     primary.pg("psql", "-d", primary.local_dsn, "-c", "select 1 / 0", check=False)
     assert noticed(game) == {"loss", "cluster lost", "consumer", "log"}
+
+    game.lab.network.cut(standby.name)
+    wait_for(lambda: any(each["oracle"] == "loss advice" for each in game.violations), 60, "advice to force a quorum has no injected cause")
+    game.lab.network.heal(standby.name)
+
+    # A forced command excuses no write that a reachable node had.
+    setattr(dba, "delete", lambda _, host: wait_for(lambda: host.sql("delete from lab_written where number = 2 returning 1"), 30, "a deletion"))
+    noticed(game, "any: cluster pause", "primary: !off", "any: !lease", "n2: cluster resume --force --yes", "n2: !delete", "n2: cluster resume")
+    assert any("n2 was reachable" in each["text"] for each in game.violations)
+    primary, standby = standby, primary
 
     primary.sql("select pg_create_logical_replication_slot('repld_forgotten', 'test_decoding')", deadline=60)
     wait_for(lambda: stage.monitor.violations, 180, "a slot with repld's prefix holds back VACUUM")

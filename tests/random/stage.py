@@ -110,7 +110,7 @@ class Stage(contextlib.ExitStack):
         for name, seconds in (("n2", world.data_fsync), ("w", world.witness_fsync)):
             if seconds and name in lab.hosts:
                 slow_disk.slow_fsync(lab[name], seconds)
-        if world.witness_fsync >= 1 and witness:   # commands can time out until it is measured (docs/limits.md)
+        if world.witness_fsync >= 1 and witness:   # commands can time out until repld has measured it
             wait_for(self._witness_is_measured, 60 * PATIENCE, "doctor reports the witness's slow disk")
         if world.round_trip or world.packet_loss:
             slow_link.set_distance(lab, world.round_trip, world.packet_loss)
@@ -121,7 +121,10 @@ class Stage(contextlib.ExitStack):
         shown_by = itertools.cycle(lab.hosts.values())
         for seconds, work in ((0.2, self._init), (0.2, self._sample), (1, lambda: self._compare(next(shown_by))), (3, self._ballast),
                               (4, lambda: self.tool.cron(self.app)), (2, self.verdict)):
-            threading.Thread(target=self._repeat, args=(seconds, work), daemon=True).start()
+            self.every(seconds, work)
+
+    def every(self, seconds, work):
+        threading.Thread(target=self._repeat, args=(seconds, work), daemon=True).start()
 
     def _witness_is_measured(self):
         findings = self.lab["n1"].replctl("doctor", form="json", check=False, limit=60).json["findings"]
@@ -287,6 +290,7 @@ class Stage(contextlib.ExitStack):
         app = self.app
         app.wipe_data()
         app.run("cp", "-a", os.path.join(self.lab.dir, backup), app.data)
+        app.run("rm", "-f", f"{app.data}/postmaster.pid", f"{app.data}/standby.signal")
         settings.write_file(os.path.join(app.data, "recovery.signal"), "")
         settings.write_file(os.path.join(app.data, "postgresql.auto.conf"),
                             f"restore_command = '{fetch}'\narchive_mode = off\nmax_connections = 200\nlisten_addresses = ''\n"
@@ -297,6 +301,13 @@ class Stage(contextlib.ExitStack):
             yield app
         finally:
             app.stop_server("immediate", check=False)
+
+    def rows_on_disk(self, host):
+        """Includes WAL that the host has not replayed, and needs neither its server nor its repld."""
+        if self.lab.primaries([host]):
+            return rows(host)
+        with self.restore(host.data, "false") as copy:
+            return rows(copy)
 
 
 def rows(host):
