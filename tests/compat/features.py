@@ -1,4 +1,4 @@
-"""For record.py: slot copies, a rolling restart, raised limits, a paused primary, lost rows and a clone, with their files."""
+"""For record.py: slot copies, a rolling restart, raised limits, a paused primary, lost rows, a clone and an unfit node, with their files."""
 import glob
 import os
 import shutil
@@ -76,6 +76,11 @@ def lost_rows(r):
     failover.script()
     for name, pattern in (("summary", "*.json"), ("rows", "*.rows")):
         _keep(r, f"state/lost/{name}", *glob.glob(os.path.join(primary.dir, "state", "lost", pattern)))
+    if r.is_at_least(4):
+        wait_for(lambda: '"origin"' in _read(primary.dir, "state", "register.json"), 30, "the origin of its WAL is recorded")
+        r.keep_register(primary, "rewound")
+    if r.is_at_least(5):
+        r.keep_state(primary, "last-loss.json")
 
 
 def clone(r):
@@ -92,6 +97,29 @@ def clone(r):
     _keep(r, "data/pgdata.repld-clone-swap", f"{standby.data}.repld-clone-swap.kept")
 
 
+def unfit(r):
+    primary, standby = _roles(r)
+    with open(os.path.join(primary.data, "pg_hba.conf"), "r+", encoding="utf-8") as file:
+        rules = file.read()
+        file.seek(0)
+        file.write("host shop app 203.0.113.0/24 scram-sha-256\n" + rules)
+    primary.sql("select pg_reload_conf()")
+    r.keep_state(standby, "fitness.json")
+
+
+def unsent_events(r):
+    """A standby that cannot reach the primary has an event to report when its daemon stops."""
+    primary, standby = _roles(r)
+    r.lab["w"].stop_daemon()
+    primary.power_off()
+    told = len(standby.log_text())
+    standby.kill_postmaster()
+    wait_for(lambda: standby.value("select true"), 60, "its server is started again")
+    wait_for(lambda: "start" in standby.log_text()[told:], 30, "that is logged")
+    standby.stop_daemon(limit=40)
+    r.keep_state(standby, "events.json")
+
+
 def record(r):
     """`r`: a Recorder with an empty lab."""
     for number in (1, 2):
@@ -100,3 +128,6 @@ def record(r):
     r.lab.start({**loss.SETTINGS, "slot_failover": "on"})
     for step in (slots_and_restart, paused_reboot, lost_rows, clone):
         step(r)
+    if r.is_at_least(4):
+        unfit(r)
+        unsent_events(r)

@@ -3,7 +3,9 @@
 #include <iomanip>
 #include <sstream>
 
+#include "archive/archive_record.hpp"
 #include "config/upgraded_values.hpp"
+#include "events/metadata.hpp"
 #include "guard/note.hpp"
 #include "guard/record.hpp"
 #include "guard/wire.hpp"
@@ -12,12 +14,16 @@
 #include "operations/restart/restart_plan.hpp"
 #include "operations/restore/journal.hpp"
 #include "operations/upgrade/upgrade_journal.hpp"
+#include "parameters/fitness_watch.hpp"
 #include "poolers/pooler_record.hpp"
 #include "postgres/clone/clone_swap.hpp"
+#include "postgres/clone/repair.hpp"
 #include "postgres/format/member_mark.hpp"
 #include "postgres/server/server_limits.hpp"
 #include "protocol/state_codec.hpp"
 #include "released.hpp"
+#include "server/last_loss.hpp"
+#include "services/event_message.hpp"
 #include "slots/other_slots.hpp"
 #include "slots/slot_access.hpp"
 #include "storage/register_file.hpp"
@@ -72,6 +78,26 @@ task<result<void>> refuse_confirmation(bool& asked) {
     asked = true;
     co_return error{errc::unreachable, "no majority"};
 }
+
+// Its loops end once they have loaded their files.
+struct stopped_host : test::fake_host {
+    using fake_host::fake_host;
+    bool stopped() const override { return true; }
+};
+
+// A node that finds the released file `name` in its state directory as `file`.
+struct upgraded_node : test::fake_node {
+    upgraded_node(const std::string& name, const char* file)
+        : recorded(testing::released_json(name)) {
+        config.paths.state = state.path();
+        put_released(state.path() / file, testing::released(name));
+    }
+
+    const json recorded;
+    const testing::temporary_directory state;
+    stopped_host stopped{loop, config, conninfo, {}};
+    node_services loading{cluster, peers, events, stopped, &server};
+};
 
 }  // namespace
 
@@ -243,4 +269,85 @@ TEST_CASE("compat: the interrupted swap of a clone is undone, with its linked pg
     CHECK(fs::read_symlink(live / "pg_wal") == wal);
     CHECK(fs::exists(wal / "old"));
     CHECK_FALSE(fs::exists(staged.string() + "-swap"));
+}
+
+TEST_CASE("compat: a rewound node still knows the origin of its WAL") {
+    const std::string name = GENERATE(from_range(testing::released_files("register/rewound")));
+    INFO(name);
+    const auto payload = storage::decode(testing::released(name));
+    REQUIRE(payload);
+    const auto read = protocol::decode_durable(*payload);
+    REQUIRE(read);
+    CHECK(read->origin.proven > 1);
+    CHECK(read->origin.proven == json::parse(*payload).at("origin").at("proven"));
+    CHECK(read->origin.source == read->state()->leader);
+    CHECK_FALSE(read->origin.diverged);
+}
+
+TEST_CASE("compat: an unfit node stays unfit, for the same reason") {
+    const std::string name = GENERATE(from_range(testing::released_files("state/fitness.json")));
+    INFO(name);
+    upgraded_node daemon(name, "fitness.json");
+    fitness_watch watch(daemon.loading);
+    daemon.run(watch.run());
+    CHECK(watch.verdict() == fitness::unfit);
+    const auto record = api::decode<fitness_record>(daemon.recorded);
+    REQUIRE(record);
+    REQUIRE(record->reasons.size() == 1);
+    CHECK(record->reasons[0].kind == "pg_hba.conf");
+    CHECK(record->reasons[0].is == api::difference::impact::blocking);
+    CHECK_THAT(testing::lost(daemon.recorded, api::encode(*record)), Catch::Equals(""));
+}
+
+TEST_CASE("compat: events that were not delivered are taken over") {
+    const std::string name = GENERATE(from_range(testing::released_files("state/events.json")));
+    INFO(name);
+    upgraded_node daemon(name, "events.json");
+    const status_board board;
+    metadata_keeper keeper(daemon.loading, board);
+    daemon.run(keeper.run());
+    const auto& pending = daemon.events.history.pending();
+    CHECK(std::ranges::count(pending, "server_start", &schema::event_row::event) > 0);
+    json taken = json::array();
+    for (const schema::event_row& row : pending) taken.push_back(encode_event(row));
+    CHECK_THAT(testing::lost(daemon.recorded.at("events"), taken), Catch::Equals(""));
+}
+
+TEST_CASE("compat: an unfinished repair is read, and written as before") {
+    const std::string name = GENERATE(from_range(testing::released_files("state/repair.json")));
+    INFO(name);
+    const upgraded_node daemon(name, "repair.json");
+    const std::filesystem::path state = daemon.state.path();
+    CHECK(postgres::repair_unfinished(state));
+    const auto record = postgres::read_repair(state);
+    REQUIRE(record);
+    CHECK(record->command.empty() == name.ends_with("discard"));
+    CHECK(record->verify == name.ends_with("discard"));
+    CHECK(postgres::repair_to_resume({record->data_directory, state}, 1));
+    REQUIRE(postgres::write_repair({record->data_directory, state}, *record));
+    const json written = json::parse(std::ifstream(state / "repair.json"));
+    CHECK_THAT(testing::lost(daemon.recorded, written), Catch::Equals(""));
+}
+
+TEST_CASE("compat: a standby still knows the backlog of the primary's archiver") {
+    const std::string name = GENERATE(from_range(testing::released_files("state/archive.json")));
+    INFO(name);
+    upgraded_node daemon(name, "archive.json");
+    archive_store store(daemon.services);
+    daemon.run(store.load());
+    const api::archive_ledger& ledger = store.now().ledger;
+    CHECK(ledger.behind);
+    CHECK(ledger.waiting.begin < ledger.waiting.end);
+    CHECK_THAT(testing::lost(daemon.recorded, api::encode(store.now())), Catch::Equals(""));
+}
+
+TEST_CASE("compat: the last loss is still reported") {
+    const std::string name = GENERATE(from_range(testing::released_files("state/last-loss.json")));
+    INFO(name);
+    upgraded_node daemon(name, "last-loss.json");
+    last_loss loss(daemon.host, daemon.log);
+    daemon.run(loss.load());
+    REQUIRE(loss.get());
+    CHECK(loss.get()->transactions > 0);
+    CHECK_THAT(testing::lost(daemon.recorded, api::encode(*loss.get())), Catch::Equals(""));
 }

@@ -1,9 +1,10 @@
-"""For record.py: a pooler, a restore and a major upgrade, with the state files that exist only meanwhile."""
+"""For record.py: a pooler, repairs, a stalled archiver, a restore and a major upgrade, with the state files that exist only meanwhile."""
 import contextlib
 import json
 import os
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.append(os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "integration"))
 
@@ -56,9 +57,36 @@ def pooled_switchover(r):
     old.sql("select pg_drop_replication_slot('barman')")
 
 
+def repairs(r):
+    primary = r.lab.primary()
+    standby, = (host for host in r.lab.data_hosts() if host is not primary)
+    restorable.back_up(r.lab, "first")
+    in_place = ["--in-place", "--command", f"rm -rf %d/base %d/global && cp -a {r.lab.dir}/backups/first/. %d"]
+    for name, words in (("in-place", in_place), ("discard", ["--discard", "--verify", "--max-rate", "50MB"])):
+        with ThreadPoolExecutor(1) as pool:
+            clone = pool.submit(standby.replctl, "standby", "clone", "--yes", *words, limit=240)
+            r.keep_state(standby, "repair.json", f".{name}")
+            clone.result()
+        r.lab.wait_healthy(90)
+
+
+def stalled_archiver(r):
+    primary = r.lab.primary()
+    standby, = (host for host in r.lab.data_hosts() if host is not primary)
+    archive = os.path.join(r.lab.dir, "archive")
+    mode = os.stat(archive).st_mode
+    os.chmod(archive, 0o555)
+    for _ in range(3):
+        primary.sql("select pg_logical_emit_message(true, 'lab', ''), pg_switch_wal()")
+    r.keep_state(standby, "archive.json", containing='"behind"')
+    os.chmod(archive, mode)
+    primary.sql("select pg_logical_emit_message(true, 'lab', '')")
+    restorable.archive_everything(primary)
+
+
 def restore(r):
     primary = r.lab.primary()
-    restorable.back_up(r.lab, "first")
+    restorable.back_up(r.lab, "second")
     moment = restorable.mistake(primary)
     shapes = {}
     for words in ("--inspect --dry-run", "--inspect", "--dry-run", "--yes"):
@@ -89,5 +117,9 @@ def record(r):
     r.lab.start({"failover_limit": "off"})
     with state_files(r):
         pooled_switchover(r)
+        if r.is_at_least(4):
+            repairs(r)
+        if r.is_at_least(5):
+            stalled_archiver(r)
         restore(r)
         upgrade(r)

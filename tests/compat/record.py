@@ -7,6 +7,7 @@ OUTPUT gets the files that README.md describes. Secrets and names of this machin
 """
 import argparse
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -47,6 +48,19 @@ class Recorder:
         """The state file as it is now; it is replaced as a whole at each write."""
         with open(os.path.join(host.dir, "state", "register.json"), encoding="utf-8") as file:
             self.write(f"register/{name}", scrub.register(file.read()))
+
+    def keep_state(self, host, name, suffix="", containing=""):
+        """Waits for a file of the state directory."""
+        def content():
+            with open(os.path.join(host.dir, "state", name), encoding="utf-8") as file:
+                text = file.read()
+            return containing in text and text
+        self.write(f"state/{name}{suffix}", scrub.text(wait_for(content, 60, f"{host.name} has written {name}")))
+
+    def is_at_least(self, minor):
+        """Whether the release is 0.MINOR or later. Those before 0.4 all report 0.1.0."""
+        version = re.search(r"(\d+)\.(\d+)\.", self.lab["n1"].replctl("--version").out)
+        return (int(version[1]), int(version[2])) >= (0, minor)
 
     def keep_mark(self, host, name):
         with open(os.path.join(host.data, "repld.member"), encoding="utf-8") as file:
@@ -154,24 +168,28 @@ def collect_traffic(r, taps):
     shutil.copytree(r.tap, taps, dirs_exist_ok=True)
 
 
+def basics(r):
+    for step in (build, answers_of, people, faults, tables):
+        step(r)
+    primary = r.lab.primary()
+    leaving = [host for host in r.lab.data_hosts() if host is not primary][-1]
+    leaving.replctl("node", "leave", limit=90)
+    r.keep_register(leaving, "left")
+
+
+def record_part(name, part, output, taps):
+    with Lab(name) as lab:
+        r = Recorder(lab, output)
+        part(r)
+        collect_traffic(r, taps)
+
+
 def record(output):
     taps = os.path.join(sandbox.directory(), "taps")
-    with Lab("record") as lab:
-        r = Recorder(lab, output)
-        build(r)
-        answers_of(r)
-        people(r)
-        faults(r)
-        tables(r)
-        lab["n3"].replctl("node", "leave", limit=90)
-        r.keep_register(lab["n3"], "left")
-        collect_traffic(r, taps)
+    record_part("record", basics, output, taps)
     for name, part, command in (("features", features, "cluster lost"), ("operations", operations, "cluster upgrade")):
         if command in answers.load(output, "commands.json"):
-            with Lab(name) as lab:
-                r = Recorder(lab, output)
-                part.record(r)
-                collect_traffic(r, taps)
+            record_part(name, part.record, output, taps)
     messages, requests, packets = traffic.read(taps)
     r.write("messages.json", answers.text(messages))
     r.write("requests.json", answers.text(requests))

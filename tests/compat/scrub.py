@@ -19,8 +19,10 @@ def _machine_id():
 def text(value):
     for name, instead in ((_machine_id(), MACHINE), (socket.gethostname(), "host")):
         if name:
-            value = value.replace(name, instead)
-    return re.sub(r"/[\w./-]*/repld-lab-\w+", "/lab", value)
+            value = re.sub(rf"\b{re.escape(name)}\b", instead, value)
+    value = re.sub(r"/[\w./-]*/repld-lab-\w+", "/lab", value)
+    # This set stays sorted, as repld writes it.
+    return re.sub(r'(?<="own_names":\[)[^]]+', lambda names: ",".join(sorted(set(names[0].split(",")))), value)
 
 
 def values(value):
