@@ -70,9 +70,9 @@ void metadata_keeper::receive(node_id from, const json& body) {
 void metadata_keeper::save_if_slot_report(const schema::event_row& report) {
     if (report.event != "slot_failover") return;
     const auto add = [this](const schema::event_row& row) {
-        json event = encode_event(row);
-        if (std::find(saved_.begin(), saved_.end(), event) == saved_.end())
-            saved_.push_back(std::move(event));
+        json encoded = encode_event(row);
+        if (std::find(saved_.begin(), saved_.end(), encoded) == saved_.end())
+            saved_.push_back(std::move(encoded));
     };
     for (const schema::event_row& row : events_.history.pending()) add(row);
     add(report);

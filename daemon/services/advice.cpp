@@ -13,9 +13,9 @@ namespace repld {
 
 namespace {
 
-bool may_refuse_sessions(const std::optional<api::obstacles>& verdict) {
+bool may_refuse_sessions(const std::optional<api::obstacles>& obstacles) {
     using enum api::obstacle_cause;
-    return verdict && std::ranges::any_of(*verdict, [](const api::obstacle& each) {
+    return obstacles && std::ranges::any_of(*verdict, [](const api::obstacle& each) {
                return each.cause == server_down || each.cause == starting ||
                       each.cause == not_responding || each.cause == disk_full ||
                       each.cause == damaged || each.cause == no_sessions;

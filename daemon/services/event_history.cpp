@@ -36,8 +36,8 @@ void event_history::record(const note& n) {
     if (decisions_.size() > decisions_max) decisions_.pop_front();
     const schema::event_row* row = write(n);
     if (row == nullptr) return;
-    const schema::event_row event = *row;  // a listener may record another one
-    for (const auto& listener : listeners_) listener(event);
+    const schema::event_row copy = *row;  // a listener may record another one
+    for (const auto& listener : listeners_) listener(copy);
 }
 
 void event_history::hand_over(const std::function<bool(const schema::event_row&)>& send) {

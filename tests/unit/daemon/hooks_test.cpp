@@ -225,10 +225,10 @@ TEST_CASE("R37 only an answer can refuse a promotion") {
         wanted.before_promotion_limit = 300ms;
         hooks_of_n3 node(wanted);
         std::string told;
-        node.host.judge([&](promotion_verdict verdict, const std::string& text) {
-            told = std::string(verdict == promotion_verdict::agreed    ? "yes"
-                               : verdict == promotion_verdict::refused ? "no"
-                                                                       : "silent") +
+        node.host.judge([&](promotion_verdict answer, const std::string& text) {
+            told = std::string(answer == promotion_verdict::agreed    ? "yes"
+                               : answer == promotion_verdict::refused ? "no"
+                                                                      : "silent") +
                    ": " + text;
         });
         node.loop.run();

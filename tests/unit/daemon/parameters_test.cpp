@@ -68,14 +68,14 @@ std::optional<promotion_impact> worst_hba(const hba_lines& primary, const hba_li
 TEST_CASE("a missing rule is also accepted by the name of the rejection that applies instead") {
     const std::string reject = "host all all 0.0.0.0/0 reject";
     auto standby = configured_node(2, {reject});
-    const auto verdict = [&](const std::string& rule) {
+    const auto judged = [&](const std::string& rule) {
         return fitness_of(differences_of(configured_node(1, {rule, reject}), standby), true);
     };
-    CHECK(verdict("host shop app 10.9.0.0/16 md5") == fitness::unfit);
+    CHECK(judged("host shop app 10.9.0.0/16 md5") == fitness::unfit);
     standby.accepted.insert(GENERATE("host shop app 10.9.0.0/16", "host all all 0.0.0.0/0"));
-    CHECK(verdict("host shop app 10.9.0.0/16 md5") == fitness::fit);
+    CHECK(judged("host shop app 10.9.0.0/16 md5") == fitness::fit);
     // The rejection does not cover its IPv6 clients.
-    CHECK(verdict("host shop app all md5") == fitness::unfit);
+    CHECK(judged("host shop app all md5") == fitness::unfit);
 }
 
 TEST_CASE("a parameter value has one spelling") {
@@ -184,33 +184,33 @@ TEST_CASE("archiving that would stop blocks, and a path with the node's name is 
 }
 
 TEST_CASE("the fitness verdict follows from the differences") {
-    const auto verdict = [](const auto& primary, const auto& standby, bool complete = true) {
+    const auto judged = [](const auto& primary, const auto& standby, bool complete = true) {
         return fitness_of(differences_of(primary, standby), complete);
     };
     auto primary = node_with(1, {{"shared_preload_libraries", "pg_cron"}});
     auto standby = node_with(2, {{"shared_preload_libraries", "pg_cron"}});
-    CHECK(verdict(primary, standby) == fitness::fit);
-    CHECK(verdict(primary, standby, false) == fitness::unknown);
+    CHECK(judged(primary, standby) == fitness::fit);
+    CHECK(judged(primary, standby, false) == fitness::unknown);
     primary.with_unlogged_tables = {"shop"};
-    CHECK(verdict(primary, standby) == fitness::drawback);
+    CHECK(judged(primary, standby) == fitness::drawback);
     standby.parameters.clear();
-    CHECK(verdict(primary, standby, false) == fitness::unfit);
+    CHECK(judged(primary, standby, false) == fitness::unfit);
     SECTION("it is accepted") {
         standby.accepted = {"shared_preload_libraries", "unlogged"};
-        CHECK(verdict(primary, standby) == fitness::fit);
+        CHECK(judged(primary, standby) == fitness::fit);
     }
     SECTION("the library is being removed from all nodes") {
         primary.parameters.at(0).value.clear();
         primary.parameters.at(0).running = "pg_cron";
         primary.parameters.at(0).needs_restart = true;
-        CHECK(verdict(primary, standby) == fitness::drawback);
+        CHECK(judged(primary, standby) == fitness::drawback);
     }
     SECTION("a restart of the standby loads it") {
         standby.parameters = primary.parameters;
         standby.parameters.at(0).running = "";
         standby.parameters.at(0).needs_restart = true;
-        CHECK(verdict(primary, standby) == fitness::unfit);
-        CHECK(verdict(primary, after_restart(standby)) == fitness::drawback);
+        CHECK(judged(primary, standby) == fitness::unfit);
+        CHECK(judged(primary, after_restart(standby)) == fitness::drawback);
     }
 }
 

@@ -545,7 +545,7 @@ TEST_CASE("consumers wait for a standby that makes no progress for degrade_delay
 }
 
 TEST_CASE("a switchover is blocked by a logical slot that is not ready, after waiting for it") {
-    using verdict = api::finding::verdict;
+    using grade = api::finding::verdict;
     const auto slots = [](copy_state state, const char* database = "app") {
         return std::vector<api::slot_status>{{.name = "cdc",
                                               .database = database,
@@ -555,14 +555,14 @@ TEST_CASE("a switchover is blocked by a logical slot that is not ready, after wa
     const auto verdict_on = [](const std::vector<api::slot_status>& all, bool preview) {
         return switchover_findings(all, "n2", preview).at(0).is;
     };
-    CHECK(verdict_on(slots(copy_state::ready), false) == verdict::good);
+    CHECK(verdict_on(slots(copy_state::ready), false) == grade::good);
     CHECK(is_worth_waiting(unready_on(slots(copy_state::syncing), "n2")));
-    CHECK(verdict_on(slots(copy_state::syncing), true) == verdict::warning);
-    CHECK(verdict_on(slots(copy_state::syncing), false) == verdict::blocked);
+    CHECK(verdict_on(slots(copy_state::syncing), true) == grade::warning);
+    CHECK(verdict_on(slots(copy_state::syncing), false) == grade::blocked);
     CHECK_FALSE(is_worth_waiting(unready_on(slots(copy_state::feedback_off), "n2")));
-    CHECK(verdict_on(slots(copy_state::unknown), true) == verdict::blocked);
-    CHECK(verdict_on(slots(copy_state::excluded), false) == verdict::warning);
-    CHECK(verdict_on(slots(copy_state::no_free_slot, ""), false) == verdict::warning);
+    CHECK(verdict_on(slots(copy_state::unknown), true) == grade::blocked);
+    CHECK(verdict_on(slots(copy_state::excluded), false) == grade::warning);
+    CHECK(verdict_on(slots(copy_state::no_free_slot, ""), false) == grade::warning);
 }
 
 TEST_CASE("slot names match slot_exclude, and transaction IDs wrap around") {

@@ -179,11 +179,11 @@ private:
 }  // namespace
 
 TEST_CASE("upgrade steps: a crash or a failure before and after every step and journal write") {
-    using kind = upgrade_fault::kind;
+    using fault_kind = upgrade_fault::kind;
     const auto layout =
         GENERATE(upgrade_layout::plain, upgrade_layout::linked_wal, upgrade_layout::new_home);
-    const kind is =
-        GENERATE(kind::crash_before, kind::crash_after, kind::fail_before, kind::fail_after);
+    const fault_kind is = GENERATE(fault_kind::crash_before, fault_kind::crash_after,
+                                   fault_kind::fail_before, fault_kind::fail_after);
     std::set<bool> upgraded;
     for (int action = 0;; ++action) {
         INFO("action " << action << ", fault " << static_cast<int>(is));
@@ -199,7 +199,7 @@ TEST_CASE("upgrade steps: a crash or a failure before and after every step and j
 }
 
 TEST_CASE("upgrade steps: a second crash at every point of the recovery") {
-    using kind = upgrade_fault::kind;
+    using fault_kind = upgrade_fault::kind;
     const auto& steps = upgrade_operation::steps().forward;
     for (const std::string name : {"pause cluster", "pg_upgrade", "register new data"}) {
         const auto step = std::find_if(steps.begin(), steps.end(),
@@ -211,8 +211,8 @@ TEST_CASE("upgrade steps: a second crash at every point of the recovery") {
         for (int second = 0;; ++second) {
             INFO(name << ", then action " << second);
             upgrade_world world(upgrade_layout::linked_wal);
-            world.run_daemon(false, {first, kind::crash_after});
-            const bool crashed = !world.run_daemon(true, {second, kind::crash_after});
+            world.run_daemon(false, {first, fault_kind::crash_after});
+            const bool crashed = !world.run_daemon(true, {second, fault_kind::crash_after});
             world.run_daemon(true);
             world.check_settled();
             CHECK(world.upgraded() == (step->phase == phase::serving));

@@ -9,10 +9,10 @@ using namespace std::chrono_literals;
 
 namespace {
 
-process_activity worker(server_role role) {
+process_activity worker(server_role its_role) {
     process_activity p;
     p.pid = 47;
-    p.role = role;
+    p.role = its_role;
     return p;
 }
 

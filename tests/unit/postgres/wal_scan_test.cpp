@@ -60,14 +60,14 @@ private:
     }
     void page(std::uint32_t remaining) {
         const bool first = next_ % scan_segment == 0;
-        std::string head(first ? 40 : 24, '\0');
-        put(head, 0, std::uint16_t{0xD110});
-        put(head, 2, static_cast<std::uint16_t>((remaining > 0 ? 1 : 0) | (first ? 2 : 0)));
-        put(head, 4, timeline_id{3});
-        put(head, 8, next_);
-        put(head, 16, remaining);
+        std::string header(first ? 40 : 24, '\0');
+        put(header, 0, std::uint16_t{0xD110});
+        put(header, 2, static_cast<std::uint16_t>((remaining > 0 ? 1 : 0) | (first ? 2 : 0)));
+        put(header, 4, timeline_id{3});
+        put(header, 8, next_);
+        put(header, 16, remaining);
         bytes_.resize((next_ - wal_begin) / wal_page_size * wal_page_size + wal_page_size);
-        copy(head);
+        copy(header);
     }
     void copy(std::string_view piece) {
         std::memcpy(bytes_.data() + (next_ - wal_begin), piece.data(), piece.size());
