@@ -1,5 +1,6 @@
 #!/bin/bash
-# Builds the packages repld and repld-witness into build/packages. Built on Debian 12, they suit every supported system.
+# Builds the packages repld and repld-witness, and their debug symbols, into build/packages.
+# Built on Debian 12, they suit every supported system.
 # From a fresh clone: config/packages/build.sh [deb|rpm]     (default: the kind that this system installs)
 # REPLD_BUILD names another build directory, whose programs are there already; REPLD_PACKAGES another output directory.
 set -euo pipefail
@@ -40,9 +41,9 @@ quietly() {
 build_deb() {
     local work=$into/deb
     if [ -z "${REPLD_BUILD:-}" ]; then
-        cmake --preset release
-        cmake --build --preset release --target repld replctl repld_manual replctl_manual
-        export REPLD_BUILD=$PWD/build/release
+        cmake --preset package
+        cmake --build --preset package --target repld replctl repld_manual replctl_manual
+        export REPLD_BUILD=$PWD/build/package
     fi
     rm -rf "$work" "$into"/*.deb
     mkdir -p "$work"

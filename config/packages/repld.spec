@@ -33,15 +33,31 @@ repld provides automatic failover for a streaming replication cluster.
 This package is for a host without PostgreSQL, which only votes. Nothing starts
 until the host has a repld.yaml and its unit is enabled.
 
+%package debuginfo
+Summary: Failover manager for PostgreSQL, debug symbols
+AutoReqProv: no
+
+%description debuginfo
+Function names and line numbers for backtraces of the programs in repld and
+repld-witness of the same version.
+
 %build
 %if %{undefined repld_build}
 cd "%{repld_source}"
-cmake --preset release -D REPLD_SYSTEM_LIBRARIES=%{with system_libraries}
-cmake --build --preset release --target repld replctl repld_manual replctl_manual
+cmake --preset package -D REPLD_SYSTEM_LIBRARIES=%{with system_libraries}
+cmake --build --preset package --target repld replctl repld_manual replctl_manual
 %endif
 
 %install
-DESTDIR=%{buildroot} cmake --install "%{?repld_build}%{!?repld_build:%{repld_source}/build/release}" --prefix /usr --strip
+DESTDIR=%{buildroot} cmake --install "%{?repld_build}%{!?repld_build:%{repld_source}/build/package}" --prefix /usr
+# By hand, because rpm's own debug_package needs a source archive.
+mkdir -p %{buildroot}/usr/lib/debug/usr/bin
+for program in repld repld-guard replctl; do
+    symbols=%{buildroot}/usr/lib/debug/usr/bin/$program.debug
+    objcopy --only-keep-debug --compress-debug-sections %{buildroot}/usr/bin/$program "$symbols"
+    chmod 0644 "$symbols"
+    objcopy --strip-all --add-gnu-debuglink="$symbols" %{buildroot}/usr/bin/$program
+done
 install -D -m 0755 %{repld_source}/config/packages/before-removal %{buildroot}/usr/share/repld/before-removal
 # This drop-in replaces ExecStop= with Debian's command, and Red Hat has a postgresql@.service too.
 rm -r "%{buildroot}%{units}/postgresql@.service.d"
@@ -122,3 +138,6 @@ systemctl daemon-reload >/dev/null 2>&1 || :
 /usr/share/man/man8/repld.8*
 %{units}/repld-witness.service
 %{units}/repld-witness@.service
+
+%files debuginfo
+/usr/lib/debug/usr/bin/*.debug
