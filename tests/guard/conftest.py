@@ -9,6 +9,8 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from lab import sandbox  # noqa: E402
 from lab.lab import find_program  # noqa: E402
 
+pytest_plugins = ["lab.outcome"]
+
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_cmdline_main(config):

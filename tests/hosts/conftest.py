@@ -14,6 +14,8 @@ sys.path.insert(0, os.path.join(REPOSITORY, "tests"))
 
 from lab import sandbox  # noqa: E402
 
+pytest_plugins = ["lab.outcome"]
+
 SKIPPED = 77
 with_all = pytest.mark.skipif(os.environ.get("REPLD_TEST_ALL", "ON") != "ON", reason="runs with ./test.sh --all")
 
