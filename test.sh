@@ -1,47 +1,66 @@
 #!/bin/bash
-# Builds everything and runs the tests: under 45 minutes on two cores. From a fresh clone on Debian 12: ./test.sh
-# ./test.sh --all     also the slow scenarios, every version of PostgreSQL, booted hosts, arm64, fuzzers, sanitizers, and the whole fault lab in both modes: over four hours
-# Other arguments go to ctest, e.g. ./test.sh -L unit
+# Installs what is missing, builds, and runs one tier of the tests (CONTRIBUTING.md). From a fresh clone on Debian 12: ./test.sh
+#   ./test.sh               unit tests, the simulator, compat, the main scenarios, the regressions for lost commits and two primaries
+#   ./test.sh --extended    the other tests on one PostgreSQL version, daemons under sanitizers, some random steps
+#   ./test.sh --all         both, and what else a release needs; continues where it stopped
+#   ./test.sh --edit TEST   rebuilds unoptimized programs and runs one lab test, such as test_failover.py::test_crash_failover
+# --resume leaves out what has passed for this code. Other arguments go to ctest, e.g. ./test.sh -L unit; after --edit, to pytest.
 set -euo pipefail
 cd "$(dirname "$0")"
 
-everything=OFF
-if [ "${1:-}" = --all ]; then
-    everything=ON
-    shift
-fi
+usage() { sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; }
+build_sanitized() {
+    cmake --preset asan
+    cmake --build --preset asan --target repld replctl "$@"
+}
 
-tests/tools/deps.sh --neighbours
-if [ $everything = ON ]; then
-    tests/tools/deps.sh aardvark-dns ansible-core barman chromium clang debhelper debootstrap docker-compose g++-aarch64-linux-gnu \
-        krb5-admin-server krb5-kdc libclang-rt-dev lintian netavark pgbackrest podman postgresql-15-pgaudit qemu-user repmgr rpm runc
+tier=default
+case ${1:-} in
+-h | --help) usage; exit 0 ;;
+--extended | --all | --edit) tier=${1#--}; shift ;;
+esac
+
+extended_packages=(barman pgbackrest postgresql-15-pgaudit krb5-admin-server krb5-kdc repmgr)
+fuzz=OFF
+case $tier in
+edit)
+    [ $# != 0 ] || { usage >&2; exit 2; }
+    tests/tools/deps.sh clang lld
+    [ -e build/dev/build.ninja ] || cmake --preset dev
+    cmake --build --preset dev --target repld replctl
+    export REPLD_BUILD=$PWD/build/dev LAB_MEMORY=${LAB_MEMORY:-1}
+    cd tests/integration
+    exec /usr/bin/python3 -B -m pytest -q -p no:cacheprovider --tb=short "${@#tests/integration/}"
+    ;;
+default)
+    tests/tools/deps.sh --neighbours
+    selection=(--tier 1)
+    ;;
+extended)
+    tests/tools/deps.sh --neighbours "${extended_packages[@]}"
+    selection=(--tier 2)
+    ;;
+all)
+    tests/tools/deps.sh --neighbours "${extended_packages[@]}" aardvark-dns ansible-core chromium clang debhelper debootstrap \
+        docker-compose g++-aarch64-linux-gnu libclang-rt-dev lintian netavark podman qemu-user rpm runc
     tests/tools/postgres_versions.sh
-else
-    # The target of the major upgrades, and the newest release for the main scenarios.
-    tests/tools/postgres_versions.sh 17 18 || echo "The tests that need a missing version of PostgreSQL will be skipped." >&2
-fi
-cmake --preset release -D REPLD_TEST_VERSIONS=$everything -D REPLD_FUZZ=$everything
+    selection=(--tier 1 --tier 2 --tier 3 --resume --release)
+    fuzz=ON
+    ;;
+esac
+# The target of the major upgrades, and the newest release for the main scenarios.
+tests/tools/postgres_versions.sh 17 18 >/dev/null || echo "The tests that need a missing version of PostgreSQL will be skipped." >&2
+
+cmake --preset release -D REPLD_FUZZ=$fuzz
 cmake --build --preset release
+case $tier in
+extended) build_sanitized ;;
+all)
+    cmake --build --preset release --target repld_crowd
+    build_sanitized unit_programs
+    ;;
+esac
 
 echo
-status=0
-# Two for each core: most tests wait for servers (tests/integration/CMakeLists.txt).
-ctest --test-dir build/release --output-on-failure -j $((2 * $(nproc))) "$@" || status=$?
-if [ $status != 0 ]; then
-    echo "The failed assertions:"
-    grep -aE -B2 -A1 '^E   [^ ]|: FAILED:$' build/release/Testing/Temporary/LastTest.log | cut -c 1-300 | head -n 60 || true
-fi
-if [ $everything = ON ]; then
-    export REPLD_BUILD=$PWD/build/release
-    /usr/bin/python3 -B tests/faults/run.py --report build/faults || status=$?
-    tests/tools/sanitize.sh || status=$?
-    tests/tools/arm64.sh || status=$?
-    # Hosts in FIPS mode, with OpenSSL's own module.
-    if fips=$(tests/tools/fips_module.sh); then
-        (cd tests/integration && LAB_MEMORY=1 LAB_FIPS=$fips /usr/bin/python3 -B -m pytest \
-            -q -p no:cacheprovider --tb=short test_layouts.py test_secrets.py test_certificates.py) || status=$?
-    else
-        status=1
-    fi
-fi
-exit $status
+# Two jobs for each core: most tests wait for servers (tests/integration/CMakeLists.txt).
+exec /usr/bin/python3 -B tests/tools/run_tiers.py --build build/release "${selection[@]}" -j $((2 * $(nproc))) "$@"

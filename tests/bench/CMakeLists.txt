@@ -2,9 +2,7 @@
 add_executable(repld_crowd crowd/main.cpp crowd/cluster_files.cpp crowd/register_node.cpp)
 target_link_libraries(repld_crowd PRIVATE repld_daemon CLI11::CLI11)
 target_include_directories(repld_crowd PRIVATE crowd)
-if(NOT REPLD_TEST_VERSIONS)
-  set_target_properties(repld_crowd PROPERTIES EXCLUDE_FROM_ALL TRUE)
-endif()
+set_target_properties(repld_crowd PROPERTIES EXCLUDE_FROM_ALL TRUE)
 
 # The arithmetic of the bench; it measures only by hand: tests/bench/run.py.
 find_program(REPLD_PYTHON NAMES python3 PATHS /usr/bin NO_DEFAULT_PATH)

@@ -50,5 +50,5 @@ foreach(target ${fuzz_corpora})
   add_test(NAME fuzz.${target}
            COMMAND ${REPLD_FUZZ_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --build ${fuzz_build}
                    --seconds ${REPLD_FUZZ_SECONDS} ${target})
-  set_tests_properties(fuzz.${target} PROPERTIES LABELS fuzz TIMEOUT 300)
+  set_tests_properties(fuzz.${target} PROPERTIES LABELS "fuzz;tier3" TIMEOUT 300)
 endforeach()

@@ -1,158 +1,111 @@
-# Real PostgreSQL and real faults, through pytest. Exit code 77 is the runner's "this machine cannot".
+# Real PostgreSQL and real faults, through pytest. Exit code 77: no test ran.
 #
 # A lab sleeps for most of its time. ctest -j 4 suits two cores (test.sh): four labs beside each other, or two of those that
 # judge by durations. Where a gap in the writes is the verdict, the files lie on the disk, as users' do; all others in memory.
-find_program(REPLD_PYTHON NAMES python3 PATHS /usr/bin NO_DEFAULT_PATH)
-if(NOT REPLD_PYTHON)
-  message(STATUS "no /usr/bin/python3: the integration tests are left out")
-  return()
-endif()
+find_program(REPLD_PYTHON NAMES python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 set(on_disk failover salvage guard restart partition synchronous pair)
 set(measuring ${on_disk} operations rogue own_way silence)
-# Seconds of the longest topics, which begin first.
-set(long major_upgrade:190 point_in_time:150 main:100 monitoring:70 operations:160 archive:160 dead_ends:100 states:150
-    major_upgrade_clusters:120 progress:120 rogue:110 slips:110 major_upgrade_packages:80 mark:90 major_upgrade_links:80 verbs:70
-    major_upgrade_safety:90 exits:80 hints:60 repair:200 latency:140 dissolve:150
-    failover:70 secrets:70 clone:70 clients:70 partition:70 ways_out:60)
-# With --all these can take more than 15 minutes.
-set(very_long verdicts archive_gaps latency lost_oracles logical_slots slot_safety repair dissolve major_upgrade
-    operations stuck_starts membership lost clone)
+# The longest entries begin first.
+set(long extended.verdicts extended.archive_gaps extended.latency extended.logical_slots extended.slot_safety extended.repair
+    extended.major_upgrade extended.stuck_starts extended.membership extended.lost extended.clone)
 # Tests in which a few 100 ms decide: they have the machine for themselves.
 set(alone test_operations.py::test_hooks test_synchronous.py::test_a_blink_of_the_network_fails_no_commit
           test_restart.py::test_standby_restarted_by_a_person)
-list(TRANSFORM alone PREPEND --deselect= OUTPUT_VARIABLE not_alone)
+# A machine that does not keep up may raise an alert where none is due; those that are due come on any machine.
+set(silence test_monitoring.py::test_a_switchover_is_silent)
+set(elsewhere ${alone} ${silence})
+list(TRANSFORM elsewhere PREPEND --deselect=)
 
-function(add_integration name)
-  add_test(NAME integration.${name}
-           COMMAND ${REPLD_PYTHON} -B -m pytest -q -p no:cacheprovider --tb=short ${ARGN}
+# The entry KIND.TOPIC of this tier, with pytest's arguments. It runs through the command in `wrapper`, if that is set.
+function(add_lab_test tier kind topic)
+  set(name ${kind}.${topic})
+  add_test(NAME ${name}
+           COMMAND ${wrapper} ${REPLD_PYTHON} -B -m pytest -q -p no:cacheprovider --tb=short --durations=10 ${ARGN}
            WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
-  set_tests_properties(integration.${name} PROPERTIES
-    LABELS integration TIMEOUT 900 SKIP_RETURN_CODE 77
-    ENVIRONMENT "REPLD_BUILD=${PROJECT_BINARY_DIR};REPLD_TEST_ALL=${REPLD_TEST_VERSIONS}")
-  string(REGEX REPLACE "\\.[0-9]+$" "" topic ${name})
+  set_tests_properties(${name} PROPERTIES
+    LABELS "integration;tier${tier}" TIMEOUT 900 SKIP_RETURN_CODE 77 ENVIRONMENT REPLD_BUILD=${PROJECT_BINARY_DIR})
+  if(tier LESS 3)
+    set_property(TEST ${name} APPEND PROPERTY ENVIRONMENT REPLD_TEST_ALL=OFF)
+  endif()
+  if(tier GREATER 1)
+    set_tests_properties(${name} PROPERTIES TIMEOUT 3600)
+  endif()
   if(topic IN_LIST measuring)
-    set_tests_properties(integration.${name} PROPERTIES PROCESSORS 2)
+    set_tests_properties(${name} PROPERTIES PROCESSORS 2)
   endif()
   if(NOT topic IN_LIST on_disk)
-    set_property(TEST integration.${name} APPEND PROPERTY ENVIRONMENT LAB_MEMORY=1)
+    set_property(TEST ${name} APPEND PROPERTY ENVIRONMENT LAB_MEMORY=1)
   endif()
-  if(topic IN_LIST very_long)
-    set_tests_properties(integration.${name} PROPERTIES TIMEOUT 3600)
-  endif()
-  if(long MATCHES "(^|;)${topic}:([0-9]+)")
-    set_tests_properties(integration.${name} PROPERTIES COST ${CMAKE_MATCH_2})
+  if(name IN_LIST long)
+    set_tests_properties(${name} PROPERTIES COST 1000)
   endif()
 endfunction()
 
-# Topics that share one cluster: building one takes as long as their tests.
-add_integration(states test_cluster.py test_privileges.py test_http.py test_page.py test_proxy.py test_patroni.py)
-add_integration(operations test_pause.py test_operations.py test_poolers.py ${not_alone})
-add_integration(alone ${alone})
-set_tests_properties(integration.alone PROPERTIES RUN_SERIAL TRUE)
-foreach(topic
-    lab
-    config
-    failover
-    salvage
-    guard
-    restart
-    slips
-    partition
-    lost
-    lost_oracles
-    far_rejoin
-    synchronous
-    health
-    hints
-    hints_cluster
-    hints_host
-    whatif
-    membership
-    if_needed
-    addresses
-    input
-    shared_witness
-    certificates
-    point_in_time
-    rolling_restart
-    restore_timelines
-    new_cluster
-    pair
-    rogue
-    mark
-    power
-    cascade
-    replay
-    progress
-    latency
-    logical_slots
-    slot_safety
-    file_edits
-    verbs
-    clone
-    host_files
-    parameters
-    fitness
-    sync
-    archive
-    archive_gaps
-    verdicts
-    client_readiness
-    dead_ends
-    stuck_starts
-    twin_timelines
-    origin
-    foreign_archive
-    torn_record
-    confirmations
-    streamed_backup
-    archive_tools
-    restore
-    major_upgrade
-    major_upgrade_clusters
-    major_upgrade_safety
-    secrets
-    ways_out
-    force
-    sites
-    exits
-    own_way
-    footprint
-    manual
-    import_repmgr
-    import_patroni
-    import_patroni_parser
-    repair
-    dissolve
-    adoption
-)
-  add_integration(${topic} test_${topic}.py ${not_alone})
+# Tier 1. Unless an entry names a version, it runs on the installed PostgreSQL, which is 15 on Debian 12.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS default_tier.yaml)
+file(STRINGS default_tier.yaml groups REGEX "^[a-z_]+:$")
+list(TRANSFORM groups REPLACE ":" "")
+foreach(group ${groups})
+  add_lab_test(1 integration ${group} --group=${group})
 endforeach()
+add_lab_test(1 pg18 main --postgres=18 -m main)
 
-# All of the above run on the installed PostgreSQL, which is 15 on Debian 12. test.sh fetches the others.
-add_integration(main.18 --postgres=18 -m main)
-if(REPLD_TEST_VERSIONS)
-  foreach(topic busy_servers clients command_routing connections data_directory incidents layouts major_upgrade_links major_upgrade_packages
-      major_upgrade_redhat overlapping_failures processes restore_places slot_maintenance switchover_obstacles synchronous_standbys)
-    add_integration(${topic} test_${topic}.py)
+# Tier 2: every other test of every file. test_upgrade.py needs an earlier release (../compat).
+file(GLOB files CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} test_*.py)
+# These share one cluster: building one takes as long as their tests.
+set(states test_cluster.py test_privileges.py test_http.py test_page.py test_proxy.py test_patroni.py)
+set(operations test_pause.py test_operations.py test_poolers.py)
+list(REMOVE_ITEM files test_upgrade.py ${states} ${operations})
+foreach(topic states operations)
+  add_lab_test(2 extended ${topic} --extended ${${topic}} ${elsewhere})
+endforeach()
+foreach(file ${files})
+  string(REGEX REPLACE "^test_(.*)\\.py$" "\\1" topic ${file})
+  add_lab_test(2 extended ${topic} --extended ${file} ${elsewhere})
+endforeach()
+add_lab_test(2 extended silence ${silence})
+add_lab_test(2 extended alone ${alone})
+set_tests_properties(extended.alone PROPERTIES RUN_SERIAL TRUE)
+set_property(TEST extended.manual extended.footprint APPEND PROPERTY LABELS docs)
+
+# Real daemons under ASan and UBSan. A lab ends its daemons with SIGTERM, so each entry includes a shutdown and a leak check.
+set(wrapper ${PROJECT_SOURCE_DIR}/tests/tools/sanitize.sh)
+add_lab_test(2 sanitized election test_failover.py::test_crash_failover test_synchronous.py::test_crash_loses_nothing)
+add_lab_test(2 sanitized switchover test_operations.py::test_switchover test_poolers.py::test_switchover_through_pgbouncer
+  test_logical_slots.py::test_three_consumers_get_everything_through_a_switchover_and_a_crash)
+add_lab_test(2 sanitized rejoin test_lost.py::test_the_report_is_the_net_effect
+  test_failover.py::test_a_primary_that_is_lost_with_unsent_wal_is_rewound)
+add_lab_test(2 sanitized clone test_verbs.py::test_clone_by_hand test_clone.py::test_another_node_is_promoted_while_it_is_copied)
+add_lab_test(2 sanitized restore test_restore_timelines.py::test_a_time_in_the_replaced_history)
+add_lab_test(2 sanitized major_upgrade test_major_upgrade.py::test_upgrade)
+add_lab_test(2 sanitized shutdown test_cluster.py::test_standby_daemon_stops_and_starts
+  test_own_way.py::test_a_host_that_is_shut_down_hands_over)
+
+# Tier 3. Hosts in FIPS mode, with OpenSSL's own module.
+set(wrapper sh -c [[LAB_FIPS=$("$0") && export LAB_FIPS && exec "$@"]] ${PROJECT_SOURCE_DIR}/tests/tools/fips_module.sh)
+add_lab_test(3 fips hosts test_layouts.py test_secrets.py test_certificates.py)
+unset(wrapper)
+# A crash at every point, where tier 2 takes a sample.
+foreach(topic repair dissolve)
+  add_lab_test(3 exhaustive ${topic} test_${topic}.py -k a_crash_at_any_step)
+endforeach()
+foreach(version 13 14 16 17 18 19)
+  set(on pg${version})
+  set(postgres --postgres=${version})
+  if(NOT TEST ${on}.main)
+    add_lab_test(3 ${on} main ${postgres} -m main)
+  endif()
+  # What differs by version: the tests with needs_postgres(), slots on a standby, and the format of WAL records.
+  add_lab_test(3 ${on} specific ${postgres} -m "postgres and not main" --ignore=test_logical_slots.py)
+  set(topics logical_slots lost_oracles)
+  if(version EQUAL 13 OR version EQUAL 19)
+    list(APPEND topics failover synchronous rogue slot_safety archive dead_ends archive_tools)
+    add_lab_test(3 ${on} operations ${postgres} test_operations.py -k switchover)
+    add_lab_test(3 ${on} slips ${postgres} test_slips.py -k create)
+  endif()
+  foreach(topic ${topics})
+    add_lab_test(3 ${on} ${topic} ${postgres} test_${topic}.py ${elsewhere})
   endforeach()
-  # A machine that does not keep up may raise an alert where none is due; those that are due come on any machine.
-  set(silence test_monitoring.py::test_a_switchover_is_silent)
-  add_integration(silence ${silence})
-  add_integration(monitoring test_monitoring.py --deselect=${silence})
-  add_integration(switchover_obstacles.14 --postgres=14 test_switchover_obstacles.py -k exclusive)
-  add_integration(stuck_starts.14 --postgres=14 test_stuck_starts.py -k "once_crashed or statistics")
-  add_integration(slot_maintenance.17 --postgres=17 test_slot_maintenance.py -k "not are_judged")
-  add_integration(connections.17 --postgres=17 test_connections.py -k sslnegotiation)
-  add_integration(connections.13 --postgres=13 test_connections.py -k server_does_not)
-  foreach(version 13 14 16 17 18 19)
-    if(NOT TEST integration.main.${version})
-      add_integration(main.${version} --postgres=${version} -m main)
-    endif()
-    foreach(topic failover synchronous rogue logical_slots slot_safety lost_oracles archive dead_ends archive_tools)
-      add_integration(${topic}.${version} --postgres=${version} test_${topic}.py ${not_alone})
-    endforeach()
-    add_integration(operations.${version} --postgres=${version} test_operations.py -k switchover)
-    add_integration(slips.${version} --postgres=${version} test_slips.py -k create)
-  endforeach()
-endif()
+endforeach()
+add_lab_test(3 pg14 stuck_starts --postgres=14 test_stuck_starts.py -k once_crashed)
+add_lab_test(3 pg17 slot_maintenance --postgres=17 test_slot_maintenance.py -k "not are_judged")

@@ -7,6 +7,7 @@ import os
 import sys
 
 import pytest
+import yaml
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
@@ -14,27 +15,48 @@ from lab import sandbox, versions  # noqa: E402
 from lab.lab import Lab, NotInTime, find_program  # noqa: E402
 from lab.network import Skipped  # noqa: E402
 
+pytest_plugins = ["lab.outcome"]
+
 # Short, so that the tests are; the relations between them are those of the defaults.
 LEASE = 2.0
-with_all = pytest.mark.skipif(os.environ.get("REPLD_TEST_ALL", "ON") != "ON", reason="./test.sh --all plays it")
 SETTINGS = {"lease_duration": "2s", "heartbeat_interval": "400ms", "failover_limit": "off"}
 # The default timings, where the primary's daemon restarts: time enough to come back, also on a slow machine.
 PATIENT = {"lease_duration": "6s", "heartbeat_interval": "1s", "failover_limit": "off"}
 PATIENT_LEASE = 6.0
 WITH_PASSWORD = {"hba": "host all,replication repld {net} scram-sha-256\n"}
+with open(os.path.join(os.path.dirname(__file__), "default_tier.yaml"), encoding="utf-8") as _file:
+    DEFAULT_TIER = yaml.safe_load(_file)
 
 
 def needs_postgres(least, most=99):
-    version = versions.under_test()
-    return pytest.mark.skipif(not least <= version <= most, reason=f"does not apply to PostgreSQL {version}")
+    return pytest.mark.postgres(least, most)
 
 
 def pytest_addoption(parser):
     parser.addoption("--postgres", type=int, metavar="VERSION", help="the major version of all servers (default: the installed one)")
+    parser.addoption("--group", choices=DEFAULT_TIER, help="run this group of default_tier.yaml")
+    parser.addoption("--extended", action="store_true", help="leave out the tests of default_tier.yaml")
 
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "main: a main scenario, which ./test.sh also runs on the newest release of PostgreSQL")
+    config.addinivalue_line("markers", "postgres(least, most): applies to these major versions only")
+    if config.option.group:
+        config.args = [os.path.join(os.path.dirname(__file__), test) for test in DEFAULT_TIER[config.option.group]]
+
+
+def pytest_collection_modifyitems(config, items):
+    if config.option.extended:
+        # Not --deselect, which would also drop test_switchover_checks for test_switchover.
+        default = {test for tests in DEFAULT_TIER.values() for test in tests}
+        items[:] = [item for item in items
+                    if not default & {item.path.name, f"{item.path.name}::{item.originalname}", f"{item.path.name}::{item.name}"}]
+
+
+def pytest_runtest_setup(item):
+    for mark in item.iter_markers("postgres"):
+        if not mark.args[0] <= (version := versions.under_test()) <= mark.args[1]:
+            pytest.skip(f"does not apply to PostgreSQL {version}")
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -94,7 +116,7 @@ def new_lab():
     yield make
     for lab in made:
         _labs.remove(lab)
-        lab.close()
+        lab.close(keep=sandbox.keep_on_failure())
 
 
 class Shelf:

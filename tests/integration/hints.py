@@ -10,7 +10,7 @@ import shlex
 
 import pytest
 
-from conftest import SETTINGS, Shelf, needs_product, with_all
+from conftest import SETTINGS, Shelf, needs_product
 from lab import consumers, settings
 from lab.lab import wait_for
 
@@ -139,5 +139,5 @@ def logical_slot(lab):
     lab["n1"].sql("select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_name = 'cdc'")
 
 
-def case(name, *values, slow=True):
-    return pytest.param(*values, id=name, marks=[with_all] if slow else [])
+def case(name, *values):
+    return pytest.param(*values, id=name)

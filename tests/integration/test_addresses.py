@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from conftest import PATIENT, Shelf, needs_product, with_all
+from conftest import PATIENT, Shelf, needs_product
 from lab import settings
 from lab.lab import wait_for
 
@@ -57,7 +57,6 @@ def test_a_copy_of_the_primary_is_refused_and_reported(shelf):
     wait_for(lambda: copy.address not in warnings(lab, primary), 60, "the warning ends with the copy")
 
 
-@with_all
 def test_all_hosts_move_and_explain_has_the_way_out(shelf):
     """The two standbys also swap addresses, as they may with DHCP."""
     lab = shelf.take()

@@ -8,7 +8,6 @@ import signal
 import archived
 from archived import (fail_a_promotion, history_is_archived, promote_by_hand, standby_of, switch_over,
                       unarchived_history)
-from conftest import with_all
 from hosts import lose_and_return
 from lab import processes, sandbox
 from lab.lab import wait_for
@@ -17,7 +16,6 @@ archive = archived.archive
 trio_shelf = archived.trio_shelf
 
 
-@with_all
 def test_a_restore_follows_switchovers(trio, archive):
     archive.add_row()
     for _ in range(2):
@@ -80,7 +78,6 @@ def test_a_former_primary_archives_what_it_had_not(trio, archive):
     assert archive.restored_rows() == list(range(1, last + 1))
 
 
-@with_all
 def test_a_restore_after_a_promotion_that_fails(trio, archive):
     archive.add_row()
     fail_a_promotion(trio)
@@ -89,7 +86,6 @@ def test_a_restore_after_a_promotion_that_fails(trio, archive):
     assert archive.restored_rows() == list(range(1, last + 1))
 
 
-@with_all
 def test_a_slow_archive_gets_diverged_wal_before_the_rewind(trio, archive):
     archive.add_row()
     archive.stop()
@@ -113,7 +109,6 @@ def told_of_half(host, since, name, there):
     assert os.path.getsize(there) == 100000 and os.path.getsize(kept) == 16 * 1024 * 1024
 
 
-@with_all
 def test_half_a_file_of_a_killed_archiver(trio, archive):
     """PostgreSQL's own archiver has died in the middle of `cp`, or the archive was full. Its whole file waits in pg_wal."""
     archive.add_row()
@@ -176,7 +171,6 @@ def die_after_cp(archive, primary, name):
     sandbox.give(there)
 
 
-@with_all
 def test_a_segment_archived_before_a_crash_holds_up_no_others(trio, archive):
     """`test ! -f` refuses it for ever, and the archiver takes nothing else before it."""
     archive.add_row()
@@ -202,7 +196,6 @@ def test_a_segment_archived_before_a_crash_holds_up_no_others(trio, archive):
     assert archive.restored_rows() == list(range(1, last + 1))
 
 
-@with_all
 def test_the_last_segment_of_a_former_primary_was_archived_before_its_crash(trio, archive):
     """It is refused, and nothing else waits there that could show whether the archive works."""
     archive.add_row()
@@ -227,7 +220,6 @@ def after_promotions(lab):
     return lab.primary()
 
 
-@with_all
 def test_history_is_not_archived_again_after_a_power_cut_of_all_hosts(trio, archive):
     archive.add_row()
     after_promotions(trio)
@@ -250,7 +242,6 @@ def offer_history_again(primary):
         os.unlink(os.path.join(marks, name))
 
 
-@with_all
 def test_history_that_the_archive_has_is_settled_in_a_quiet_cluster(trio, archive):
     """`test ! -f` refuses several files, and nothing else is archived meanwhile."""
     archive.add_row()
@@ -259,7 +250,6 @@ def test_history_that_the_archive_has_is_settled_in_a_quiet_cluster(trio, archiv
     archive.add_row()
 
 
-@with_all
 def test_history_that_the_archive_has_holds_up_no_segments(trio, archive):
     """Nobody knows that it is the same: there is no restore_command."""
     archive.add_row()

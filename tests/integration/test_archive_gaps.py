@@ -6,7 +6,7 @@ import signal
 import pytest
 
 from archived import Archive, start_restored, switch_over
-from conftest import SETTINGS, needs_postgres, with_all
+from conftest import SETTINGS, needs_postgres
 from hosts import folder
 from lab.lab import holds_for, wait_for
 
@@ -93,7 +93,6 @@ def test_the_new_primary_fills_the_gap_and_nothing_is_archived_twice(new_lab):
     assert not archived_twice(lab) and not warnings(new)
 
 
-@with_all
 @pytest.mark.parametrize("way_out", ["repair", "acknowledge"])
 def test_a_gap_is_reported_across_restarts_and_promotions(new_lab, way_out):
     lab = build(new_lab(), data=3)
@@ -116,7 +115,6 @@ def test_a_gap_is_reported_across_restarts_and_promotions(new_lab, way_out):
     assert restores_everything(lab.primary()) == (way_out == "repair")
 
 
-@with_all
 def test_a_truncated_segment_is_replaced_only_after_its_removal(new_lab):
     lab = build(new_lab())
     half = pathlib.Path(Archive(lab).path, backlog(lab, 3)[0])
@@ -128,7 +126,6 @@ def test_a_truncated_segment_is_replaced_only_after_its_removal(new_lab):
     assert restores_everything(new)
 
 
-@with_all
 def test_an_unreadable_archive_is_unknown_and_not_filled(new_lab):
     lab = build(new_lab())
     first = pathlib.Path(Archive(lab).path, backlog(lab, 3)[0])
@@ -143,7 +140,6 @@ def test_an_unreadable_archive_is_unknown_and_not_filled(new_lab):
     assert restores_everything(new)
 
 
-@with_all
 def test_without_restore_command_the_last_report_counts(new_lab):
     lab = build(new_lab(), restore_command="''")
     for target in ("n2", "n1"):
@@ -158,7 +154,6 @@ def test_without_restore_command_the_last_report_counts(new_lab):
     assert restores_everything(new)
 
 
-@with_all
 @pytest.mark.parametrize("how", ["exit 127", "kill -9 $$", "while test -s ../hook; do sleep 1; done"])
 def test_an_archiver_is_judged_by_its_result(new_lab, how):
     lab = build(new_lab(), data=1)
@@ -170,14 +165,12 @@ def test_an_archiver_is_judged_by_its_result(new_lab, how):
     await_verdict(primary, "yes", 90)
 
 
-@with_all
 def test_a_slow_archive_that_advances_is_no_failure(new_lab):
     lab = build(new_lab(), data=1)
     backlog(lab, 8, "sleep 12")
     holds_for(55, lambda: not warnings(lab["n1"]), "there is no warning")
 
 
-@with_all
 def test_a_standby_without_the_program_is_reported(new_lab):
     lab = new_lab()
     lab.build(data=1, settings_=SETTINGS, options={"postgres": {"archive_mode": "on", "archive_command": "'../push %p'"}})
@@ -193,7 +186,6 @@ def test_a_standby_without_the_program_is_reported(new_lab):
     wait_for(lambda: standby.replctl("standby", "switchover", check=False).code == 0, 90, "a switchover")
 
 
-@with_all
 @pytest.mark.parametrize("reboots", [False, True])
 def test_a_handover_leaves_the_backlog_for_later(new_lab, reboots):
     """Only the former primary can archive it, and checkpoints must not recycle it."""
@@ -219,7 +211,6 @@ def test_a_handover_leaves_the_backlog_for_later(new_lab, reboots):
     assert restores_everything(new) and not archived_twice(lab)
 
 
-@with_all
 @needs_postgres(15)
 def test_a_switchover_waits_for_an_archive_library(new_lab):
     lab = new_lab()
@@ -232,7 +223,6 @@ def test_a_switchover_waits_for_an_archive_library(new_lab):
     assert lab.wait_healthy(60) is old and restores_everything(old)
 
 
-@with_all
 def test_a_copy_that_differs_after_its_last_record_is_the_same(new_lab):
     lab = build(new_lab())
     copy = pathlib.Path(Archive(lab).path, backlog(lab, 2)[0])
@@ -242,7 +232,6 @@ def test_a_copy_that_differs_after_its_last_record_is_the_same(new_lab):
     assert restores_everything(new) and copy.read_bytes().endswith(b"stale")
 
 
-@with_all
 def test_a_dropped_segment_stays_a_gap_while_the_archive_is_unreadable(new_lab):
     """As pgBackRest does when its queue is full, the former primary reports success for a segment that it has not stored."""
     lab = build(new_lab())
@@ -260,7 +249,6 @@ def test_a_dropped_segment_stays_a_gap_while_the_archive_is_unreadable(new_lab):
     holds_for(15, lambda: verdict(lab.primary())["answer"] == "no", "the gap is still reported")
 
 
-@with_all
 def test_a_removed_foreign_history_file_is_replaced(new_lab):
     lab = build(new_lab())
     switch_over(lab, lab["n2"])
@@ -284,7 +272,6 @@ def test_the_verdict_outlives_a_dissolved_cluster(new_lab):
     await_verdict(primary, "yes")
 
 
-@with_all
 def test_a_member_on_a_timeline_of_its_own_makes_the_primary_ask_the_archive(new_lab):
     """Without waiting for the next periodic check, which is two minutes away. The archive serves the file late."""
     lab = build(new_lab(), data=3)

@@ -7,7 +7,6 @@ import pytest
 import archived
 from archived import (fail_a_promotion, history_is_archived, promote_by_hand, standby_of, start_restored,
                       switch_over)
-from conftest import with_all
 from hosts import copy_whole, folder, lose_and_return
 from lab.lab import wait_for
 from lab.versions import fetched
@@ -55,7 +54,6 @@ def pgbackrests():
     return [program for program in found if program]
 
 
-@with_all
 def test_pgbackrest(trio):
     repository = folder(trio, "pgbackrest")
 
@@ -85,7 +83,6 @@ def test_pgbackrest(trio):
     assert start_restored(primary, target) == list(range(1, last + 1))
 
 
-@with_all
 def test_barman(trio):
     if shutil.which("barman") is None:
         pytest.skip("barman is not installed")

@@ -5,12 +5,11 @@ import pathlib
 import re
 from concurrent.futures import ThreadPoolExecutor, wait
 
-from conftest import PATIENT, SETTINGS, with_all
+from conftest import PATIENT, SETTINGS
 from lab import sandbox, settings, slow_disk
 from lab.lab import holds_for, wait_for
 from lab.sql import Connection
 
-pytestmark = with_all
 MEGABYTE = 1 << 20
 RARE_CHECKPOINTS = {"postgres": {"max_wal_size": "4GB", "checkpoint_timeout": "1h"}}
 SLOT_ROUND = 10   # seconds

@@ -5,7 +5,7 @@ Judged by the walreceivers and by the rows that arrive, not by the nodes' word a
 import time
 
 import pytest
-from conftest import SETTINGS, Shelf, needs_product, with_all
+from conftest import SETTINGS, Shelf, needs_product
 from lab.host import Host
 from lab.lab import wait_for
 
@@ -112,7 +112,6 @@ def test_chosen_and_shown(four):
     assert checked.code == 0, checked
 
 
-@with_all
 def test_upstream_dies_and_returns(four):
     moment = time.monotonic()
     four["n3"].power_off()
@@ -142,7 +141,6 @@ def test_primary_dies(four):
     whole(four, {"n1": new, **followers}, 90)
 
 
-@with_all
 def test_upstream_becomes_the_primary(four):
     with four.writers() as record:
         wait_for(lambda: len(record.acknowledged("n1")) > 100, 20, "writes")

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from conftest import PATIENT, PATIENT_LEASE, Shelf, needs_product, with_all
+from conftest import PATIENT, PATIENT_LEASE, Shelf, needs_product
 from lab import sandbox, settings
 from lab.lab import holds_for, wait_for, writes_continue
 from lab.pki import Site
@@ -63,7 +63,6 @@ def test_created_and_joined_without_any_key(trio):
     assert {one["verdict"] for one in findings(trio["n1"], "peer ports")} == {"ok"}
 
 
-@with_all
 def test_replctl_asks_the_others_when_its_daemon_is_down(trio):
     silent = standby_of(trio)
     silent.stop_daemon()
@@ -96,7 +95,6 @@ def test_failover(trio):
     assert trio.wait_healthy(60) is host
 
 
-@with_all
 def test_renewed_while_all_runs(trio, site):
     """From another authority, as it happens each few years: both are believed while the hosts change."""
     primary = trio.primary()
@@ -123,7 +121,6 @@ def test_renewed_while_all_runs(trio, site):
     wait_for(lambda: {one["verdict"] for one in findings(trio["n1"], "certificate")} == {"ok"}, 20, "all are right")
 
 
-@with_all
 def test_a_slip_in_a_renewal_and_a_restart(trio, site):
     """A private key that others may read: told, and the primary's daemon goes on with the one before."""
     primary = trio.primary()
@@ -182,7 +179,6 @@ def test_wrong_certificates(trio, site):
     trio.wait_healthy(60)
 
 
-@with_all
 def test_doctor_warns_before_the_end(trio, site):
     standby = standby_of(trio)
     site.equip(standby, begins=-86400 * 60, ends=86400 * 2)
@@ -196,7 +192,6 @@ def test_doctor_warns_before_the_end(trio, site):
     site.equip(standby)
 
 
-@with_all
 def test_from_the_key_to_certificates_and_back(new_lab, site):
     """Node by node, under load. No write fails, and no daemon takes the lead from the other."""
     lab = new_lab("moving")
@@ -236,7 +231,6 @@ def test_from_the_key_to_certificates_and_back(new_lab, site):
     assert lab.primary() is primary
 
 
-@with_all
 def test_all_certificates_have_ended(trio, site):
     """Nobody has renewed them. The members know each other, and the cluster survives restarts and a cut of its network."""
     primary, hosts = trio.primary(), list(trio.hosts.values())

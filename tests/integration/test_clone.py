@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import hints
-from conftest import PATIENT, SETTINGS, needs_product, with_all
+from conftest import PATIENT, SETTINGS, needs_product
 from hosts import folder, others
 from lab import processes, sandbox, settings
 from lab.lab import holds_for, wait_for
@@ -52,7 +52,6 @@ def test_planned_switchover(trio):
     assert operation(target) is None
 
 
-@with_all
 def test_planned_switchover_that_is_not_possible_then(trio):
     primary = trio.primary()
     target = others(trio, primary)[0]
@@ -70,7 +69,6 @@ def test_planned_switchover_that_is_not_possible_then(trio):
 # ---- copies -----------------------------------------------------------------------------------------------
 
 
-@with_all
 def test_clone_from_a_standby_that_spares_the_primary(trio):
     """The node serves while it is copied, and is away for as long as it takes to exchange two folders."""
     primary = trio.primary()
@@ -127,7 +125,6 @@ def test_clone_whose_daemon_dies(trio):
     primary.sql("drop table bulk")
 
 
-@with_all
 def test_clone_is_shown_and_aborted_like_other_operations(trio):
     primary = trio.wait_healthy()
     standby = others(trio, primary)[0]
@@ -179,7 +176,6 @@ def test_another_node_is_promoted_while_it_is_copied(trio):
     assert trio.wait_healthy(60) is new
 
 
-@with_all
 def test_clone_by_a_command_that_fails(trio):
     """The copy cannot be made: the old server runs on, and was never stopped."""
     primary = trio.primary()
@@ -252,7 +248,6 @@ def test_clone_from_pgbackrest(new_lab):
     lab.wait_healthy(60)
 
 
-@with_all
 def test_tablespaces_have_a_place_of_their_own(new_lab):
     needs_product()
     lab = new_lab("spaces")
@@ -282,7 +277,6 @@ def test_tablespaces_have_a_place_of_their_own(new_lab):
     assert "repld-old-1.DS_Store" in os.listdir(places[1]) and first.value("select count(*) from far") == 1000
 
 
-@with_all
 def test_a_folder_that_postgres_may_not_read(new_lab):
     """The folder that mkfs leaves in a mount point: neither pg_basebackup nor pg_rewind gets past it."""
     needs_product()
@@ -305,7 +299,6 @@ def test_a_folder_that_postgres_may_not_read(new_lab):
     lab.wait_healthy(60)
 
 
-@with_all
 def test_a_host_that_waits_for_its_first_copy_raises_no_alarm(new_lab):
     needs_product()
     lab = new_lab("waits")
@@ -314,7 +307,6 @@ def test_a_host_that_waits_for_its_first_copy_raises_no_alarm(new_lab):
     holds_for(5, lambda: "cannot determine whether the local PostgreSQL server is writable" not in host.log_text(), "no warning, which a member gives after 3 s")
 
 
-@with_all
 def test_a_wiped_primary_is_reported_as_empty_and_cloned(duo):
     old, new = roles(duo)
     postmaster = old.postmaster()
@@ -324,7 +316,6 @@ def test_a_wiped_primary_is_reported_as_empty_and_cloned(duo):
     follow_clone_hint(new, old, f'{old.data}" is empty')
 
 
-@with_all
 def test_removed_wal_is_recognised_less_than_a_segment_behind(duo):
     primary, standby = roles(duo)
     primary.sql("select pg_switch_wal()")
@@ -344,7 +335,6 @@ def test_removed_wal_is_recognised_less_than_a_segment_behind(duo):
     follow_clone_hint(primary, standby, "WAL")
 
 
-@with_all
 def test_the_only_standby_is_cloned_while_commits_wait_for_it(new_lab):
     lab = new_lab().build(data=2, settings_={**PATIENT, "synchronous": "1", "strict": "on"})
     primary, standby = roles(lab)

@@ -5,7 +5,6 @@ import psycopg2
 import pytest
 
 from compat import answers
-from conftest import with_all
 from hosts import events
 from lab import http, versions
 from lab.lab import holds_for, wait_for, writes_continue
@@ -78,7 +77,6 @@ def test_events(trio):
     assert events
 
 
-@with_all
 def test_ten_thousand_events(trio):
     """None is left out, and the newest comes first, whichever node told of it first."""
     primary = trio.primary()
@@ -109,7 +107,6 @@ def test_metadata_schema(trio):
         standby.sql("delete from repld.nodes", database="repld")
 
 
-@with_all
 def test_monitoring_history(trio):
     """One row per standby and interval while the setting is on; rows older than the limit go."""
     primary = trio.primary()
@@ -199,7 +196,6 @@ def test_server_down_and_no_cluster(new_lab, trio_shelf):
     assert again.code == 2, again
 
 
-@with_all
 def test_events_outlast_a_restart_without_a_primary(duo):
     primary, standby = roles(duo)
     before = len(events(primary, "server_start"))

@@ -1,11 +1,8 @@
 """Commands for the primary while the role moves or a daemon has just started."""
 from concurrent.futures import ThreadPoolExecutor
 
-from conftest import with_all
 from lab.lab import wait_for
 from paired import roles
-
-pytestmark = with_all
 
 
 def test_a_command_for_the_primary_waits_for_the_promotion(duo):

@@ -3,7 +3,7 @@ import os
 
 import pytest
 
-from conftest import PATIENT, SETTINGS, with_all
+from conftest import PATIENT, SETTINGS
 from hosts import events
 from lab import slow_link
 from lab.consumers import Archiver
@@ -22,7 +22,6 @@ def wait_for_replay(primary, standbys):
     wait_for(lambda: all(host.value("select pg_last_wal_replay_lsn() >= %s::pg_lsn", [end]) for host in standbys), 30, "replay")
 
 
-@with_all
 def test_a_former_primary_with_a_leftover_conninfo_confirms_nothing_at_its_boot(new_lab):
     lab = new_lab()
     old, new, other = lab.add("n1", 1), lab.add("n2", 2, priority=200), lab.add("n3", 3)
@@ -49,7 +48,6 @@ def test_a_former_primary_with_a_leftover_conninfo_confirms_nothing_at_its_boot(
         new.sql("insert into kept values (1)", deadline=3)
 
 
-@with_all
 @pytest.mark.parametrize("archive_mode", ["off", "on"])
 def test_a_restore_command_that_returns_unfinished_segments_is_reported(new_lab, archive_mode):
     lab = new_lab()
@@ -73,7 +71,6 @@ def test_a_restore_command_that_returns_unfinished_segments_is_reported(new_lab,
         wait_for(lambda: not warned(), 60, "the warning is gone")
 
 
-@with_all
 def test_a_promotion_that_stops_at_damaged_wal_does_not_deny_the_loss(new_lab):
     lab = new_lab()
     old, new = lab.build(data=2, settings_=STRICT).data_hosts()
@@ -90,7 +87,6 @@ def test_a_promotion_that_stops_at_damaged_wal_does_not_deny_the_loss(new_lab):
     assert summary["evidence"]["loss"] == "unknown" and events(new, "wal_not_replayed")
 
 
-@with_all
 def test_many_commits_of_one_statement_are_not_one_long_wait(new_lab):
     lab = new_lab()
     primary, standby = lab.build(data=2, settings_={**PATIENT, "synchronous": "1", "degrade_delay": "3s"}).data_hosts()

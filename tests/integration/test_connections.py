@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from conftest import PATIENT, needs_postgres, needs_product, with_all
+from conftest import PATIENT, needs_postgres, needs_product
 from hosts import folder, lose_and_return, others
 from lab import processes, settings, versions
 from lab.consumers import has_library
@@ -15,7 +15,6 @@ from lab.lab import wait_for
 from lab.network import Skipped
 from lab.pki import Site
 
-pytestmark = with_all
 # Each calls the function or operator that it shadows, and logs who has called it.
 SHADOWS = """
 create function public.caught() returns void language plpgsql

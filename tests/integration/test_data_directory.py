@@ -13,14 +13,14 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import restorable
-from conftest import PATIENT, PATIENT_LEASE, Shelf, needs_product, with_all
+from conftest import PATIENT, PATIENT_LEASE, Shelf, needs_product
 from hosts import folder, others
 from lab import http, sandbox, settings
 from lab.lab import holds_for, wait_for
 from lab.loss import Loss
 from lab.overlay import run
 
-pytestmark = [with_all, pytest.mark.skipif(sandbox.mode() == "loopback", reason="needs namespaces")]
+pytestmark = pytest.mark.skipif(sandbox.mode() == "loopback", reason="needs namespaces")
 EXT4_IOC_SHUTDOWN = 0x8004587D
 
 

@@ -8,7 +8,6 @@ import pytest
 
 import archived
 from archived import history_is_archived, standby_of, switch_over, timeline_of, unsafe
-from conftest import with_all
 from hosts import others
 from lab import processes, sandbox
 from lab.lab import wait_for
@@ -27,7 +26,6 @@ def archive_a_fork(archive, primary, fork):
         file.write(f"{earlier}{living}\t{fork}\tno recovery target specified\n")
 
 
-@with_all
 def test_a_standby_that_aims_at_a_dead_end_streams_again(trio, archive):
     """It hears of that timeline when its stream breaks, and PostgreSQL never goes back on it."""
     archive.add_row()
@@ -48,7 +46,6 @@ def test_a_standby_that_aims_at_a_dead_end_streams_again(trio, archive):
     assert archive.restored_rows() == list(range(1, last + 1))
 
 
-@with_all
 def test_half_of_the_last_segment_in_the_archive_prevents_no_failover(trio, archive):
     """The primary's host dies while `cp` copies it. At the end of recovery PostgreSQL would take the archive's, and exit."""
     archive.add_row()
@@ -86,7 +83,6 @@ def set_parameter(host, name, value):
     host.sql("select pg_reload_conf()")
 
 
-@with_all
 def test_a_diverged_standby_starts_although_the_archive_has_other_wal_at_its_checkpoint(trio, archive):
     """As after a reboot, or a failover, before its rewind."""
     rogue = standby_of(trio)
@@ -168,8 +164,7 @@ def test_a_fence_starts_no_archiving(trio, archive):
         assert {line.split()[1] for line in file if line.startswith(segment)} == {"repld"}
 
 
-@pytest.mark.parametrize("fence, hangs", [("daemon", False), pytest.param("daemon", True, marks=with_all),
-                                          pytest.param("guard", False, marks=with_all)])
+@pytest.mark.parametrize("fence, hangs", [("daemon", False), ("daemon", True), ("guard", False)])
 def test_a_fence_during_a_copy(trio, archive, fence, hangs):
     """The copy stands still after 8 MB, until the server is gone or for ever."""
     old, gate = trio.primary(), os.path.join(trio.dir, "gate")
@@ -245,7 +240,6 @@ def test_another_server_has_archived_under_the_current_timeline(trio, archive):
     wait_for(lambda: not unsafe(trio, history) and not unsafe(trio, segment), 60, "the warnings end")
 
 
-@with_all
 @pytest.mark.usefixtures("default_timings")
 def test_a_timeline_of_a_server_that_was_promoted_without_repld(trio, archive):
     """It is in the archive under the number after the cluster's: a restore would follow it, and so would standbys."""
@@ -288,7 +282,6 @@ def test_a_timeline_of_a_server_that_was_promoted_without_repld(trio, archive):
     assert archive.restored_rows() == list(range(1, last + 1))
 
 
-@with_all
 def test_a_standby_that_misses_two_promotions_in_one_segment_catches_up_in_a_quiet_cluster(trio, archive):
     archive.add_row()
     standby, other = others(trio, trio.primary())[:2]
@@ -331,7 +324,6 @@ def test_what_a_server_promoted_without_repld_has_left_is_not_archived(trio, arc
     os.unlink(done)
 
 
-@with_all
 def test_a_node_that_leaves_is_told_of_the_archive(trio):
     """Its server keeps its archive_command, and would bring its own timeline there."""
     told = standby_of(trio).replctl("node", "leave", "--dry-run")
@@ -340,7 +332,7 @@ def test_a_node_that_leaves_is_told_of_the_archive(trio):
     assert "archive" not in told.err, told
 
 
-@pytest.mark.parametrize("archive_works", [True, pytest.param(False, marks=with_all)])
+@pytest.mark.parametrize("archive_works", [True, False])
 def test_the_primary_fails_in_the_middle_of_a_record(trio, archive, archive_works):
     """Every host has the segment with the first part of the record, and nobody has the rest."""
     old = trio.primary()

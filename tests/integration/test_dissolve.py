@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from conftest import PATIENT, needs_product, with_all
+from conftest import PATIENT, needs_product
 from lab import consumers, crash_points, http, settings
 from lab.lab import holds_for, wait_for, writes_continue
 
@@ -106,7 +106,7 @@ def test_neither_a_vote_nor_a_table_is_lost_by_mistake(lab):
     assert primary.sql("select n from repld.mine", database="repld") == [(1,)]
 
 
-@pytest.mark.parametrize("victim", ["n1", pytest.param("n2", marks=with_all), pytest.param("w", marks=with_all)])
+@pytest.mark.parametrize("victim", ["n1", "n2", "w"])
 def test_a_crash_at_any_step_is_finished_by_repeating_the_command(lab, victim):
     wait_synchronous(lab["n1"])
     server = lab["n1"].postmaster()
@@ -126,7 +126,6 @@ def test_a_crash_at_any_step_is_finished_by_repeating_the_command(lab, victim):
         assert not record.failed(lab["n1"]) and not record.lost(lab["n1"])
 
 
-@with_all
 @pytest.mark.parametrize("crash", [False, True])
 def test_a_new_cluster_reuses_the_ballots_of_the_dissolved_one(new_lab, crash):
     """The daemons keep running. They have seen many rounds of the first ballot, or its primary's crash."""

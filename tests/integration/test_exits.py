@@ -3,7 +3,7 @@ import os
 import re
 import shutil
 
-from conftest import LEASE, SETTINGS, with_all
+from conftest import LEASE, SETTINGS
 from lab import sandbox
 from lab.lab import holds_for, wait_for
 from lab.pki import Site
@@ -43,7 +43,6 @@ def order(host, note):
     host.sql("insert into orders values (%s)", (note,), deadline=30)
 
 
-@with_all
 def test_two_hosts_without_a_witness(new_lab):
     """The only vote follows the primary. After a forced quorum the lost host elects itself, then yields."""
     lab = new_lab().build(data=2, witness=False, settings_=SETTINGS)
@@ -72,7 +71,6 @@ def test_two_hosts_without_a_witness(new_lab):
     wait_for(lambda: orders(n2) == ["new era"], 20, "n2 has the data of the new era")
 
 
-@with_all
 def test_a_lost_host_yields_with_certificates_and_after_its_id_is_reused(new_lab):
     site = Site(os.path.join(sandbox.directory(), "site"))
     lab = new_lab().build(data=2, witness=False, settings_=SETTINGS, options={"site": site})
@@ -120,7 +118,6 @@ def test_both_sides_are_forced(new_lab):
     wait_for(lambda: orders(n1) == ["n2"], 20, "n1 has the chosen data")
 
 
-@with_all
 def test_a_paused_primary_is_lost_with_manual_failover(new_lab):
     lab = new_lab().build(data=2, witness=True, settings_={**SETTINGS, "failover": "manual"})
     lab["n1"].replctl("cluster", "pause")
@@ -174,7 +171,6 @@ def test_a_standby_that_lacks_commits(new_lab):
     assert set(orders(standby)) == {"kept", "new"}
 
 
-@with_all
 def test_accepting_data_loss_does_not_wait_for_wal_that_cannot_be_fetched(new_lab):
     """n3 is ahead and its daemon answers, but a firewall blocks its PostgreSQL port."""
     lab = new_lab().build(data=3, witness=False, settings_={**SETTINGS, "failover": "manual"})

@@ -6,7 +6,7 @@ import time
 import psycopg2
 import pytest
 
-from conftest import PATIENT, SETTINGS, with_all
+from conftest import PATIENT, SETTINGS
 from hosts import lose_and_return, others
 from lab.lab import PATIENCE, holds_for, wait_for
 from lab.settings import repld_text, write_file, write_repld
@@ -54,7 +54,6 @@ def test_a_large_demote_margin_allows_a_promotion(new_lab):
     wait_for(lambda: lab.primaries([lab["n2"]]), 30, "n2 takes over")
 
 
-@with_all
 def test_three_in_a_row(trio):
     with trio.writers() as record:
         kills = [crash(trio, record) for _ in range(3)]
@@ -131,7 +130,6 @@ def test_primary_host_loses_power(trio):
     print(f"longest gap {record.longest_gap(since=moment).seconds:.2f} s")
 
 
-@with_all
 def test_a_standby_that_missed_three_failovers_streams_soon(trio):
     """PostgreSQL by itself mostly rests for five seconds at the end of each timeline on the way, and the new primary is alone."""
     away = next(host for host in trio.data_hosts() if host is not trio.primary())
@@ -161,7 +159,6 @@ def _next_primary(lab, members):
     return wait_for(elected, 60, "a leader of a later term")
 
 
-@with_all
 def test_the_source_of_a_rewind_is_lost(trio):
     """The old primary was rewound and waits for WAL that its source has written meanwhile. Then that host dies, and the next
     primary never had this WAL: no start and no second rewind brings the old one back, a clone does."""
@@ -217,7 +214,6 @@ def _answers(host):
         return False
 
 
-@with_all
 def test_a_conninfo_without_a_database_allows_a_rewind(new_lab):
     lab = new_lab()
     for number in (1, 2, 3):

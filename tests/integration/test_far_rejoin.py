@@ -3,7 +3,7 @@ import os
 
 import pytest
 
-from conftest import needs_product, with_all
+from conftest import needs_product
 from lab import slow_link
 from lab.loss import Loss
 
@@ -38,7 +38,6 @@ def test_comparing_wal_does_not_download_it(new_lab):
     assert received - before < copied_by_pg_rewind + 8 * MB
 
 
-@with_all
 @pytest.mark.parametrize("round_trip, share_lost", [(0.5, 0), (0.08, 0.01)])
 def test_a_rewind_and_a_clone_log_in_from_afar(new_lab, round_trip, share_lost):
     lab = build(new_lab, PASSWORD)
@@ -55,7 +54,6 @@ def test_a_rewind_and_a_clone_log_in_from_afar(new_lab, round_trip, share_lost):
     assert lab.wait_healthy(180) is loss.new
 
 
-@with_all
 def test_lost_rows_arrive_for_longer_than_the_timeout(new_lab):
     tables = [f"orders{number}" for number in range(50)]   # a round trip for each
     lab = build(new_lab, lost_rows_timeout="20s")

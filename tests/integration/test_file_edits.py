@@ -8,7 +8,7 @@ import pytest
 
 import archived
 import slotted
-from conftest import SETTINGS, Shelf, needs_product, with_all
+from conftest import SETTINGS, Shelf, needs_product
 from hosts import others
 from lab import consumers, settings, versions
 from lab.consumers import copies, slot_names, wait_for_copies
@@ -172,7 +172,6 @@ def test_the_history_file_of_another_server_stays(lab):
     lab.wait_healthy(60)
 
 
-@with_all
 def test_an_interrupted_rewind_ends_with_a_clone(lab):
     standby = others(lab, lab.primary())[0]
     standby.power_off()
@@ -216,7 +215,6 @@ def test_a_torn_record_stays_until_a_printed_command_is_run(lab):
     configure(lab, max_lag="16MB", primary_wait="5min")
 
 
-@with_all
 def test_postgresql_16_needs_no_file_edit_for_a_copy(new_lab):
     lab = new_lab()
     lab.bin_dir = versions.programs(16)[1]
@@ -231,7 +229,6 @@ def test_postgresql_16_needs_no_file_edit_for_a_copy(new_lab):
     assert slotted.all_intact(slotted.switch_over(lab)[1])
 
 
-@with_all
 def test_a_segment_that_the_archive_already_has_is_left_to_the_operator(new_lab):
     lab = new_lab()
     archived.build(lab, data=2)

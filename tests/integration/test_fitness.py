@@ -4,7 +4,7 @@ import signal
 
 import pytest
 
-from conftest import SETTINGS, needs_product, with_all
+from conftest import SETTINGS, needs_product
 from lab import settings
 from lab.lab import Lab, wait_for
 
@@ -71,7 +71,6 @@ def namespace_pid(pid):
         return None
 
 
-@with_all
 def test_a_host_that_shuts_down_hands_over_to_the_fit_standby(lab):
     prefer(lab, "n2")
     admit(lab["n1"], lab["n3"])
@@ -98,7 +97,6 @@ def test_without_a_fit_standby_a_restart_keeps_the_primary(lab):
     assert primary.value("select timeline_id from pg_control_checkpoint()") == 1
 
 
-@with_all
 def test_the_alarm_outlasts_a_promotion_until_the_cause_is_fixed(lab):
     old, new, other = lab["n1"], lab["n2"], lab["n3"]
     admit(old)
@@ -117,7 +115,6 @@ def test_the_alarm_outlasts_a_promotion_until_the_cause_is_fixed(lab):
     lab.wait_healthy()
 
 
-@with_all
 def test_a_syntax_error_in_the_parameters_hides_no_lockout(lab):
     primary, broken, other = lab["n1"], lab["n2"], lab["n3"]
     for host in (broken, other):
@@ -129,7 +126,6 @@ def test_a_syntax_error_in_the_parameters_hides_no_lockout(lab):
     assert primary.replctl("node", "sync", "--from", "n3", "--dry-run", check=False).code == 2
 
 
-@with_all
 def test_a_standby_that_nobody_could_follow_is_unfit_until_that_is_repaired(lab):
     primary, closed = lab["n1"], lab["n2"]
     path = os.path.join(closed.data, "pg_hba.conf")

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from conftest import LEASE, SETTINGS, needs_product, with_all
+from conftest import LEASE, SETTINGS, needs_product
 from lab import sandbox
 from lab.lab import holds_for, wait_for, writes_continue
 from paired import join, roles
@@ -62,7 +62,6 @@ def test_last_node_leads_when_a_person_says_so(pair):
     assert pair.wait_healthy(60, members=[primary, left]) is left
 
 
-@with_all
 def test_a_standby_that_is_never_elected_leads_when_a_person_insists(new_lab):
     """Priority 0, on another site. The first site is gone, but for the witness."""
     lab = new_lab()
@@ -82,7 +81,6 @@ def test_a_standby_that_is_never_elected_leads_when_a_person_insists(new_lab):
     wait_for(lambda: lab.primaries([left]) == [left], 40, "it leads again")
 
 
-@with_all
 def test_a_host_that_was_declared_lost_needs_to_join(duo, duo_shelf):
     lost, left = roles(duo)
     duo["w"].power_off()

@@ -7,7 +7,6 @@ import pytest
 
 import archived
 from archived import Archive, timeline_of
-from conftest import with_all
 from hosts import events, lose_and_return, others
 from lab.lab import holds_for, wait_for
 
@@ -64,7 +63,6 @@ def test_the_archive_is_unreachable_during_a_failover(lab):
     survives_a_power_cut(lab)
 
 
-@with_all
 def test_segments_outlive_their_history_file(lab):
     archive_foreign_wal(lab)
     os.unlink(os.path.join(Archive(lab).path, "00000002.history"))
@@ -72,7 +70,6 @@ def test_segments_outlive_their_history_file(lab):
     survives_a_power_cut(lab)
 
 
-@with_all
 def test_a_number_that_a_member_has_seen_stays_reserved(lab):
     files = archive_foreign_wal(lab)
     lab["n2"].replctl("node", "service", "--action", "restart", "--force")
@@ -83,7 +80,6 @@ def test_a_number_that_a_member_has_seen_stays_reserved(lab):
     assert timeline_of(lab["n2"]) == 3
 
 
-@with_all
 def test_a_standby_that_is_heading_for_a_foreign_timeline_is_restarted_first(lab):
     history = pathlib.Path(Archive(lab).path, "00000002.history")
     history.write_text("1\t1/0\tno recovery target specified\n", encoding="utf-8")
@@ -102,7 +98,6 @@ def test_a_copy_of_the_primary_archives(lab):
     survives_a_power_cut(lab)
 
 
-@with_all
 def test_standbys_read_the_archive_again_once_it_is_clean(lab):
     first, *rest = archive_foreign_wal(lab, recovers=False)
     wait_for(lambda: archived.unsafe(lab, first.name), 60, "a warning")
@@ -116,7 +111,6 @@ def test_standbys_read_the_archive_again_once_it_is_clean(lab):
     assert Archive(lab).restored_rows() == [1, 2]
 
 
-@with_all
 def test_a_former_primary_boots_without_the_archive(lab):
     old = lab["n1"]
     foreign = archive_foreign_wal(lab, recovers=False)[0]
@@ -130,7 +124,6 @@ def test_a_former_primary_boots_without_the_archive(lab):
     assert old.sql("select n from kept order by n") == [(1,), (2,)]
 
 
-@with_all
 def test_an_archive_command_that_stores_nothing_costs_no_number(new_lab):
     lab = new_lab()
     lab.build(data=2, options={"postgres": {"archive_mode": "on", "archive_command": "'true'", "restore_command": "'cp /none/%f %p'"}})
@@ -141,7 +134,6 @@ def test_an_archive_command_that_stores_nothing_costs_no_number(new_lab):
         assert timeline_of(target) == timeline
 
 
-@with_all
 def test_a_restore_command_on_the_command_line_is_left_alone(lab):
     standby = lab["n2"]
     standby.stop_daemon()
@@ -154,7 +146,6 @@ def test_a_restore_command_on_the_command_line_is_left_alone(lab):
     holds_for(3, lambda: standby.value("select pg_conf_load_time()") == loaded, "neither a reload nor a restart")
 
 
-@with_all
 def test_synchronous_mode_brings_the_next_audit_forward(lab):
     lab["n1"].replctl("cluster", "settings", "synchronous", "0")
     holds_for(12, lambda: reads_archive(lab["n2"]), "an audit in asynchronous mode finds nothing")

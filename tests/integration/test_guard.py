@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from conftest import LEASE, with_all
+from conftest import LEASE
 from guarded import elsewhere, grant_real_time, guard_of, no_overlap, wait_writes
 from lab import processes
 from lab.lab import wait_for, writes_continue
@@ -101,7 +101,6 @@ def test_daemon_and_guard_are_killed(trio):
 
 # ---- switched off -------------------------------------------------------------------------------------
 
-@with_all
 def test_switched_off_guard_is_told_of_in_every_status(trio):
     primary = trio.primary()
     standby = next(host for host in trio.data_hosts() if host is not primary)

@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from conftest import SETTINGS, with_all
+from conftest import SETTINGS
 from lab import http
 from lab.host import Host
 from lab.lab import wait_for
@@ -105,7 +105,6 @@ def test_created_strict(new_lab):
     assert new.value("show synchronous_standby_names").startswith("ANY 2 (")
 
 
-@with_all
 def test_a_failing_task_is_reported(trio):
     """repld may not edit the file, so the commit rule cannot be set."""
     primary = trio.primary()
@@ -120,7 +119,6 @@ def test_a_failing_task_is_reported(trio):
     settings(trio, synchronous=0)
 
 
-@with_all
 def test_subscription_and_local_commits_are_reported(synchronous_trio):
     lab = synchronous_trio
     primary, standby = lab.primary(), standbys(lab)[0]
@@ -137,7 +135,6 @@ def test_subscription_and_local_commits_are_reported(synchronous_trio):
     primary.sql("drop subscription feed")
 
 
-@with_all
 def test_failover_despite_invalid_lines(synchronous_trio):
     lab = synchronous_trio
     old = lab.primary()

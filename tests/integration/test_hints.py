@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 import hints
-from conftest import SETTINGS, with_all
+from conftest import SETTINGS
 from hints import (case, cause, cluster_settings, edited, follow, follow_explain, hint_of, logical_slot, powered_off, reconnect, run,
                    server_file, wait_gone, write_wal)
 from lab import consumers, settings
@@ -144,17 +144,17 @@ def asynchronous_subscription(lab):
 # ---- hints whose command is the remedy ------------------------------------------------------------------
 
 @pytest.mark.parametrize(("state", "check", "node", "verb", "where"), [
-    case("pause", after("n1", "cluster pause"), "pause", None, "cluster resume", "w", slow=False),
-    case("drain", after("n1", "node drain n2"), "drain", "n2", "node undrain", "w", slow=False),
-    case("replay_paused", after("n2", "standby replay pause"), "replay", "n2", "standby replay resume", "n2", slow=False),
-    case("similar_locations", similar_locations, "survive", None, "node set", "w", slow=False),
+    case("pause", after("n1", "cluster pause"), "pause", None, "cluster resume", "w"),
+    case("drain", after("n1", "node drain n2"), "drain", "n2", "node undrain", "w"),
+    case("replay_paused", after("n2", "standby replay pause"), "replay", "n2", "standby replay resume", "n2"),
+    case("similar_locations", similar_locations, "survive", None, "node set", "w"),
     case("priority_in_file", stated("priority: 7"), "attributes", "n2", "node set", "w"),
     case("location_in_file", stated("location: east"), "attributes", "n2", "node set", "w"),
-    case("password", changed_password, "connections", "n2", "cluster password", "n2", slow=False),
+    case("password", changed_password, "connections", "n2", "cluster password", "n2"),
     case("degraded", without_synchronous_standby(), "synchronous", "n1", "cluster settings synchronous", "w"),
     case("failover_limit", failover_limit_reached, "failover", None, "cluster resume", "w"),
     case("name_in_file", renamed, "attributes", "n2", "node set", "w"),
-    case("lost_standby", gone_for_good("n2"), "daemon", "n2", "standby unregister", "w", slow=False),
+    case("lost_standby", gone_for_good("n2"), "daemon", "n2", "standby unregister", "w"),
     case("lost_former_primary", gone_for_good("n1"), "daemon", "n1", "standby unregister", "w"),
     case("lost_witness", gone_for_good("w"), "daemon", "w", "witness unregister", "n2"),
     case("damaged_standby", damaged_standby, "start", "n2", "standby clone", "n2"),
@@ -202,7 +202,7 @@ def test_the_lines_for_pg_hba_let_the_standby_in(lab):
             wait_gone(w, "connections", "n2")
 
 
-@pytest.mark.parametrize(("name", "line"), [case("parameter", "postgresql.conf", "shared_bufers = 1GB\n", slow=False),
+@pytest.mark.parametrize(("name", "line"), [case("parameter", "postgresql.conf", "shared_bufers = 1GB\n"),
                                             case("rule", "pg_hba.conf", "host all all nonsense\n")])
 def test_a_reload_follows_the_repair_of_a_file(lab, name, line):
     n2, w = lab["n2"], lab["w"]
@@ -213,7 +213,6 @@ def test_a_reload_follows_the_repair_of_a_file(lab, name, line):
     wait_gone(w, "files", "n2")
 
 
-@with_all
 def test_the_log_has_the_output_of_a_failing_archive_command(lab):
     n1, w = lab["n1"], lab["w"]
     with server_file(n1, "postgresql.conf", last="archive_command = 'ls no-such-archive'\n"):
@@ -224,7 +223,6 @@ def test_the_log_has_the_output_of_a_failing_archive_command(lab):
     wait_gone(w, "archiving", "n1")
 
 
-@with_all
 def test_a_disabled_guard_is_enabled_in_the_file(lab):
     n2, w = lab["n2"], lab["w"]
 
@@ -240,7 +238,6 @@ def test_a_disabled_guard_is_enabled_in_the_file(lab):
     settings.write_repld(n2)
 
 
-@with_all
 def test_a_run_directory_is_closed_with_chmod(lab):
     n2, w = lab["n2"], lab["w"]
     os.chmod(n2.run_dir, 0o702)
@@ -248,7 +245,6 @@ def test_a_run_directory_is_closed_with_chmod(lab):
     wait_gone(w, "configuration", "n2")
 
 
-@with_all
 def test_a_lone_primary_gets_a_standby(lab):
     n1, n2, w = lab.hosts.values()
     n2.replctl("node", "leave")
@@ -262,7 +258,6 @@ def test_a_lone_primary_gets_a_standby(lab):
 
 # ---- hints whose command leads to the next step ---------------------------------------------------------
 
-@with_all
 def test_commits_proceed_without_strict(lab):
     """The next warning is that of the degraded mode, and its command ends it."""
     n1, w = lab["n1"], lab["w"]
@@ -273,7 +268,6 @@ def test_commits_proceed_without_strict(lab):
         wait_gone(w, "synchronous", "n1")
 
 
-@with_all
 def test_a_slot_copy_gets_feedback_and_then_a_restart(lab):
     n1, w = lab["n1"], lab["w"]
     n1.replctl("cluster", "parameter", "hot_standby_feedback", "off")
@@ -286,7 +280,6 @@ def test_a_slot_copy_gets_feedback_and_then_a_restart(lab):
         wait_gone(w, "slots", "n1")
 
 
-@with_all
 def test_the_status_names_what_is_wrong_with_the_guard(lab):
     n2, w = lab["n2"], lab["w"]
     program = os.path.join(n2.dir, "no-such-guard")
@@ -300,7 +293,6 @@ def test_the_status_names_what_is_wrong_with_the_guard(lab):
     wait_gone(w, "guard", "n2")
 
 
-@with_all
 def test_the_crosscheck_finds_a_broken_link(lab):
     n2 = lab["n2"]
     lab.network.cut_pair("n1", "n2")
@@ -310,7 +302,6 @@ def test_the_crosscheck_finds_a_broken_link(lab):
     assert found.code == 25 and failed == {("n1", "n2"), ("n2", "n1")}
 
 
-@with_all
 def test_explain_ends_a_pause_whose_primary_is_down(lab):
     lab["n1"].replctl("cluster", "pause")
     lab["n1"].stop_server()
@@ -349,7 +340,7 @@ def lost_majority(lab):
 
 
 @pytest.mark.parametrize(("state", "check", "node", "action"), [
-    case("manual_failover", manual_failover, "primary", None, "promote", slow=False),
+    case("manual_failover", manual_failover, "primary", None, "promote"),
     case("priority_0", standby_with_priority_0, "primary", None, "promote_force"),
     case("failover_limit", failover_beyond_the_limit, "primary", None, "promote"),
     case("no_quorum", lost_majority, "voters", None, "force_quorum"),
@@ -363,7 +354,6 @@ def test_explain_leads_to_a_primary(lab, state, check, node, action):
     lab.wait_healthy(60)
 
 
-@with_all
 def test_a_restart_loads_a_replaced_binary(new_lab):
     lab = new_lab()
     lab.bin_dir = shutil.copytree(lab.bin_dir, os.path.join(lab.dir, "programs"))
@@ -393,7 +383,6 @@ def missing_wal(lab):
     yield
 
 
-@with_all
 def test_a_standby_that_lacks_wal_is_cloned(lab):
     n2, w = lab["n2"], lab["w"]
     with missing_wal(lab):
@@ -402,7 +391,6 @@ def test_a_standby_that_lacks_wal_is_cloned(lab):
         wait_gone(w, "streaming", "n2")
 
 
-@with_all
 def test_a_standby_that_was_stopped_in_a_pause_is_started(lab):
     n2, w = lab["n2"], lab["w"]
     w.replctl("cluster", "pause")
@@ -413,7 +401,6 @@ def test_a_standby_that_was_stopped_in_a_pause_is_started(lab):
     w.replctl("cluster", "resume")
 
 
-@with_all
 def test_a_primary_that_was_stopped_in_a_pause_is_reported(lab):
     lab["n1"].replctl("cluster", "pause")
     lab["n1"].stop_server()
@@ -422,7 +409,6 @@ def test_a_primary_that_was_stopped_in_a_pause_is_reported(lab):
     lab.wait_healthy(60)
 
 
-@with_all
 def test_doctor_names_the_rule_that_replication_lacks(lab):
     n1, n2, w = lab.hosts.values()
     with server_file(n1, "pg_hba.conf", first=f"host replication all {n2.address}/32 reject\n"):

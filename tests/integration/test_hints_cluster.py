@@ -7,12 +7,11 @@ import signal
 import pytest
 
 import hints
-from conftest import PATIENT, SETTINGS, with_all
+from conftest import PATIENT, SETTINGS
 from hints import cause, cluster_settings, follow, hint_of, logical_slot, powered_off, problems, run, server_file, wait_gone, write_wal
 from lab import consumers, processes
 from lab.lab import wait_for
 
-pytestmark = with_all
 lab_fixture, shelf_fixture = hints.lab_fixture, hints.shelf_fixture
 
 

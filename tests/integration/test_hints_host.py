@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 import hints
-from conftest import SETTINGS, with_all
+from conftest import SETTINGS
 from hints import (cause, cluster_settings, edited, follow, follow_explain, hint_of, powered_off, problems, reconnect, run, server_file,
                    wait_gone, write_wal)
 from lab import http, sandbox, settings
@@ -19,7 +19,6 @@ from lab.pki import Site
 from lab.pooler import Pooler, named_by
 from lab.sql import Connection
 
-pytestmark = with_all
 lab_fixture, shelf_fixture = hints.lab_fixture, hints.shelf_fixture
 
 

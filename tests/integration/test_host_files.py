@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from conftest import SETTINGS, Shelf, needs_product, with_all
+from conftest import SETTINGS, Shelf, needs_product
 from hosts import lose_and_return, others
 from lab import sandbox, settings
 from lab.lab import wait_for
@@ -98,7 +98,6 @@ def test_replacing_an_unrelated_cluster_keeps_the_settings_of_the_primary(trio):
     assert "# host n1" in read(trio["n3"], "pg_hba.conf"), "initdb's defaults do not replace the primary's files"
 
 
-@with_all
 def test_clients_have_a_network_of_their_own(trio):
     assert show(trio["n3"], "listen_addresses") == [f"localhost,{trio['n3'].address},{client_address(trio['n3'])}"]
     old = trio.primary()
@@ -112,7 +111,6 @@ def test_clients_have_a_network_of_their_own(trio):
     wait_for(lambda: "eth1" not in str(trio.show(old)["warnings"]), 30, "the warning ends")
 
 
-@with_all
 def test_a_dropped_database_is_created_again(trio):
     """The rewind in the next test needs it."""
     primary = trio.primary()
@@ -157,7 +155,6 @@ def test_a_rewind_keeps_what_the_configuration_refers_to(trio):
     assert "COMMIT" in old.pg("pg_waldump", min(kept), check=False).out
 
 
-@with_all
 def test_a_raised_limit_is_taken_back(trio):
     standby = others(trio, trio.primary())[0]
     standby.sql("alter system set max_connections = 40")
@@ -177,7 +174,6 @@ def test_a_raised_limit_is_taken_back(trio):
     restart(trio, standby)
 
 
-@with_all
 def test_a_password_that_is_rotated_in_the_operators_passfiles(trio):
     primary = trio.primary()
     for host in trio.data_hosts():
@@ -205,7 +201,6 @@ def test_a_rewind_that_cannot_be_finished_ends_in_a_clone(trio):
     assert read(standby, "postgresql.conf") == before
 
 
-@with_all
 def test_a_connection_made_during_the_start_of_the_daemon_stays_open(trio):
     standby = others(trio, trio.primary())[0]
     guard = standby.guard_pid()
@@ -225,7 +220,6 @@ def test_a_connection_made_during_the_start_of_the_daemon_stays_open(trio):
         assert not closed.poll(0), "the daemon has closed the connection"
 
 
-@with_all
 def test_clone_of_a_missing_data_directory_right_after_the_daemon_starts(trio):
     standby = others(trio, trio.primary())[0]
     standby.power_off()

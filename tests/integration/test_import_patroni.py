@@ -7,7 +7,7 @@ import subprocess
 import pytest
 import yaml
 
-from conftest import needs_product, with_all
+from conftest import needs_product
 from lab import settings
 from lab.lab import wait_for
 
@@ -111,7 +111,6 @@ def write_real_config(host, tags=None, **restapi):
     return config
 
 
-@with_all
 @pytest.mark.skipif(not shutil.which("patroni"), reason="Patroni is not installed")
 @pytest.mark.parametrize("tls", [{}, {"certfile": "api.crt", "keyfile": "api.key"}], ids=["http", "https"])
 def test_the_running_patroni_wins_over_its_files(host, tls):
@@ -133,7 +132,6 @@ def test_the_running_patroni_wins_over_its_files(host, tls):
     assert len(after.json["warnings"]) == len(before.json["warnings"]) + 2, after.json["warnings"]
 
 
-@with_all
 @pytest.mark.skipif(not shutil.which("patroni"), reason="Patroni is not installed")
 def test_a_real_patroni_is_taken_over_only_when_it_has_gone(host):
     config = write_real_config(host)

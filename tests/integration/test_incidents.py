@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from conftest import SETTINGS, Shelf, needs_product, with_all
+from conftest import SETTINGS, Shelf, needs_product
 from lab import settings
 from lab.lab import NotInTime, holds_for, wait_for
 from lab.pooler import known_to_repld
@@ -166,7 +166,6 @@ def test_configuration_typo(lab):
     lab["n1"].replctl("node", "check", check=False)
 
 
-@with_all
 def test_lost_majority(lab):
     n1, n2, w = everywhere(lab)
     for host in (n2, w):
@@ -177,7 +176,6 @@ def test_lost_majority(lab):
         lab.start_daemon(host)
 
 
-@with_all
 def test_dead_pooler(lab):
     with known_to_repld(lab, lab["n2"]) as pooler:
         wait_for(lambda: "RELOAD" in pathlib.Path(pooler.log).read_text(encoding="utf-8"), 30, "repld has routed it")
@@ -185,7 +183,6 @@ def test_dead_pooler(lab):
         expect("dead_pooler", everywhere(lab), "pgbouncer")
 
 
-@with_all
 def test_failing_archive_command(lab):
     broken = pathlib.Path(lab["n1"].dir, "archive.broken")
     broken.touch()
@@ -196,7 +193,6 @@ def test_failing_archive_command(lab):
     lab["n1"].sql("select pg_logical_emit_message(true, 'test', ''), pg_switch_wal()")
 
 
-@with_all
 def test_a_standby_is_cut_off_from_the_primary(lab):
     n1, n2, _ = everywhere(lab)
     lab.network.cut_pair("n1", "n2")
@@ -208,7 +204,6 @@ def test_a_standby_is_cut_off_from_the_primary(lab):
     lab.network.heal()
 
 
-@with_all
 def test_a_loss_is_reported_once_across_a_switchover(lab):
     n1, n2, w = everywhere(lab)
     before = reachability_events(n1, "w")
@@ -224,7 +219,6 @@ def test_a_loss_is_reported_once_across_a_switchover(lab):
     wait_for(lambda: reachability_events(n2, "w") == [*lost, "node_reachable"], 40, "the new primary reports the return")
 
 
-@with_all
 def test_failed_rewind(lab):
     n1, n2, w = everywhere(lab)
     lab.network.cut_port("n1", "n2", n1.port)
@@ -242,7 +236,6 @@ def test_failed_rewind(lab):
     n1.replctl("standby", "clone", "--yes", limit=120)
 
 
-@with_all
 def test_full_disk(new_lab):
     """The standby's pg_wal is on a small disk that fills up."""
     lab = new_lab()
@@ -266,7 +259,6 @@ def test_full_disk(new_lab):
         subprocess.run(["umount", "-l", disk], check=True, timeout=20)
 
 
-@with_all
 def test_upgrade_in_progress(new_lab):
     cluster = Cluster(new_lab)
     command = cluster.begin()

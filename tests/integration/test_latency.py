@@ -2,7 +2,7 @@
 import re
 
 import pytest
-from conftest import PATIENT, with_all
+from conftest import PATIENT
 from hosts import events
 
 from lab import slow_disk, slow_link
@@ -55,7 +55,6 @@ def test_the_deciding_voter_has_a_slow_disk(new_lab):
     assert new.postmaster() == server and not events(new, "commits_held")
 
 
-@with_all
 def test_the_suggested_lease_ends_the_latency_warning(new_lab):
     lab = build(new_lab)
     slow_disk.slow_fsync(lab["w"], 1)
@@ -65,7 +64,6 @@ def test_the_suggested_lease_ends_the_latency_warning(new_lab):
     wait_for(lambda: ("w", "latency") in findings(lab["n1"], "ok"), 40, "the warning ends")
 
 
-@with_all
 def test_a_node_joins_while_the_deciding_voter_has_a_slow_disk(new_lab):
     lab = build(new_lab)
     server = lab["n1"].postmaster()
@@ -77,7 +75,6 @@ def test_a_node_joins_while_the_deciding_voter_has_a_slow_disk(new_lab):
     assert joiner.sql("table kept") and lab["n1"].postmaster() == server
 
 
-@with_all
 def test_a_node_joins_a_slow_primary_and_becomes_synchronous(new_lab):
     lab = build(new_lab)
     primary, joiner = lab["n1"], lab.add("n3", 3)
@@ -93,7 +90,6 @@ def test_a_node_joins_a_slow_primary_and_becomes_synchronous(new_lab):
     assert primary.postmaster() == server
 
 
-@with_all
 def test_the_key_is_changed_beside_a_slow_disk(new_lab):
     lab = build(new_lab)
     slow_disk.slow_fsync(lab["w"], 2.2)
@@ -102,7 +98,6 @@ def test_the_key_is_changed_beside_a_slow_disk(new_lab):
     lab["n1"].replctl("cluster", "key", limit=60)
 
 
-@with_all
 def test_a_witness_with_a_slow_disk_joins(new_lab):
     lab = build(new_lab)
     joiner = lab.add("w2", 8, role="witness")
@@ -124,7 +119,6 @@ def test_a_failover_is_possible_as_soon_as_a_slow_witness_has_joined(new_lab):
     wait_for(lambda: lab.primaries([new]), 60, "n2 takes over")
 
 
-@with_all
 @pytest.mark.parametrize("event", ["lost_host", "crash", "switchover"])
 @pytest.mark.parametrize("slow", ["n1", "n2", "n3"])
 @pytest.mark.parametrize("values", [{}, {"synchronous": "1"}], ids=["async", "sync"])
@@ -146,7 +140,7 @@ def test_a_data_node_has_a_slow_disk(new_lab, values, slow, event):
     holds_for(20, lambda: new.postmaster() == server, "it stays the primary")
 
 
-@pytest.mark.parametrize("values", [pytest.param({}, marks=with_all), {"synchronous": "1"}], ids=["async", "sync"])
+@pytest.mark.parametrize("values", [{}, {"synchronous": "1"}], ids=["async", "sync"])
 def test_hosts_are_half_a_second_apart(new_lab, values):
     lab = build(new_lab, data=3, **values)
     first, second, third = lab.data_hosts()
@@ -160,7 +154,6 @@ def test_hosts_are_half_a_second_apart(new_lab, values):
     takes_over(lab, wait_for(lambda: lab.primaries([first, third]), 90, "a new primary")[0])
 
 
-@with_all
 def test_a_join_and_a_forced_promotion_over_long_links(new_lab):
     lab = build(new_lab, failover="manual")
     old, joiner = lab["n1"], lab.add("n3", 3)
@@ -174,7 +167,6 @@ def test_a_join_and_a_forced_promotion_over_long_links(new_lab):
     takes_over(lab, joiner)
 
 
-@with_all
 def test_a_candidate_catches_up_over_a_long_link(new_lab):
     lab = build(new_lab, data=3, synchronous="1")
     old, new, _ = lab.data_hosts()
@@ -188,7 +180,6 @@ def test_a_candidate_catches_up_over_a_long_link(new_lab):
     assert new.sql("table last")
 
 
-@with_all
 def test_a_standby_that_gives_no_wal_does_not_block_an_asynchronous_failover(new_lab):
     lab = build(new_lab, data=3)
     old, new, ahead = lab.data_hosts()
@@ -202,7 +193,6 @@ def test_a_standby_that_gives_no_wal_does_not_block_an_asynchronous_failover(new
     wait_for(lambda: events(new, "salvage_failed"), 30, "the loss is reported")
 
 
-@with_all
 def test_unsent_wal_arrives_over_a_lossy_link(new_lab):
     lab = build(new_lab)
     old, new = lab.data_hosts()
@@ -215,8 +205,8 @@ def test_unsent_wal_arrives_over_a_lossy_link(new_lab):
     assert new.value("select count(*) from kept") == 15002
 
 
-@pytest.mark.parametrize(("values", "can_fetch"), [({"synchronous": "1"}, True), pytest.param({}, True, marks=with_all),
-                                                   pytest.param({}, False, marks=with_all)], ids=["sync", "async", "fetch_fails"])
+@pytest.mark.parametrize(("values", "can_fetch"), [({"synchronous": "1"}, True), ({}, True), ({}, False)],
+                         ids=["sync", "async", "fetch_fails"])
 def test_a_ready_standby_fetches_the_lead_of_a_slow_one(new_lab, values, can_fetch):
     lab = build(new_lab, data=3, **values)
     old, slow, ready = lab.data_hosts()

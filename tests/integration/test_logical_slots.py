@@ -11,7 +11,7 @@ import time
 import psycopg2
 import pytest
 import slotted
-from conftest import SETTINGS, needs_postgres, with_all
+from conftest import SETTINGS, needs_postgres
 from lab import consumers, processes, sandbox
 from lab.consumers import Archiver, Decoder, Load, copies, failover_reports, items, primary_of, slot_names, wait_for_copies
 from lab.host import Host
@@ -173,7 +173,6 @@ def test_a_slot_that_is_polled_is_not_reported_as_inactive(lab):
     drop_everywhere(lab, "polled")
 
 
-@with_all
 @needs_postgres(17)
 def test_a_sync_worker_that_keeps_failing_is_reported(lab):
     primary, others = lab.primary(), standbys(lab)
@@ -191,7 +190,6 @@ def test_a_sync_worker_that_keeps_failing_is_reported(lab):
     drop_everywhere(lab, "cdc")
 
 
-@with_all
 @pytest.mark.skipif(VERSION < 17, reason="PostgreSQL synchronizes slots from 17 on")
 def test_switching_slot_failover_off_strands_no_synchronized_copy(lab):
     """Only PostgreSQL's worker can advance or drop such a copy."""
@@ -224,7 +222,6 @@ def test_switching_slot_failover_off_strands_no_synchronized_copy(lab):
     primary.replctl("cluster", "settings", "slot_failover", "on")
 
 
-@with_all
 @pytest.mark.skipif(VERSION < 17, reason="PostgreSQL synchronizes slots from 17 on")
 def test_dissolving_names_the_way_to_remove_a_synchronized_copy(new_lab):
     lab = new_lab().build(data=2, settings_=SETTINGS, options={"postgres": consumers.SERVER})
@@ -239,7 +236,6 @@ def test_dissolving_names_the_way_to_remove_a_synchronized_copy(new_lab):
              30, "the standby streams, and no longer holds back VACUUM")
 
 
-@with_all
 def test_an_invalidated_slot_is_reported(lab):
     """Patroni issue 3641."""
     old = lab.primary()
@@ -263,7 +259,6 @@ def test_an_invalidated_slot_is_reported(lab):
     wait_for(lambda: not any("dead" in slot_names(host) for host in lab.data_hosts()), 30, "it is dropped everywhere")
 
 
-@with_all
 def test_a_copy_without_the_mapping_files_of_a_catalog_rewrite_is_not_ready(lab):
     primary, standby = lab.primary(), standbys(lab)[0]
     primary.sql("select pg_create_logical_replication_slot('mapped', 'test_decoding')")
@@ -287,7 +282,6 @@ def test_a_copy_without_the_mapping_files_of_a_catalog_rewrite_is_not_ready(lab)
     drop_everywhere(lab, "mapped")
 
 
-@with_all
 @pytest.mark.skipif(VERSION >= 16, reason="the standby creates the copy itself")
 def test_a_copy_that_is_older_than_the_feedback_needs_its_consumer(lab):
     """The primary ignores feedback that would move catalog_xmin back (PhysicalReplicationSlotNewXmin() in walsender.c)."""
@@ -323,7 +317,6 @@ def test_a_copy_that_is_older_than_the_feedback_needs_its_consumer(lab):
     drop_everywhere(lab, "idle", "busy")
 
 
-@with_all
 def test_barman_receives_every_segment_through_a_switchover_and_a_crash(lab):
     if shutil.which("barman") is None:
         pytest.skip("barman is not installed")
@@ -354,7 +347,6 @@ def test_barman_receives_every_segment_through_a_switchover_and_a_crash(lab):
     drop_everywhere(lab, "backup")
 
 
-@with_all
 @needs_postgres(13, most=15)
 def test_a_switchover_loads_a_copy_that_is_staged_after_its_first_restart(lab):
     old, target = lab.primary(), standbys(lab)[0]
@@ -385,7 +377,6 @@ def test_a_switchover_loads_a_copy_that_is_staged_after_its_first_restart(lab):
     drop_everywhere(lab, "early", "late")
 
 
-@with_all
 def test_a_slot_whose_wal_no_standby_has_is_reported_lost_and_not_offered(lab):
     """The consumer is stopped and far behind: a slot that is created now would skip its changes (Patroni issues 1056 and 1749)."""
     old = lab.primary()
@@ -412,7 +403,6 @@ def test_a_slot_whose_wal_no_standby_has_is_reported_lost_and_not_offered(lab):
     drop_everywhere(lab)
 
 
-@with_all
 def test_a_consumer_that_is_ahead_of_the_new_primary_loses_its_slot(lab):
     old = lab.primary()
     old.sql("select pg_create_logical_replication_slot('eager', 'test_decoding')")
@@ -434,7 +424,6 @@ def test_a_consumer_that_is_ahead_of_the_new_primary_loses_its_slot(lab):
     wait_for(lambda: not any("eager" in slot_names(host) for host in lab.data_hosts()), 30, "it is dropped everywhere")
 
 
-@with_all
 def test_a_ready_standby_wins_a_tie_and_a_cascade_has_copies(lab):
     primary = lab.primary()
     upstream, cascaded = standbys(lab)
@@ -462,7 +451,6 @@ def test_a_ready_standby_wins_a_tie_and_a_cascade_has_copies(lab):
     drop_everywhere(lab, "deep")
 
 
-@with_all
 def test_pglogical_gets_every_row(new_lab):
     server = {"shared_preload_libraries": "'pglogical'", "track_commit_timestamp": "on"}
     lab = new_lab()
@@ -483,7 +471,6 @@ def test_pglogical_gets_every_row(new_lab):
     wait_for(lambda: items(subscriber) == items(primary), 60, "the subscriber has exactly the primary's rows")
 
 
-@with_all
 @needs_postgres(16)
 def test_two_clusters_subscribe_to_each_other(new_lab):
     """Each is a publisher and a subscriber, and each fails over."""
@@ -519,7 +506,6 @@ def test_two_clusters_subscribe_to_each_other(new_lab):
     wait_for(lambda: items(a[1]) == items(b[1]), 60, "both clusters have the same rows")
 
 
-@with_all
 @needs_postgres(17)
 def test_consumers_wait_for_the_standbys_but_not_for_long(new_lab):
     """Nobody may use ALTER SYSTEM. In the end a standby leaves and becomes a subscriber."""
@@ -560,7 +546,6 @@ def test_consumers_wait_for_the_standbys_but_not_for_long(new_lab):
     wait_for(lambda: items(leaving) == items(primary), 30, "it is subscribed")
 
 
-@with_all
 def test_endurance(new_lab):
     """10 switchovers, 5 crashes and 3 lost hosts in synchronous mode. Only a consumer that may be ahead needs an operator."""
     lab = new_lab()

@@ -15,7 +15,7 @@ import pytest
 import lost_oracle
 import lost_script_oracle
 import lost_types
-from conftest import Shelf, needs_postgres, needs_product, with_all
+from conftest import Shelf, needs_postgres, needs_product
 from hints import server_file
 from hosts import events
 from lab import http
@@ -79,13 +79,11 @@ def test_the_report_is_the_net_effect(lab):
         assert lost_oracle.cut_off(lab, seed) > 0
 
 
-@with_all
 def test_the_script_beside_an_application(lab):
     groups, restored = lost_script_oracle.cut_off(lab, 1)
     assert 0 < restored < groups
 
 
-@with_all
 def test_pgbench_is_restored(lab):
     def contents(host):
         return [host.sql(f"select * from pgbench_{table} t where {where} order by t") for table, where in
@@ -149,7 +147,6 @@ HOSTILE = "'); drop table orders; --\n\\! touch x\n:USER $$ \x1b[2J \x9b \\ é"
 ODD_DATABASE = "odd db='x'"
 
 
-@with_all
 def test_conflicts_omissions_and_odd_values(lab):
     primary = lab.primary()
     primary.sql(SHOP, deadline=60)
@@ -243,7 +240,6 @@ def test_a_row_that_reuses_the_line_pointer_of_a_deleted_row_is_not_reported(lab
     assert outcome(loss.apply(loss.script())) == (0, 0, 1)
 
 
-@with_all
 def test_a_move_between_partitions_that_cannot_be_completed_is_marked(lab):
     lab.primary().sql("create table moving (id int, part int, note text, primary key (id, part)) partition by list (part);"
                       "create table here partition of moving for values in (1);"
@@ -259,7 +255,6 @@ def test_a_move_between_partitions_that_cannot_be_completed_is_marked(lab):
     assert [text.split(":")[0] for text in warnings] == ["OMITTED", "WARNING"]
 
 
-@with_all
 def test_a_key_that_is_taken_after_the_review_skips_its_group(lab):
     lab.primary().sql("create sequence numbers; create table invoices (id int primary key default nextval('numbers'), who text);"
                       "create unique index on invoices (lower(who)); create table items (invoice int references invoices);"
@@ -306,7 +301,6 @@ create table migrations (version text primary key); create table log (line text)
 """
 
 
-@with_all
 def test_constraints_of_every_kind_hold(lab):
     primary = lab.primary()
     primary.sql("create database odd", deadline=60)
@@ -337,7 +331,6 @@ def test_constraints_of_every_kind_hold(lab):
         [(1, 5), (2, 2)], [("one@example.org",)], [(1, 4), (2, 1)], [(1, 404, 1)], []]
 
 
-@with_all
 def test_keys_and_values_of_every_type_are_restored(lab):
     """Includes types without equality, as in https://github.com/planetscale/pgcopydb/pull/28."""
     def contents(host):
@@ -368,7 +361,6 @@ LATER_COLUMNS = (
     ("alter table {} add c int generated always as (id) stored", "table {}", []))
 
 
-@with_all
 def test_a_change_in_a_later_column_is_a_conflict(lab):
     tables = {f"later{number}": case for number, case in enumerate(LATER_COLUMNS)}
     for table in tables:
@@ -403,7 +395,6 @@ insert into members values (1, 0), (2, 0); insert into posts (author) values (1)
 """
 
 
-@with_all
 def test_no_child_is_restored_without_its_parent(lab):
     lab.primary().sql("create database families", deadline=60)
     lab.primary().sql(FAMILIES, database="families", deadline=60)
@@ -423,7 +414,6 @@ def test_no_child_is_restored_without_its_parent(lab):
     assert loss.new.value("select nextval('posts_id_seq')", database="families") < 100, "that id was chosen by hand"
 
 
-@with_all
 def test_a_report_of_an_earlier_release_is_one_group(lab):
     lab.primary().sql("create table earlier (id int primary key)")
     loss = Loss(lab)
@@ -480,7 +470,7 @@ def temporary_sockets(host):
     return os.path.join(host.run_dir, "lost-rows")
 
 
-@pytest.mark.parametrize("end", [signal.SIGKILL, pytest.param(signal.SIGTERM, marks=with_all)], ids=["kill", "term"])
+@pytest.mark.parametrize("end", [signal.SIGKILL, signal.SIGTERM], ids=["kill", "term"])
 def test_the_temporary_server_is_private_and_is_cleaned_up(lab, end):
     tables = [f"slow{int(end)}_{number}" for number in range(60)]
     lab.primary().replctl("cluster", "settings", "lost_rows_timeout", "5min")
@@ -530,7 +520,6 @@ def test_nothing_lost_starts_no_server(lab):
     assert outcome(loss.apply(loss.script())) == (0, 0, 0)
 
 
-@with_all
 def test_bounds_are_declared_and_the_rejoin_continues(lab):
     tables = [f"bounded{number}" for number in range(15)]
     lab.primary().sql("".join(f"create table {name} (id int primary key); insert into {name} values (0);" for name in tables))
@@ -562,7 +551,6 @@ def test_bounds_are_declared_and_the_rejoin_continues(lab):
     assert listed.code == 25 and "No lost transactions" in listed.out and "lost_rows is off" in listed.err
 
 
-@with_all
 def test_a_failure_is_declared_and_the_rejoin_continues(lab):
     lab.primary().sql("create table unlucky (id int primary key)")
     loss = Loss(lab)
@@ -578,7 +566,6 @@ def test_a_failure_is_declared_and_the_rejoin_continues(lab):
     assert outcome(loss.apply(loss.script())) == (0, 0, 1)
 
 
-@with_all
 def test_before_a_clone_and_without_the_first_wal_of_a_transaction(lab):
     primary = lab.primary()
     primary.sql("create table cloned (id int primary key)")
@@ -598,7 +585,6 @@ def test_before_a_clone_and_without_the_first_wal_of_a_transaction(lab):
     assert omissions(incident) == {("earlier_wal_missing", ""): 1}
 
 
-@with_all
 def test_standbys_that_were_ahead_of_the_new_primary(new_lab):
     """n3 has replayed a part of the loss, and n4 has only received it. Each transaction is listed once."""
     lab = new_lab("ahead")
@@ -632,7 +618,6 @@ def test_standbys_that_were_ahead_of_the_new_primary(new_lab):
     assert reports == {"n1": "complete", "n3": "complete", "n4": "failed"}
 
 
-@with_all
 def test_lost_rows_are_saved_although_a_limit_was_lowered(duo):
     primary, _ = roles(duo)
     forget_reports(duo)
@@ -648,7 +633,6 @@ def test_lost_rows_are_saved_although_a_limit_was_lowered(duo):
     loss.old.sql("alter system reset max_connections")
 
 
-@with_all
 def test_lost_rows_are_saved_after_a_promotion_by_hand(duo):
     primary, standby = roles(duo)
     forget_reports(duo)
@@ -667,7 +651,6 @@ def test_lost_rows_are_saved_after_a_promotion_by_hand(duo):
     assert (incident["status"], [row["table"] for row in incident["rows"]]) == ("complete", ["by_hand"]), incident
 
 
-@with_all
 def test_a_rejoin_that_is_repeated_without_the_primary_adds_no_failed_report(duo):
     roles(duo)[1].replctl("standby", "switchover", limit=120)   # timeline 1 has no history to ask for
     duo.wait_healthy(60)
@@ -692,7 +675,6 @@ def test_a_rejoin_that_is_repeated_without_the_primary_adds_no_failed_report(duo
     assert incident["status"] != "failed"
 
 
-@with_all
 def test_a_rewind_waits_until_the_primary_has_told_the_fork(duo):
     roles(duo)[1].replctl("standby", "switchover", limit=120)   # timeline 1 has no history to ask for
     duo.wait_healthy(60)
@@ -715,7 +697,6 @@ def test_a_rewind_waits_until_the_primary_has_told_the_fork(duo):
     assert [row["table"] for row in incident["rows"]] == ["blink"] and not omissions(incident), incident
 
 
-@with_all
 def test_a_large_logical_message_does_not_delay_the_rewind(duo):
     """If reading the lost WAL stalls on the message, the count times out and the event has no number."""
     primary, _ = roles(duo)

@@ -3,7 +3,7 @@ import os
 
 import lost_oracle
 import lost_script_oracle
-from conftest import needs_product, with_all
+from conftest import needs_product
 from lab import loss, versions
 
 
@@ -17,7 +17,6 @@ def build(new_lab):
     return lab, [1000 * versions.under_test() + seed for seed in range(first, last + 1)]
 
 
-@with_all
 def test_the_script_beside_an_application(new_lab):
     lab, seeds = build(new_lab)
     groups, restored = map(sum, zip(*(lost_script_oracle.cut_off(lab, seed) for seed in seeds), strict=True))
@@ -25,7 +24,6 @@ def test_the_script_beside_an_application(new_lab):
     assert 0 < restored < groups
 
 
-@with_all
 def test_the_report_is_the_net_effect(new_lab):
     lab, seeds = build(new_lab)
     lost_oracle.create(lab)

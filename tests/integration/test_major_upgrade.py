@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from conftest import LEASE, PATIENT, SETTINGS, needs_product, with_all
+from conftest import LEASE, PATIENT, SETTINGS, needs_product
 from lab import settings
 from lab.lab import holds_for, wait_for
 from upgraded import Cluster, begin_upgrade, programs_of, refuses_columns
@@ -54,7 +54,6 @@ def test_upgrade(new_lab):
     cluster.serves(17)
 
 
-@with_all
 def test_measured_on_a_copy(new_lab):
     """--measure tries it beside the standby. Nothing is left, also where it is called off or the daemon dies."""
     cluster = Cluster(new_lab)
@@ -87,7 +86,6 @@ def test_measured_on_a_copy(new_lab):
     cluster.leaves_nothing()
 
 
-@with_all
 def test_what_stands_in_the_way(new_lab):
     """Each finding with a remedy, and nothing changed."""
     cluster = Cluster(new_lab, postgres={"wal_level": "logical"})
@@ -110,7 +108,6 @@ def test_what_stands_in_the_way(new_lab):
     assert cluster.serves(15) is primary
 
 
-@with_all
 def test_an_undo_that_fails_is_shown_and_resumed(new_lab):
     cluster = Cluster(new_lab)
     primary = cluster.primary
@@ -128,7 +125,6 @@ def test_an_undo_that_fails_is_shown_and_resumed(new_lab):
     assert cluster.serves(15) is primary
 
 
-@with_all
 def test_a_step_that_fails_is_undone(new_lab):
     """pg_upgrade is killed while it works: the old data serve again, and the next attempt succeeds. Nobody can remove
     them meanwhile."""
@@ -148,7 +144,6 @@ def test_a_step_that_fails_is_undone(new_lab):
     cluster.serves(17)
 
 
-@with_all
 def test_a_person_calls_it_off(new_lab):
     """Until the new data have won one command brings the old server back; afterwards it is refused."""
     cluster = Cluster(new_lab)
@@ -169,7 +164,6 @@ def test_a_person_calls_it_off(new_lab):
     assert "no operation" in standby.replctl("cluster", "abort").out
 
 
-@with_all
 @pytest.mark.parametrize("moment", ["stopped", "linking", "serving"])
 def test_the_daemon_dies(new_lab, moment):
     """At any moment: the next one ends the upgrade in one way or the other, never with both."""
@@ -199,7 +193,7 @@ def test_the_daemon_dies(new_lab, moment):
 
 @pytest.mark.parametrize("dies, moment", [
     ("n1", "linking"),
-    *(pytest.param(*each, marks=with_all) for each in (("n1", "preparing"), ("n1", "serving"), ("n2", "linking"), ("n2", "following")))])
+    ("n1", "preparing"), ("n1", "serving"), ("n2", "linking"), ("n2", "following")])
 def test_a_host_dies(new_lab, dies, moment):
     """The old cluster serves again, or the new one does: never both, and nothing acknowledged is lost."""
     cluster = Cluster(new_lab)
@@ -238,7 +232,6 @@ def test_a_host_dies(new_lab, dies, moment):
     cluster.leaves_nothing()
 
 
-@with_all
 def test_a_service_that_asks(new_lab):
     """It asks repld before each start, as systemd's drop-in does. A daemon that does not lead yet starts the old
     server."""
@@ -265,7 +258,6 @@ def test_a_service_that_asks(new_lab):
     cluster.leaves_nothing()
 
 
-@with_all
 def test_a_journal_that_cannot_be_read(new_lab):
     """It alone says which data may serve: no server starts, people are told, and it is read again."""
     needs_product()
@@ -282,7 +274,6 @@ def test_a_journal_that_cannot_be_read(new_lab):
     lab.wait_healthy()
 
 
-@with_all
 def test_columns_that_the_new_version_refuses(new_lab):
     """pg_upgrade --check does not see them, and pg_upgrade fails. repld tells it before anything is stopped."""
     if not refuses_columns(programs_of(17), programs_of(18)):
@@ -294,7 +285,6 @@ def test_columns_that_the_new_version_refuses(new_lab):
     assert cluster.serves(17) is cluster.primary
 
 
-@with_all
 @pytest.mark.parametrize("old, to", [(13, 15), (13, 18), (15, 18), (17, 18), (15, 19), (18, 19)])
 def test_other_versions(new_lab, old, to):
     """From 18 on initdb switches checksums on unless it is told otherwise, and pg_upgrade wants both alike."""
@@ -308,7 +298,6 @@ def test_other_versions(new_lab, old, to):
         assert host is cluster.primary or "reusing the existing data files" in host.log_text()
 
 
-@with_all
 def test_data_that_was_upgraded_in_a_pause_is_kept(new_lab):
     """By the steps of "Start over from one node". pg_upgrade changes the system identifier within a version too."""
     lab = new_lab().build(data=2, settings_=PATIENT)

@@ -4,7 +4,7 @@ import os
 import signal
 import time
 
-from conftest import LEASE, SETTINGS, with_all
+from conftest import LEASE, SETTINGS
 from lab.host import Host
 from lab.lab import holds_for, wait_for
 from test_cascade import whole
@@ -18,7 +18,6 @@ def move_wal(host):
     host.run("ln", "-s", "../wal", os.path.join(host.data, "pg_wal"))
 
 
-@with_all
 def test_cascade_and_disks_of_their_own(new_lab):
     """n3 streams from n2 before and after, every host has the tablespace in its own place, and all but n3 have pg_wal
     elsewhere. The standbys go on with their own files all the same."""
@@ -64,7 +63,6 @@ def test_cascade_and_disks_of_their_own(new_lab):
     whole(lab, streams, 60)
 
 
-@with_all
 def test_synchronous(new_lab):
     """Commits wait for a standby again once there is one, and nothing acknowledged is lost."""
     cluster = Cluster(new_lab, data=3)
@@ -89,7 +87,6 @@ def test_synchronous(new_lab):
     assert not record.lost(primary)
 
 
-@with_all
 def test_a_daemon_that_would_forget_the_upgrade(new_lab):
     """The released commit drops the register's field: such a node is refused, and told why; the others go on."""
     released = released_programs()
@@ -110,7 +107,6 @@ def test_a_daemon_that_would_forget_the_upgrade(new_lab):
     assert refused.code == 2 and "too old for the cluster" in refused.err, refused
 
 
-@with_all
 def test_called_off_while_the_majority_is_away(new_lab):
     """The upgrade waits to know whether the cluster is paused. It ends at an abort on its host; the pause, which is agreed on
     afterwards, is ended too."""
@@ -170,7 +166,6 @@ def test_resume_by_force_in_the_middle(new_lab):
     cluster.leaves_nothing()
 
 
-@with_all
 def test_statistics_that_could_not_be_collected_are_reported(new_lab):
     cluster = Cluster(new_lab)
     function = "create or replace function key(n int) returns int immutable language sql as 'select {}'"

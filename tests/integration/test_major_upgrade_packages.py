@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from conftest import SETTINGS, needs_product, with_all
+from conftest import SETTINGS, needs_product
 from lab import sandbox, settings
 from lab.lab import Lab, find_bin_dir, wait_for
 from lab.overlay import memory, over
@@ -114,7 +114,6 @@ def test_a_server_of_the_package_stands_in_the_way(debian):
     assert not os.path.exists("/etc/postgresql/17/n1") and serves(debian, 15) is host
 
 
-@with_all
 def test_a_prepared_configuration(debian):
     """It is the owner's: lines that the new version does not know are named, and stay. So does the folder, although an
     attempt before could not remove the new data, and its successor does."""
@@ -142,7 +141,6 @@ def test_a_prepared_configuration(debian):
     shutil.rmtree(prepared if was_there else parent)
 
 
-@with_all
 def test_the_daemon_dies(debian):
     """An earlier upgrade, which somebody has taken back by hand, has left its record."""
     primary = debian.primary()

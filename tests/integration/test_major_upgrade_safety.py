@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from conftest import PATIENT, with_all
+from conftest import PATIENT
 from lab import sandbox, settings
 from lab.lab import Lab, wait_for
 from lab.sql import ask
@@ -80,7 +80,6 @@ def test_the_witness_has_no_password(cluster):
     cluster.lab.wait_healthy()
 
 
-@with_all
 def test_the_dry_run_tries_the_real_files_and_the_schema(cluster):
     primary = cluster.primary
     hba = os.path.join(cluster.standby.data, "pg_hba.conf")
@@ -96,7 +95,6 @@ def test_the_dry_run_tries_the_real_files_and_the_schema(cluster):
     assert not any(os.path.exists(host.data + ".repld-trial") for host in cluster.lab.data_hosts())
 
 
-@with_all
 def test_a_failure_names_its_cause_and_keeps_its_log(cluster):
     primary = cluster.primary
     primary.sql("create role report")
@@ -142,7 +140,6 @@ def use_tls_from_a_subdirectory(host):
         host.sql(f"alter system set {setting}")
 
 
-@with_all
 def test_upgrade_of_a_busy_subscriber(cluster):
     primary, publisher = cluster.primary, cluster.lab["w"]
     start_publisher(publisher)

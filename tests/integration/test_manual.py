@@ -3,7 +3,6 @@ import pathlib
 import shlex
 
 import pytest
-from conftest import with_all
 from guarded import grant_real_time
 from lab import drivers, network
 from lab.lab import wait_for
@@ -27,7 +26,6 @@ def test_a_default_cluster_looks_as_in_the_guide(new_lab):
                       if row["verdict"] != "ok"} == expected, 30, "doctor has no other finding")
 
 
-@with_all
 def test_major_upgrade(new_lab):
     cluster = Cluster(new_lab)
     for line in example("upgrade.md#postgresql-major-version").splitlines():
@@ -37,7 +35,6 @@ def test_major_upgrade(new_lab):
     assert not pathlib.Path(primary.data + ".repld-old-pg15").exists()
 
 
-@with_all
 @pytest.mark.parametrize("driver", ["jdbc", "go"])
 def test_connection_strings(trio, tmp_path, driver):
     words = drivers.DRIVERS[driver](str(tmp_path))

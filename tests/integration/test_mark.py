@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from conftest import PATIENT, Shelf, needs_product, with_all
+from conftest import PATIENT, Shelf, needs_product
 from hints import hint_of
 from guarded import unaided, wait_fenced
 from lab import sandbox
@@ -96,7 +96,7 @@ def test_marks_say_who_and_what(trio):
     wait_mark(primary, allowed="standby")
 
 
-@pytest.mark.parametrize("how", ["running", pytest.param("stopped_again", marks=with_all), "killed"])
+@pytest.mark.parametrize("how", ["running", "stopped_again", "killed"])
 def test_standby_made_primary_without_a_promotion(trio, how):
     """In every state in which its daemon finds it, it ends as a fresh clone, and is never elected."""
     primary = trio.primary()
@@ -246,7 +246,6 @@ def test_an_older_snapshot_does_not_become_the_primary(new_lab):
     assert resume_and_clone(lab, standby, primary) == [True, True]
 
 
-@with_all
 @pytest.mark.parametrize("keep", [False, True])
 def test_an_older_snapshot_in_a_pause_is_put_back_or_promoted(new_lab, keep):
     lab = new_lab()
@@ -269,7 +268,6 @@ def test_an_older_snapshot_in_a_pause_is_put_back_or_promoted(new_lab, keep):
     assert resume_and_clone(lab, primary, standby) == [not keep] * 2
 
 
-@with_all
 def test_other_configuration_and_a_way_out(new_lab, trio_shelf):
     """A backup on a host whose repld is in no cluster: left alone without the mark, a standby with it; a person makes a
     new cluster of it."""

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from conftest import PATIENT, SETTINGS, needs_product, with_all
+from conftest import PATIENT, SETTINGS, needs_product
 from hosts import events
 from lab import settings
 from lab.consumers import Archiver, primary_of
@@ -207,7 +207,6 @@ def test_copied_key_admits_without_token(members):
         assert "# host x" in file.read(), "its own postgresql.conf"
 
 
-@with_all
 def test_a_removed_node_joins_while_its_server_is_starting(trio_shelf, new_lab):
     """It was unregistered while its host was down, so at boot it starts its server as a member would."""
     trio_shelf.drop()
@@ -257,7 +256,6 @@ def test_adopting_a_synchronous_standby_never_blocks_commits(trio_shelf, new_lab
     n1.sql("create table after_the_join ()")
 
 
-@with_all
 def test_a_replaced_host_is_not_taken_for_a_restored_one(duo):
     primary, standby = roles(duo)
     went_back, readmitted = events(primary, "state_went_back"), events(primary, "state_readmitted")
@@ -268,7 +266,6 @@ def test_a_replaced_host_is_not_taken_for_a_restored_one(duo):
     assert events(primary, "state_went_back") == went_back
 
 
-@with_all
 def test_a_join_outlasts_a_short_outage_while_it_waits_for_the_primary(new_lab):
     """The frozen witness holds up the removal of the old host, and with it the answer."""
     lab = new_lab().build(data=2, settings_=dict(PATIENT, lease_duration="20s"))
@@ -289,7 +286,6 @@ def test_a_join_outlasts_a_short_outage_while_it_waits_for_the_primary(new_lab):
     assert lab.wait_healthy(60) is primary
 
 
-@with_all
 def test_a_host_is_not_replaced_while_its_slot_is_in_use(duo):
     """pg_receivewal stands in for the old host's server, which shares its directory with the new one in the duo."""
     primary, standby = roles(duo)
@@ -308,7 +304,6 @@ def test_a_host_is_not_replaced_while_its_slot_is_in_use(duo):
     assert joined.code == 0 and duo.wait_healthy(60) is primary, joined
 
 
-@with_all
 @pytest.mark.parametrize("options", [(), ("--replace",)])
 def test_a_replacement_that_was_interrupted_after_its_clone_can_be_repeated(duo, options):
     """The server that streams through the old host's slot is the new host's own by then."""
@@ -330,7 +325,6 @@ def test_a_replacement_that_was_interrupted_after_its_clone_can_be_repeated(duo,
     assert duo.wait_healthy(60) is primary
 
 
-@with_all
 def test_a_join_says_when_a_missing_member_prevents_failover(new_lab):
     lab = new_lab().build(data=2, witness=False, settings_=PATIENT)
     lab["n2"].power_off()
@@ -342,7 +336,6 @@ def test_a_join_says_when_a_missing_member_prevents_failover(new_lab):
         assert lab.show(witness)["quorum"]["voters"] == (1 if warns else 3)
 
 
-@with_all
 def test_a_join_waits_for_a_long_heartbeat_interval(new_lab):
     lab = new_lab().build(data=1, witness=False, settings_={"lease_duration": "60s", "heartbeat_interval": "20s"})
     witness = lab.add("w", 9, role="witness")
@@ -351,7 +344,6 @@ def test_a_join_waits_for_a_long_heartbeat_interval(new_lab):
     assert [node["name"] for node in lab.show(witness)["nodes"]] == ["n1", "w"]
 
 
-@with_all
 def test_a_join_names_pgpassword_as_the_cause(duo):
     primary, standby = roles(duo)
     standby.daemon_prefix = ["env", "PGPASSWORD=of-another-role"]
@@ -366,7 +358,6 @@ def test_a_join_names_pgpassword_as_the_cause(duo):
     assert duo.wait_healthy(60) is primary
 
 
-@with_all
 def test_a_primary_that_was_removed_while_down_is_told_to_join(duo):
     removed, left = roles(duo)
     removed.power_off()
@@ -382,7 +373,6 @@ def test_a_primary_that_was_removed_while_down_is_told_to_join(duo):
     assert duo.wait_healthy(60) is left
 
 
-@with_all
 def test_existing_data_that_cannot_stream_does_not_join(new_lab):
     needs_product()
     lab = new_lab().build(data=1, witness=False, settings_=PATIENT)
@@ -412,7 +402,6 @@ def test_existing_data_that_cannot_stream_does_not_join(new_lab):
     wait_for(lambda: copy.value("select count(*) from kept") == 200000, 30, "the copy has the primary's rows")
 
 
-@with_all
 def test_a_join_ends_when_its_server_dies(new_lab):
     lab = new_lab().build(data=1, witness=False, settings_=PATIENT)
     primary, copy = lab["n1"], lab.add("n2", 2)

@@ -6,7 +6,6 @@ import time
 
 import pytest
 
-from conftest import with_all
 from lab import prometheus, settings
 from lab.lab import wait_for
 from lab.pki import Site
@@ -49,7 +48,6 @@ def wait_series(watcher, query, names, expected, limit):
     wait_for(matches, limit, f"{query} has {sorted(expected)}")
 
 
-@with_all
 def test_a_switchover_is_silent(watched):
     """With the daily work around it: writers, a checkpoint, a restart of a daemon."""
     lab, watcher = watched
@@ -68,7 +66,6 @@ def test_a_switchover_is_silent(watched):
     assert watcher.ask("sum(repld_primary)") == [({}, 1.0)]
 
 
-@with_all
 def test_kept_wal_old_reads_and_few_standbys(watched):
     """Several faults side by side, each with its alert; all end when they are mended."""
     lab, watcher = watched
@@ -113,7 +110,6 @@ def write_segments(primary, count):
         primary.sql("select pg_switch_wal()")
 
 
-@with_all
 def test_a_certificate_ends(watched):
     """Of the witness, which has one beside the cluster key."""
     lab, watcher = watched
@@ -136,7 +132,6 @@ def test_a_certificate_ends(watched):
     use(None)
 
 
-@with_all
 def test_archive_backlog(watched):
     lab, watcher = watched
     primary = lab.primary()
@@ -183,7 +178,6 @@ def test_no_failover_and_lost_transactions(watched):
     wait_silent(watcher, {"RepldNoFailover standbys"}, 40 * MINUTE)
 
 
-@with_all
 def test_too_many_failovers(watched):
     lab, watcher = watched
     old = lab.primary()

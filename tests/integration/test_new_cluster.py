@@ -7,7 +7,7 @@ import pytest
 
 import restorable
 from archived import outside_server
-from conftest import PATIENT, with_all
+from conftest import PATIENT
 from hosts import folder
 from restorable import archive_everything, mistake, note_of
 from lab import manual, processes
@@ -80,7 +80,6 @@ def test_a_backup_begins_another_cluster(archived):
     assert primary.sql("select subenabled from pg_subscription") == [(True,)]
 
 
-@with_all
 @pytest.mark.parametrize("step", ["replacing", "following"])
 def test_the_daemon_dies_in_the_middle(archived, step):
     """Before the restored data serve, and when they do and the cluster is being made."""
@@ -123,7 +122,6 @@ def test_a_member_begins_no_cluster(archived):
     assert primary.value("select not pg_is_in_recovery()")
 
 
-@with_all
 def test_latest_restores_the_whole_archive_or_names_its_gap(archived):
     primary, archive = archived["n1"], os.path.join(archived.dir, "archive")
     primary.sql("create table orders (n int)")
@@ -156,7 +154,6 @@ def orders_at_latest(new, *more):
     return None if done.code else new.value("select count(*) from orders")
 
 
-@with_all
 def test_latest_does_not_follow_a_test_restore(archived):
     primary, target = archived["n1"], os.path.join(archived.dir, "outside")
     add_orders(primary, 1)
@@ -171,7 +168,6 @@ def test_latest_does_not_follow_a_test_restore(archived):
     assert orders_at_latest(new, "--timeline", "1") == 3
 
 
-@with_all
 def test_latest_ignores_a_diverged_tail_but_not_a_timeline_beyond_a_gap(archived):
     old, successor, archive = archived["n1"], archived["n2"], os.path.join(archived.dir, "archive")
     old.replctl("cluster", "settings", "max_lag", "128MB")
@@ -194,7 +190,6 @@ def test_latest_ignores_a_diverged_tail_but_not_a_timeline_beyond_a_gap(archived
     assert orders_at_latest(new) == 4
 
 
-@with_all
 def test_a_snapshot_of_a_synchronous_primary_becomes_a_separate_cluster(new_lab):
     lab = new_lab().build(data=2, settings_=dict(PATIENT, synchronous="1"))
     primary, copy = lab["n1"], lab.add("n4", 4)

@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from conftest import LEASE, with_all
+from conftest import LEASE
 from hosts import others
 from lab import processes, settings
 from lab.lab import holds_for, wait_for
@@ -85,7 +85,6 @@ def test_switchover(trio):
         trio.wait_healthy(60)
 
 
-@with_all
 @pytest.mark.usefixtures("default_timings")
 def test_switchover_right_after_the_start_of_the_primarys_daemon(trio):
     """The standby is away for a moment, too: the command waits for it."""
@@ -99,7 +98,6 @@ def test_switchover_right_after_the_start_of_the_primarys_daemon(trio):
     trio.wait_healthy(60)
 
 
-@with_all
 def test_switchover_to_a_node_whose_daemon_starts(trio):
     """The command waits for it. It promises nobody anything for a lease, but the old primary's release ends that."""
     primary = trio.primary()
@@ -174,7 +172,6 @@ def test_hooks(trio):
     wait_for(lambda: new.replctl("cluster", "event", "--event", "hook", form="json").json["events"], 30, "their outcome is an event")
 
 
-@with_all
 def test_event_of_a_witness(trio):
     """It has no database: the primary writes it. The outcome of a hook is an event of the node that ran it."""
     primary, witness = trio.primary(), trio["w"]
@@ -263,7 +260,6 @@ def slots(host):
     return {row[0] for row in host.sql("select slot_name from pg_replication_slots")}
 
 
-@with_all
 def test_node_leaves_and_joins_again(trio):
     primary = trio.primary()
     leaving = others(trio, primary)[0]
@@ -306,7 +302,6 @@ def without_slot_failover(trio):
     trio.primary().replctl("cluster", "settings", "slot_failover", "on")
 
 
-@with_all
 def test_the_slot_of_another_tool_after_a_switchover(trio, without_slot_failover):
     """The former primary has it still, and keeps WAL for it until its consumer reads from the new one."""
     old = trio.primary()
@@ -331,7 +326,6 @@ def test_the_slot_of_another_tool_after_a_switchover(trio, without_slot_failover
         host.sql("select pg_drop_replication_slot('barman')")
 
 
-@with_all
 def test_the_slot_of_another_tool_that_reads_from_a_standby(trio):
     """Its reader is down while repld restarts there: the WAL that it has not read stays."""
     primary = trio.primary()

@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 import archived
-from conftest import SETTINGS, with_all
+from conftest import SETTINGS
 from hosts import events, others
 from lab import settings
 from lab.lab import holds_for, wait_for
@@ -35,7 +35,7 @@ def serves_production(lab, host):
     assert not has_table(host, "drill")
 
 
-@pytest.mark.parametrize("started", [False, pytest.param(True, marks=with_all)])
+@pytest.mark.parametrize("started", [False, True])
 def test_data_fresh_from_pg_rewind_joins(trio, started):
     host = drill(trio)
     primary = trio.primary()
@@ -60,7 +60,7 @@ def test_a_drill_on_the_timeline_number_of_production_is_refused(new_lab):
     serves_production(lab, host)
 
 
-@pytest.mark.parametrize("streams_first", [False, pytest.param(True, marks=with_all)])
+@pytest.mark.parametrize("streams_first", [False, True])
 def test_an_exchanged_data_directory_is_found(trio, streams_first):
     """A copy that has run as a primary on the cluster's timeline takes a standby's place."""
     primary = trio.primary()

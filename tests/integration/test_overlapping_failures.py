@@ -5,7 +5,7 @@ import signal
 import pytest
 
 import archived
-from conftest import PATIENT, PATIENT_LEASE, Shelf, needs_product, with_all
+from conftest import PATIENT, PATIENT_LEASE, Shelf, needs_product
 from hosts import others
 from lab import http, processes, settings, slow_disk
 from lab.lab import holds_for, wait_for, writes_continue
@@ -13,7 +13,6 @@ from test_failover import _streams_refused
 from test_progress import child
 from test_stuck_starts import admits_logins
 
-pytestmark = with_all
 TIMELINE = "select ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int"
 
 

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from conftest import LEASE, with_all
+from conftest import LEASE
 from hosts import events, others
 from lab.lab import holds_for, wait_for
 
@@ -54,7 +54,6 @@ def test_a_server_that_left_goes_its_own_way(trio):
     assert trio.wait_healthy(60) is primary
 
 
-@with_all
 def test_a_standby_copied_by_hand_streams_under_its_own_name(trio):
     """pg_basebackup -R of a former standby brings that one's slot and application_name along."""
     primary = trio.primary()
@@ -112,7 +111,6 @@ def kill_with_equal_standbys(lab, primary):
         primary.daemon.send_signal(signal.SIGCONT)
 
 
-@with_all
 def test_the_standby_that_others_can_follow_is_elected(trio):
     """The one that comes first by its id has no line for them in pg_hba.conf."""
     primary = trio.primary()

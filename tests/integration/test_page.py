@@ -7,12 +7,10 @@ import shutil
 
 import pytest
 
-from conftest import SETTINGS, with_all
+from conftest import SETTINGS
 from lab import http
 from lab.browser import DESKTOP, PHONE, Browser
 from lab.lab import wait_for
-
-pytestmark = with_all
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from conftest import Shelf, needs_product, with_all
+from conftest import Shelf, needs_product
 from lab.lab import copy_key, holds_for, wait_for, writes_continue
 
 LEASE = 1.0
@@ -92,7 +92,6 @@ def test_witness_makes_three_voters(pair):
     wait_for(all_vote, 15, "n1, n2 and w vote")
 
 
-@with_all
 def test_short_lease_is_stable(pair):
     primary = pair.primary()
     term = pair.show(primary)["term"]
@@ -103,7 +102,6 @@ def test_short_lease_is_stable(pair):
     assert pair.show(primary)["term"] == term, "nobody was elected"
 
 
-@with_all
 def test_without_hints_and_checksums_says_why_it_cannot_rewind(pair):
     """Diverged WAL and a server that pg_rewind refuses: nothing is thrown away, and the reason is told."""
     old = pair.primary()

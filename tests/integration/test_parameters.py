@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from conftest import SETTINGS, needs_product, with_all
+from conftest import SETTINGS, needs_product
 from lab import settings
 from lab.lab import Lab, wait_for
 
@@ -111,7 +111,6 @@ def test_refusals_change_nothing(lab):
     assert stored(lab) == before
 
 
-@with_all
 def test_lists_of_libraries_leave_a_server_that_starts(lab):
     before = stored(lab)
     configure(lab.data_hosts(), 'allow_parameters: ["shared_preload*", session_preload_libraries, app.tenant]')
@@ -143,7 +142,6 @@ def test_a_node_that_is_down_is_named(lab):
     assert parameter(lab["n1"], "work_mem", "--reset").code == 0
 
 
-@with_all
 def test_an_extension_counts_once_it_is_in_use(lab):
     """The servers share their files here, so the primary gets a directory of its own, which takes version 18."""
     primary = lab["n1"]

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from conftest import LEASE, with_all
+from conftest import LEASE
 from hosts import events
 from lab.lab import wait_for, writes_continue
 
@@ -14,7 +14,7 @@ def read(host, name):
         return file.read()
 
 
-@pytest.mark.parametrize("how", [pytest.param("link", marks=with_all), "drop"])
+@pytest.mark.parametrize("how", ["link", "drop"])
 def test_primary_is_cut_off_and_comes_back(trio, how):
     old = trio.primary()
     old.sql("alter system set work_mem = '5432kB'")
@@ -142,7 +142,6 @@ def test_lost_quorum(trio):
     print(f"last write {(before - moment) / 1e9:+.2f} s, again {(again - seen) / 1e9:.2f} s after the voter's start")
 
 
-@with_all
 def test_a_dead_voter_lends_its_vote(trio):
     def voters():
         return {node["name"] for node in trio.show(primary)["nodes"] if node["voter"]}

@@ -10,7 +10,6 @@ import time
 
 import pytest
 
-from conftest import with_all
 from lab import http, settings
 from lab.lab import wait_for
 
@@ -61,7 +60,6 @@ def test_node_document(trio):
     assert http.ask(trio["w"], "/patroni").json["role"] == "witness"
 
 
-@with_all
 def test_pending_restart(trio):
     standby = others(trio, trio.primary())[0]
     standby.sql("alter system set max_connections = 70")
@@ -102,7 +100,6 @@ def test_configuration_is_the_same_everywhere_and_follows_the_settings(trio):
     wait_for(lambda: told() == {before}, 10, "as it was")
 
 
-@with_all
 def test_history(trio):
     old = trio.primary()
     new = others(trio, old)[0]
@@ -190,7 +187,6 @@ def test_checks_of_synchronous_standbys(synchronous, check):
     expect(check(standby, "node_is_replica", "--is-async"), CRITICAL)
 
 
-@with_all
 def test_checks_tell_of_a_pause_a_plan_and_a_lost_node(trio, check):
     primary = trio.primary()
     standby, away = others(trio, primary)

@@ -9,7 +9,7 @@ import pytest
 
 import hints
 from compat.answers import ask
-from conftest import LEASE, with_all
+from conftest import LEASE
 from hosts import others
 from lab import processes
 from lab.lab import holds_for, wait_for, writes_continue
@@ -97,7 +97,6 @@ def test_a_pause_does_not_end_on_another_database(trio):
     assert trio.wait_healthy(60) is primary
 
 
-@with_all
 def test_pause_with_an_end(trio):
     primary = trio.primary()
     primary.replctl("cluster", "pause", "--for", "3s")
@@ -175,7 +174,6 @@ def paused_hosts(trio):
     return primary, *others(trio, primary)
 
 
-@with_all
 def test_a_stopped_standby_with_priority_0_stays_down(trio, hosts):
     primary, standby, _ = hosts
     primary.replctl("node", "set", standby.name, "priority=0")
@@ -188,7 +186,6 @@ def test_a_stopped_standby_with_priority_0_stays_down(trio, hosts):
     trio.wait_healthy(60).replctl("node", "set", standby.name, "priority=100")
 
 
-@with_all
 def test_an_absent_member_keeps_its_slot(trio, hosts):
     primary, absent, _ = hosts
     slot = absent.value("show primary_slot_name")
@@ -205,7 +202,6 @@ def test_an_absent_member_keeps_its_slot(trio, hosts):
     resume(primary)
 
 
-@with_all
 def test_a_second_primary_is_rewound_when_the_pause_ends(trio, hosts):
     primary, rogue, _ = hosts
     rogue.stop_daemon()
@@ -220,7 +216,6 @@ def test_a_second_primary_is_rewound_when_the_pause_ends(trio, hosts):
     wait_for(lambda: rogue.sql("select id from orders") == [(2,)], 30, "it has the rows of the primary")
 
 
-@with_all
 def test_a_restart_of_the_primary_outlasts_its_lease(trio, hosts):
     primary = hosts[0]
     postmaster, checkpointer = primary.postmaster(), child(primary, "checkpointer")
@@ -241,7 +236,6 @@ def test_a_restart_of_the_primary_outlasts_its_lease(trio, hosts):
     resume(primary)
 
 
-@with_all
 def test_standbys_without_a_primary_are_left_alone(trio, hosts):
     primary, *standbys = hosts
 
@@ -257,7 +251,6 @@ def test_standbys_without_a_primary_are_left_alone(trio, hosts):
     wait_for(lambda: resume(primary).code == 0, 30, "resumed")
 
 
-@with_all
 def test_a_stopped_primary_is_read_only_under_a_new_daemon_until_the_pause_ends(trio, hosts):
     primary = hosts[0]
     primary.stop_server()
@@ -270,7 +263,6 @@ def test_a_stopped_primary_is_read_only_under_a_new_daemon_until_the_pause_ends(
     trio.wait_healthy(60).sql("insert into orders values (1)")
 
 
-@with_all
 def test_a_stalled_shutdown_in_a_pause_is_reported(duo):
     primary, standby = roles(duo)
     primary.replctl("cluster", "pause")

@@ -11,7 +11,6 @@ import time
 import pytest
 
 import restorable
-from conftest import with_all
 from hosts import lose_and_return
 from restorable import back_up, has_data, mistake, note_of, side_query
 from lab import sandbox
@@ -20,7 +19,6 @@ from lab.lab import holds_for, wait_for
 archived = restorable.archived
 
 
-@with_all
 def test_a_dropped_table_is_fetched_beside_a_busy_cluster(archived):
     primary, standby = archived["n1"], archived["n2"]
     with archived.writers() as record:
@@ -58,7 +56,6 @@ def test_a_dropped_table_is_fetched_beside_a_busy_cluster(archived):
     assert not [name for name in os.listdir(standby.run_dir) if "7433" in name]
 
 
-@with_all
 def test_an_archive_that_began_after_a_switchover_is_restored(archived):
     """It has no history file for the timeline of its backups."""
     primary = archived["n2"]
@@ -85,7 +82,6 @@ def test_what_cannot_be_restored_is_told(archived):
     assert note_of(primary) is None and not os.path.exists(primary.data + ".repld-restore")
 
 
-@with_all
 def test_a_named_point_before_the_newest_backup(archived):
     """The newest backup is tried first, then the one before it."""
     primary = archived["n1"]
@@ -98,7 +94,6 @@ def test_a_named_point_before_the_newest_backup(archived):
     primary.replctl("cluster", "restore", "--inspect", "--end")
 
 
-@with_all
 def test_the_restored_history_outlives_three_failovers(archived):
     primary, standby = archived["n1"], archived["n2"]
     moment = mistake(primary)
@@ -130,7 +125,6 @@ def at_step(host, moment):
     return (note_of(host) or {}).get("step") == moment
 
 
-@with_all
 def test_it_goes_on_without_its_command(archived):
     primary, standby = archived["n1"], archived["n2"]
     moment = mistake(primary)
@@ -143,7 +137,6 @@ def test_it_goes_on_without_its_command(archived):
     has_data(archived, restored=True)
 
 
-@with_all
 def test_a_restore_is_shown_and_aborted_from_any_node(archived):
     primary, standby = archived["n1"], archived["n2"]
     moment = mistake(primary)
@@ -197,9 +190,9 @@ def begin_held(host, moment):
 
 @pytest.mark.parametrize("dies, moment", [
     ("daemon", "serving"), ("host", "exchanged"),
-    pytest.param("daemon", "replacing", marks=with_all), pytest.param("host", "serving", marks=with_all),
-    pytest.param("host that starts its server", "exchanged", marks=with_all),
-    pytest.param("host that starts its server", "serving", marks=with_all)])
+    ("daemon", "replacing"), ("host", "serving"),
+    ("host that starts its server", "exchanged"),
+    ("host that starts its server", "serving")])
 def test_death_in_the_middle(archived, dies, moment):
     """Before the restored data are to serve the old ones do so again, from then on the restored ones."""
     primary = archived["n1"]
@@ -224,7 +217,6 @@ def test_death_in_the_middle(archived, dies, moment):
     wait_for(lambda: note_of(primary) is None, 60, "nothing of the restore is left")
 
 
-@with_all
 def test_a_pause_that_is_agreed_on_late(archived):
     """A majority is away for longer than the restore's pause is waited for, and back within the lease: the pause, which
     waits behind another change, does not outlast its restore."""
@@ -266,7 +258,6 @@ def test_another_node_is_promoted_in_the_middle(archived):
     assert note_of(primary) is None and os.path.exists(primary.data + ".repld-old-1/global/pg_control")
 
 
-@with_all
 def test_a_standby_that_only_a_person_may_clone(archived):
     primary, standby = archived["n1"], archived["n2"]
     moment = mistake(primary)
@@ -294,7 +285,6 @@ def test_a_standby_that_only_a_person_may_clone(archived):
     assert standby.value("select count(*) from later") == 0
 
 
-@with_all
 def test_the_host_dies_before_the_cluster_is_touched(archived):
     """Another node is elected. The restored files can be removed, and a note that cannot be read hides nothing."""
     primary, standby = archived["n1"], archived["n2"]
@@ -333,7 +323,6 @@ def is_corrected(primary, shown):
     return side_query(primary, shown, "select max(n) from precious").out == "-1\n"
 
 
-@with_all
 def test_corrected_data_outlive_a_refusal(archived):
     primary = archived["n1"]
     moment, shown = corrected(primary)
@@ -353,7 +342,6 @@ def test_corrected_data_outlive_a_refusal(archived):
     primary.replctl("cluster", "restore", "--inspect", "--end")
 
 
-@with_all
 def test_restored_data_outlives_an_archive_that_falls_behind(archived):
     primary = archived["n1"]
     for name, value in (("synchronous", "1"), ("strict", "on")):
@@ -373,7 +361,6 @@ def test_restored_data_outlives_an_archive_that_falls_behind(archived):
     has_data(archived, restored=True)
 
 
-@with_all
 def test_a_note_that_came_late_does_not_touch_a_pause_of_the_owner(archived):
     """A slow disk has taken the note of a restore that was refused before it began."""
     primary = archived["n1"]

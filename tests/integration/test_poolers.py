@@ -5,7 +5,6 @@ import pathlib
 import signal
 import subprocess
 
-from conftest import with_all
 from lab.lab import wait_for
 from lab.pooler import PORT, Load, Pooler, fill, known_to_repld, named_by
 from lab.proxy import Proxy
@@ -49,7 +48,6 @@ def test_an_open_transaction_calls_the_switchover_off(trio):
         assert trio.primary() is old and pooler.paused() == []
 
 
-@with_all
 def test_a_pooler_that_is_down_holds_up_no_other(trio):
     fill(trio)
     old, new, host = places(trio)
@@ -61,7 +59,6 @@ def test_a_pooler_that_is_down_holds_up_no_other(trio):
         assert load.failed == 0, load.output
 
 
-@with_all
 def test_a_pooler_that_was_down_while_the_role_moved_and_returned(trio):
     old, new, host = places(trio)
 
@@ -102,7 +99,6 @@ def test_a_pooler_that_cannot_be_paused_is_reported(trio):
         wait_for(lambda: "console of the pooler" in str(old.replctl("cluster", "show", check=False)), 40, "it is shown")
 
 
-@with_all
 def test_processes_that_share_a_port(trio):
     """The console is that port, and each connection reaches any of them."""
     fill(trio)
@@ -121,7 +117,6 @@ def test_processes_that_share_a_port(trio):
             link.close()
 
 
-@with_all
 def test_switchover_through_haproxy_and_pgbouncer(trio):
     """HAProxy leads to the PgBouncer that runs, by the example of config/."""
     fill(trio)
@@ -166,7 +161,6 @@ def test_poolers_are_resumed_whatever_dies(trio):
     assert load.failed == 0, load.output
 
 
-@with_all
 def test_a_pooler_named_twice_needs_one_of_the_two_daemons(trio):
     """One has paused it and does not come back."""
     fill(trio)
@@ -187,7 +181,6 @@ def test_a_pooler_named_twice_needs_one_of_the_two_daemons(trio):
     assert load.failed == 0, load.output
 
 
-@with_all
 def test_a_daemon_that_ends_resumes_its_poolers(trio):
     """Stopped in order between pause and resume: its clients do not wait for its next start. Their writes are not
     judged: the guard ends the server of the halted daemon when its lease runs out."""
@@ -202,7 +195,6 @@ def test_a_daemon_that_ends_resumes_its_poolers(trio):
             trio.each(trio.start_daemon, [host, old])
 
 
-@with_all
 def test_primary_restarted_in_place(trio):
     """As for a minor upgrade: in a pause of the cluster, with clients behind PgBouncer, none of which notices."""
     fill(trio)
@@ -217,7 +209,6 @@ def test_primary_restarted_in_place(trio):
         assert primary.postmaster() != before and pooler.paused() == []
 
 
-@with_all
 def test_poolers_are_resumed_after_a_restart_whose_daemon_dies(trio):
     """The primary's daemon dies while its server stops, and a person starts both. PgBouncer is on another host, whose
     daemon cannot see that the restart is over."""

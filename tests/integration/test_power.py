@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from conftest import PATIENT, WITH_PASSWORD, with_all
+from conftest import PATIENT, WITH_PASSWORD
 from lab.lab import NotInTime, wait_for
 from test_rogue import boot
 
@@ -43,8 +43,7 @@ def one_at_a_time(record, since):
     return names
 
 
-@pytest.mark.parametrize("order", [pytest.param(order, marks=() if order == ("n3", "n2", "n1") else with_all)
-                                   for order in itertools.permutations(["n1", "n2", "n3"])], ids="-".join)
+@pytest.mark.parametrize("order", list(itertools.permutations(["n1", "n2", "n3"])), ids="-".join)
 def test_all_hosts_in_every_order(trio, order):
     """Fault B3, asynchronous: nothing is lost but WAL that had not been sent."""
     turn = list(itertools.permutations(["n1", "n2", "n3"])).index(order)
@@ -117,7 +116,6 @@ def test_stale_host_comes_first(synchronous, autostart):
     assert record.lost(new) == []
 
 
-@with_all
 def test_a_cold_start_prefers_the_former_primary_to_a_standby_without_its_slots(new_lab):
     lab = new_lab().build(data=2, settings_=PATIENT, options=WITH_PASSWORD)
     standby, primary = lab["n1"], lab["n2"]  # a tie goes to the lower id

@@ -10,14 +10,14 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg2
 import pytest
 
-from conftest import PATIENT, Shelf, needs_postgres, needs_product, with_all
+from conftest import PATIENT, Shelf, needs_postgres, needs_product
 from hosts import folder, others
 from lab import http, processes, sandbox, settings, slow_disk
 from lab.lab import find_bin_dir, holds_for, wait_for
 from lab.loss import Loss
 from test_data_directory import disk, reconfigured, roles
 
-pytestmark = [with_all, pytest.mark.skipif(sandbox.mode() == "loopback", reason="needs namespaces")]
+pytestmark = pytest.mark.skipif(sandbox.mode() == "loopback", reason="needs namespaces")
 PROGRAMS = find_bin_dir()
 
 

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg2
 import psycopg2.extras
 import pytest
-from conftest import SETTINGS, Shelf, needs_postgres, needs_product, with_all
+from conftest import SETTINGS, Shelf, needs_postgres, needs_product
 
 from lab import processes, settings, slow_disk
 from lab.lab import holds_for, wait_for
@@ -63,7 +63,6 @@ def test_of_equal_standbys_the_one_without_a_backlog_is_elected(trio, hosts):
     trio.start_daemon(primary)
 
 
-@with_all
 def test_a_long_promotion_is_not_interrupted(trio, hosts):
     primary, *standbys = hosts
     logged = [len(host.log_text()) for host in standbys]
@@ -75,7 +74,6 @@ def test_a_long_promotion_is_not_interrupted(trio, hosts):
     trio.start_daemon(primary)
 
 
-@with_all
 @pytest.mark.parametrize("hangs", [False, True])
 def test_crash_recovery_is_abandoned_for_a_slower_standby_only_when_it_hangs(trio, hosts, hangs):
     primary, *standbys = hosts
@@ -99,7 +97,6 @@ def test_crash_recovery_is_abandoned_for_a_slower_standby_only_when_it_hangs(tri
     trio.wait_healthy(90).replctl("cluster", "settings", "recovery_limit", "1min")
 
 
-@with_all
 def test_a_primary_whose_disk_stalls_is_replaced(trio, hosts):
     primary, *standbys = hosts
     primary.replctl("cluster", "settings", "recovery_limit", "30s")
@@ -141,7 +138,6 @@ def test_crash_recovery_is_not_abandoned_for_standbys_beyond_max_lag(trio, hosts
              "the next test inherits no backlog")
 
 
-@with_all
 def test_a_slow_recovery_shows_the_segment_that_it_replays(trio, hosts):
     primary = hosts[0]
     primary.sql("checkpoint", deadline=60)
@@ -181,7 +177,6 @@ def test_a_switchover_lets_its_target_catch_up_first(trio, hosts):
     assert not record.lost(target)
 
 
-@with_all
 def test_a_forced_switchover_to_a_backlog_is_completed(trio, hosts):
     """The old primary would be writable sooner, but the operator has chosen."""
     primary, target, _ = hosts
@@ -190,7 +185,6 @@ def test_a_forced_switchover_to_a_backlog_is_completed(trio, hosts):
     assert wait_for(lambda: [host for host in trio.primaries() if host is not primary], 60, "a new primary") == [target]
 
 
-@with_all
 def test_a_switchover_outlasts_a_slow_shutdown_checkpoint(trio, hosts):
     primary, target, _ = hosts
     slow_disk.make_shutdown_slow(primary, SLOW_STOP)
@@ -198,7 +192,6 @@ def test_a_switchover_outlasts_a_slow_shutdown_checkpoint(trio, hosts):
     assert trio.primary() is target
 
 
-@with_all
 def test_an_explicit_timeout_holds_although_the_shutdown_advances(trio, hosts):
     primary, target, _ = hosts
     slow_disk.make_shutdown_slow(primary, SLOW_STOP)
@@ -220,7 +213,6 @@ def test_a_shutdown_that_hangs_undoes_the_switchover(trio, hosts):
     assert trio.primary() is primary
 
 
-@with_all
 def test_an_abort_ends_a_slow_shutdown(trio, hosts):
     primary, target, _ = hosts
     slow_disk.make_shutdown_slow(primary, 40)
@@ -233,7 +225,6 @@ def test_an_abort_ends_a_slow_shutdown(trio, hosts):
     assert trio.primary() is primary
 
 
-@with_all
 def test_a_switchover_does_not_wait_for_a_host_that_is_down(trio, hosts):
     primary, target, away = hosts
     away.power_off()
@@ -244,7 +235,7 @@ def test_a_switchover_does_not_wait_for_a_host_that_is_down(trio, hosts):
     trio.start_daemon(away)
 
 
-@pytest.mark.parametrize("action", ["restart", pytest.param("start", marks=with_all)])
+@pytest.mark.parametrize("action", ["restart", "start"])
 def test_a_consumer_that_confirms_nothing_does_not_block_a_restart(trio, hosts, action):
     """With "start" the shutdown was begun outside repld, and is stuck."""
     primary = hosts[0]
@@ -287,7 +278,6 @@ def test_a_promotion_wakes_the_wal_summarizer(new_lab):
     wait_for(lambda: lab.primaries([standby]), 10, "the standby is promoted")
 
 
-@with_all
 def test_a_promotion_yields_to_a_ready_standby_that_was_away(new_lab):
     """Two witnesses, so that there is a majority without either standby."""
     needs_product()
@@ -306,7 +296,6 @@ def test_a_promotion_yields_to_a_ready_standby_that_was_away(new_lab):
     assert wait_for(lambda: lab.primaries([slow, ready]), 90, "a new primary") == [ready]
 
 
-@with_all
 def test_a_restart_outlasts_service_commands_that_give_up(new_lab):
     needs_product()
     lab = new_lab()
@@ -328,7 +317,6 @@ def test_a_restart_outlasts_service_commands_that_give_up(new_lab):
     assert "fencing the primary" not in host.log_text()
 
 
-@with_all
 def test_a_switchover_does_not_wait_for_a_long_archive_backlog(new_lab):
     needs_product()
     lab = new_lab()

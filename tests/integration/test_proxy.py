@@ -7,7 +7,7 @@ import time
 import psycopg2
 import pytest
 
-from conftest import LEASE, with_all
+from conftest import LEASE
 from hosts import others
 from lab import processes, settings
 from lab.lab import REPOSITORY, wait_for
@@ -148,7 +148,6 @@ def virtual_address(trio, request):
         subprocess.run(["ip", "-n", host.name, "address", "flush", "to", f"{address}/32"], check=True)
 
 
-@with_all
 def test_virtual_address_follows_the_primary(trio, virtual_address):
     def holder():
         """The one host that has the address."""

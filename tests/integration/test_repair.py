@@ -10,7 +10,7 @@ import threading
 import pytest
 
 import restorable
-from conftest import SETTINGS, Shelf, needs_product, with_all
+from conftest import SETTINGS, Shelf, needs_product
 from hosts import folder
 from lab import backups, crash_points, settings
 from lab.lab import wait_for
@@ -95,7 +95,7 @@ def test_the_node_keeps_its_configuration_and_no_old_data(lab, name):
     assert set(glob.glob(standby.data + ".repld-*")) == before
 
 
-@pytest.mark.parametrize("name", ["discard", pytest.param("in_place", marks=with_all)])
+@pytest.mark.parametrize("name", ["discard", "in_place"])
 def test_a_crash_at_any_step_is_resumed(lab, name):
     _, standby = pair(lab)
     personalize(standby)
@@ -149,7 +149,6 @@ def test_another_clusters_backup_is_never_started_and_discard_is_the_way_out(lab
     assert_repaired(lab, standby)
 
 
-@with_all
 def test_a_command_that_outlives_its_daemon_is_waited_for(lab):
     _, standby = pair(lab)
     personalize(standby)
@@ -184,7 +183,6 @@ def test_data_that_an_operator_has_put_there_is_not_destroyed_by_resuming(lab):
     assert_repaired(lab, standby)
 
 
-@with_all
 def test_a_linked_pg_wal_stays_on_its_disk(lab):
     _, standby = pair(lab)
     personalize(standby)
@@ -200,7 +198,6 @@ def test_a_linked_pg_wal_stays_on_its_disk(lab):
         assert os.path.realpath(link) == disk
 
 
-@with_all
 def test_a_clone_can_be_limited_and_compressed(lab):
     _, standby = pair(lab)
     assert clone(standby, "--max-rate", "1kB", check=False).code == 1
@@ -244,7 +241,6 @@ def test_lost_rows_are_saved_before_the_question(lab):
     assert loss.new.sql("select id from orders") == [(7,)]
 
 
-@with_all
 def test_a_rewind_takes_missing_wal_from_the_archive(lab):
     pair(lab)[1].replctl("standby", "switchover")  # the number of a later timeline proves nothing by itself
     primary, standby = pair(lab)
@@ -296,7 +292,6 @@ def test_data_from_before_a_restore_needs_its_own_consent(new_lab):
     lab.wait_healthy(60)
 
 
-@with_all
 @pytest.mark.parametrize("restarted", [False, True])
 def test_a_node_votes_during_a_long_repair(new_lab, restarted):
     lab = new_lab()
@@ -319,7 +314,6 @@ def test_a_node_votes_during_a_long_repair(new_lab, restarted):
     lab.wait_healthy(90, members=[lab["n2"], slow])
 
 
-@with_all
 @pytest.mark.skipif(not shutil.which("pgbackrest"), reason="pgBackRest is not installed")
 def test_pgbackrest_repairs_a_tablespace_and_keeps_the_other_files(new_lab):
     lab = new_lab()

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from conftest import PATIENT, Shelf, needs_product, with_all
+from conftest import PATIENT, Shelf, needs_product
 from guarded import guard_of, undisturbed, wait_reign, wait_writes
 from lab.lab import wait_for, writes_continue
 
@@ -90,7 +90,6 @@ def test_second_daemon_by_mistake(patient):
     assert patient.show(primary)["term"] == term and guard_of(primary)["armed"]
 
 
-@with_all
 @pytest.mark.parametrize("which", ["primary", "standby"])
 def test_second_daemon_while_the_socket_is_gone(patient, which):
     """Nobody can ask the first one; its guard's deadline moves, or its loop turns, all the same."""
@@ -129,7 +128,6 @@ def test_daemon_that_hangs_is_ended_by_the_next_one(patient):
     assert standby.postmaster() == server
 
 
-@with_all
 def test_a_requested_restart_of_a_standby_is_no_crash(patient):
     standby = next(host for host in patient.data_hosts() if host is not patient.primary())
     told = len(standby.log_text())

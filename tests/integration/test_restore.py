@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from conftest import SETTINGS, needs_product, with_all
+from conftest import SETTINGS, needs_product
 from hosts import copy_whole
 from restorable import archive_everything
 from lab import sandbox, settings
@@ -73,7 +73,6 @@ def test_restored_history_wins(archived):
     assert standby.sql("select to_regclass('kept') is null, to_regclass('mistake') is null") == [(False, True)]
 
 
-@with_all
 def test_restore_to_a_moment_before_a_switchover(archived):
     """Along the newest timeline, as PostgreSQL does it by default: its history file then goes back."""
     primary, standby = archived["n1"], archived["n2"]
@@ -100,7 +99,6 @@ def test_restore_to_a_moment_before_a_switchover(archived):
     assert standby.value("select count(*) from kept") == 1
 
 
-@pytest.mark.skipif(os.environ.get("REPLD_TEST_ALL", "ON") != "ON", reason="./test.sh --all plays it")
 def test_restore_on_a_new_machine(archived):
     """The old hosts are lost. Later a standby of theirs, which has more than the restored primary, joins that one."""
     primary, standby, witness = archived["n1"], archived["n2"], archived["w"]

@@ -8,7 +8,7 @@ import pytest
 
 from archived import has_segment
 from restorable import back_up, has_data, mistake, note_of, options, side_query
-from conftest import SETTINGS, needs_product, with_all
+from conftest import SETTINGS, needs_product
 from hosts import copy_whole, folder
 from lab import sandbox
 from lab.lab import wait_for
@@ -80,7 +80,6 @@ def test_a_restore_does_not_fill_the_disk_of_the_primary(new_lab):
 
 # ---- tools ---------------------------------------------------------------------------------------------
 
-@with_all
 def test_pgbackrest_with_a_tablespace(new_lab):
     needs_product()
     if shutil.which("pgbackrest") is None:
@@ -123,7 +122,6 @@ def test_pgbackrest_with_a_tablespace(new_lab):
     assert sorted(name.split("_")[0] for name in os.listdir(slow)) == ["PG", "repld-old-1.DS"]
 
 
-@with_all
 def test_barman(new_lab):
     needs_product()
     if shutil.which("barman") is None:

@@ -8,7 +8,7 @@ import pytest
 
 import restorable
 from compat import answers
-from conftest import needs_product, with_all
+from conftest import needs_product
 from lab.lab import Lab, wait_for
 from restorable import back_up, note_of, side_query
 
@@ -73,7 +73,6 @@ def test_a_time_in_the_replaced_history(story):
     assert steps == "a b" and shown["reached_timeline"] == 1
 
 
-@with_all
 def test_the_same_on_a_host_in_no_cluster(story):
     """It has no history files before it has followed the newest timeline once."""
     spare = story.lab.add("spare", 5, backup=story.primary.options["backup"])
@@ -86,7 +85,6 @@ def test_the_same_on_a_host_in_no_cluster(story):
         del story.lab.hosts["spare"]
 
 
-@with_all
 @pytest.mark.parametrize("outgrown", [False, True])
 def test_a_backup_of_the_replaced_history_is_passed_over(story, outgrown):
     """Once the new timeline has a segment with the number of that backup's first, PostgreSQL seeks the checkpoint there."""
@@ -124,7 +122,6 @@ def test_data_without_the_replication_role_stays_beside_the_cluster(story):
     assert primary.postmaster() == started
 
 
-@with_all
 def test_a_second_restore_to_a_later_time(story):
     """The standby is on the branch that this restore replaces, and is cloned again."""
     done = restore(story.lab, story.at["b"])
@@ -134,7 +131,6 @@ def test_a_second_restore_to_a_later_time(story):
     assert inspect(story.standby, story.at["d"])[0] == "a d"
 
 
-@with_all
 def test_a_restore_that_recorded_no_takeover(story):
     """As one by hand or by an earlier release: only the recovery shows that the newest timeline was not current yet."""
     before = step(story.primary, "e")

@@ -13,7 +13,7 @@ import time
 
 import pytest
 
-from conftest import Shelf, needs_product, with_all
+from conftest import Shelf, needs_product
 from guarded import unaided, wait_fenced
 from lab import sandbox
 from lab.lab import REPOSITORY, NotInTime, wait_for
@@ -80,7 +80,7 @@ def fenced_lately(host, since):
     return "writable without a lease" in host.log_text()[since:]
 
 
-@pytest.mark.parametrize("how", ["pg_promote", pytest.param("pg_ctl", marks=with_all)])
+@pytest.mark.parametrize("how", ["pg_promote", "pg_ctl"])
 def test_promoted_by_hand(trio, how):
     """Fault O8, three times in a row."""
     for turn in range(3):
@@ -181,7 +181,7 @@ def restore(host, primary):
     shutil.rmtree(host.data + ".before")
 
 
-@pytest.mark.parametrize("checked", [False, pytest.param(True, marks=with_all)], ids=["by_hand", "start_check"])
+@pytest.mark.parametrize("checked", [False, True], ids=["by_hand", "start_check"])
 def test_backup_restored_beside_the_cluster(trio, checked):
     """The same configuration, the same system identifier, another history."""
     primary = trio.primary()
@@ -247,7 +247,6 @@ def test_restart_under_the_lease_starts_as_it_is(trio):
         assert asked["data_directory"] == host.data
 
 
-@with_all
 def test_another_server_of_the_host_is_left_alone(trio):
     """The drop-in of postgresql@.service runs for every cluster of a host."""
     host = trio.primary()
@@ -266,7 +265,6 @@ def test_another_server_of_the_host_is_left_alone(trio):
     shutil.rmtree(other)
 
 
-@with_all
 def test_file_belongs_to_the_owner_and_a_hung_daemon_holds_nothing_up(trio):
     """Asked by root, of a daemon that does not answer: standby.signal is the server's own, mode 0600."""
     primary = trio.primary()

@@ -5,7 +5,7 @@ import os
 import signal
 
 import hints
-from conftest import PATIENT, with_all
+from conftest import PATIENT
 from lab.lab import wait_for
 from lab.pooler import Load, fill, known_to_repld
 from paired import roles
@@ -85,7 +85,6 @@ def test_a_primary_that_would_not_start_is_not_stopped(trio):
     assert start_times(trio) == before
 
 
-@with_all
 def test_it_excludes_other_operations_and_can_be_aborted(trio):
     primary = trio.primary()
     before = start_times(trio)
@@ -101,7 +100,6 @@ def test_it_excludes_other_operations_and_can_be_aborted(trio):
     assert [name for name, time in start_times(trio).items() if time != before[name]] == [first.name]
 
 
-@with_all
 def test_it_continues_after_a_crash_of_the_daemon(trio):
     primary = trio.primary()
     before = start_times(trio)
@@ -115,7 +113,6 @@ def test_it_continues_after_a_crash_of_the_daemon(trio):
     assert all(time != before[name] for name, time in start_times(trio).items())
 
 
-@with_all
 def test_raised_and_lowered_at_once_with_strict_synchronous_commits(trio):
     fill(trio)
     primary = trio.primary()
@@ -137,7 +134,6 @@ def test_raised_and_lowered_at_once_with_strict_synchronous_commits(trio):
         primary.replctl("cluster", "settings", "synchronous", "0")
 
 
-@with_all
 def test_a_cascaded_standby_is_restarted_before_its_upstream(trio):
     old = trio.primary()
     middle, leaf = (host for host in trio.data_hosts() if host is not old)
@@ -149,7 +145,6 @@ def test_a_cascaded_standby_is_restarted_before_its_upstream(trio):
         leaf.replctl("standby", "follow", "--upstream", "primary")
 
 
-@with_all
 def test_it_stops_when_the_first_standby_does_not_come_back(trio):
     primary = trio.primary()
     before = start_times(trio)
@@ -162,7 +157,6 @@ def test_it_stops_when_the_first_standby_does_not_come_back(trio):
     assert [name for name, time in start_times(trio).items() if time != before[name]] == [first.name]
 
 
-@with_all
 def test_a_single_node_is_restarted_in_place_also_if_its_daemon_dies(new_lab):
     lab = new_lab()
     lab.build(data=1, witness=False)
@@ -186,7 +180,6 @@ def test_a_single_node_is_restarted_in_place_also_if_its_daemon_dies(new_lab):
     assert lab.wait_healthy(60) is host and not lab.show(host)["paused"]
 
 
-@with_all
 def test_a_restart_of_more_standbys_than_are_synchronous(new_lab):
     lab = new_lab()
     lab.build(data=4, settings_={**PATIENT, "synchronous": "1"})
@@ -198,7 +191,6 @@ def test_a_restart_of_more_standbys_than_are_synchronous(new_lab):
     assert all(host.postmaster() != before[host.name] for host in lab.data_hosts())
 
 
-@with_all
 def test_the_advice_of_doctor_applies_a_lowered_limit(new_lab):
     lab = new_lab().build(data=2, settings_=PATIENT)
     primary, _ = roles(lab)

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from conftest import LEASE, SETTINGS, with_all
+from conftest import LEASE, SETTINGS
 from hosts import others
 from lab import slow_disk
 from lab.lab import PATIENCE, holds_for, wait_for
@@ -64,7 +64,6 @@ def test_a_burst_that_was_never_sent_is_salvaged(trio, burst):
     trio.wait_healthy(60)
 
 
-@with_all
 def test_a_host_that_does_not_answer_holds_up_nobody_for_long(trio, burst):
     """Its release arrives, and no request reaches it any more."""
     def deaf(old):
@@ -100,7 +99,6 @@ def test_a_resume_after_a_crash_keeps_the_writes_of_the_pause(trio):
     assert wait_for(trio.primary, 30, "a primary").value("select count(*) from burst") == ROWS
 
 
-@with_all
 def test_an_election_that_begins_late_still_salvages(trio):
     """The old primary's server stays down, so the election needs the voters that are away."""
     old = trio.primary()
@@ -121,7 +119,6 @@ def test_an_election_that_begins_late_still_salvages(trio):
     assert new.value("select count(*) from burst") == ROWS
 
 
-@with_all
 def test_a_standby_on_an_earlier_timeline_waits_for_a_slow_recovery(new_lab):
     """The new primary crashes before any standby follows it, and its daemon misses some requests for votes."""
     lab = new_lab()

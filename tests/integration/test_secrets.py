@@ -10,7 +10,7 @@ import threading
 
 import pytest
 
-from conftest import SETTINGS, needs_product, with_all
+from conftest import SETTINGS, needs_product
 from lab import processes, sandbox, settings
 from lab.host import Host
 from lab.lab import wait_for, writes_continue
@@ -136,7 +136,6 @@ def certificates_shown(primary):
     return dict(primary.sql("select application_name, client_dn from pg_stat_replication join pg_stat_ssl using (pid)"))
 
 
-@with_all
 def test_password_is_nowhere_to_be_seen(guarded):
     lab, seen = guarded
     old = lab.primary()
@@ -174,7 +173,6 @@ def test_password_is_nowhere_to_be_seen(guarded):
     assert all(mode & 0o077 == 0 for mode in places.values()), places
 
 
-@with_all
 def test_doctor_finds_a_passfile_that_a_walreceiver_cannot_use(guarded):
     lab, _ = guarded
     assert lab.primary() is lab["n1"]
@@ -202,7 +200,6 @@ def crash_a_program(host):
         program.send_signal(signal.SIGABRT)
 
 
-@with_all
 def test_a_daemon_that_crashes_leaves_no_core_dump(new_lab):
     """It would hold the cluster key. Programs that it starts may leave theirs."""
     needs_product()

@@ -4,7 +4,7 @@ import signal
 
 import pytest
 
-from conftest import SETTINGS, Shelf, needs_product, with_all
+from conftest import SETTINGS, Shelf, needs_product
 from lab.host import Host
 from lab.lab import wait_for
 from lab.settings import write_file
@@ -112,7 +112,6 @@ def lose_primary(lab, cluster):
     is_whole(lab, cluster)
 
 
-@with_all
 def test_a_witness_that_hangs_can_be_declared_lost_though_its_link_stays(lab):
     pair = [lab[name] for name in CLUSTERS["shop"]]
     old = lab.primary(pair)
@@ -167,7 +166,6 @@ def test_a_damaged_state_is_the_trouble_of_its_cluster(lab):
     is_whole(lab, "shop")
 
 
-@with_all
 def test_a_key_in_the_wrong_place_keeps_only_its_cluster_out(lab):
     witness = lab["w"]
     keys = {}
@@ -183,7 +181,6 @@ def test_a_key_in_the_wrong_place_keeps_only_its_cluster_out(lab):
     is_whole(lab, "shop")
 
 
-@with_all
 def test_a_copied_file_does_not_take_the_state_of_the_first(lab):
     witness = lab["w"]
     copy = os.path.join(witness.config, "again.yaml")   # comes before the others

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from conftest import LEASE, PATIENT, SETTINGS, Shelf, needs_product, with_all
+from conftest import LEASE, PATIENT, SETTINGS, Shelf, needs_product
 from guarded import elsewhere, wait_writes
 from lab import http, settings
 from lab.host import Host
@@ -105,7 +105,6 @@ def test_losing_the_other_location_degrades_to_a_local_standby(sites: Lab) -> No
     assert record.lost(primary) == []
 
 
-@with_all
 def test_losing_the_witness_changes_nothing(sites: Lab) -> None:
     primary = sites.primary()
     with sites.writers([primary]) as record:
@@ -125,7 +124,6 @@ def test_a_topology_that_cannot_survive_is_reported(sites: Lab) -> None:
     host.replctl("node", "set", "w", "location=third")
 
 
-@with_all
 @pytest.mark.parametrize("typed", ["East", "east "])
 def test_a_misspelled_location_is_reported(sites: Lab, typed: str) -> None:
     host = sites["n1"]
@@ -171,7 +169,6 @@ def test_synchronous_and_reads_can_be_turned_off(sites: Lab) -> None:
     standby.replctl("node", "set", standby.name, "synchronous=on", "reads=on")
 
 
-@with_all
 def test_a_synchronous_standby_is_renamed_under_load(sites: Lab) -> None:
     primary = sites.primary()
     standby, other = remote(sites, primary)
@@ -252,7 +249,6 @@ def test_force_quorum_names_whole_locations(sites: Lab) -> None:
     assert record.lost(ahead) == []
 
 
-@with_all
 def test_a_drained_node_is_told_to_restart_after_its_crash_recovery(new_lab):
     lab = new_lab()
     lab.build(data=2, settings_=PATIENT)

@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from conftest import PATIENT, Shelf, needs_product, with_all
+from conftest import PATIENT, Shelf, needs_product
 from guarded import guard_of, undisturbed, wait_reign, wait_writes
 from lab import sandbox, settings
 from lab.lab import holds_for, wait_for, writes_continue
@@ -138,7 +138,6 @@ def test_restart_with_a_wrong_file(lone, host, found, replacement, words, checke
     mended(host, words)
 
 
-@with_all
 def test_file_of_another_node_is_told_before_a_restart(lone, host):
     """With it the daemon would refuse to start."""
     words = "is the configuration of node 7"
@@ -156,7 +155,6 @@ def test_file_of_another_node_is_told_before_a_restart(lone, host):
     mended(host, words)
 
 
-@with_all
 def test_restart_with_a_key_that_others_may_read(lone, host):
     os.chmod(host.key_file, 0o644)
     os.chmod(os.path.join(host.dir, "state"), 0o755)   # and a folder
@@ -166,7 +164,6 @@ def test_restart_with_a_key_that_others_may_read(lone, host):
     mended(host, "group or world access")
 
 
-@with_all
 def test_restart_while_the_port_is_taken(lone, host):
     other = subprocess.Popen(host.words(["/usr/bin/python3", "-c", "import socket, time\n"
                                          "s = socket.socket()\n"
@@ -225,7 +222,6 @@ def test_restart_with_a_full_state_directory(lone, host):
     wait_for(lambda: guard_of(host)["armed"], 20, "the guard is armed")
 
 
-@with_all
 def test_run_directory_is_removed_and_made_again(lone, host):
     """Its guard has the lease, and is found in the new one."""
     guard = host.guard_pid()
@@ -256,7 +252,6 @@ def test_run_directory_is_removed_and_made_again(lone, host):
     assert host.guard_pid() == guard
 
 
-@with_all
 def test_run_directory_is_open_to_all(lone, host):
     """A stranger could put a socket of his own there: that is told, with the command to type, and all goes on."""
     before = os.stat(host.run_dir).st_mode & 0o7777

@@ -5,13 +5,12 @@ import time
 import psycopg2
 import pytest
 
-from conftest import PATIENT, PATIENT_LEASE, Shelf, needs_postgres, needs_product, with_all
+from conftest import PATIENT, PATIENT_LEASE, Shelf, needs_postgres, needs_product
 from lab import consumers, settings, slow_disk
 from lab.consumers import Archiver, Decoder, Load, copies, items, primary_of, wait_for_copies
 from lab.lab import holds_for, wait_for, writes_continue
 from slotted import USABLE, all_intact, changes, drop_everywhere, standbys, switch_over
 
-pytestmark = with_all
 # The name is in the title of every process, so that a slow disk delays all reads and not only those of replay.
 SERVER = {**consumers.SERVER, "cluster_name": "startup", "autovacuum": "off"}
 

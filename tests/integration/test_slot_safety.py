@@ -13,7 +13,7 @@ import pytest
 from psycopg2.extras import LogicalReplicationConnection, PhysicalReplicationConnection
 
 import slotted
-from conftest import PATIENT, needs_postgres, with_all
+from conftest import PATIENT, needs_postgres
 from hosts import folder
 from lab import processes, slow_disk, versions
 from lab.consumers import SERVER, Archiver, Decoder, Load, OffsetConsumer, copies, items, primary_of, slot_names, wait_for_copies
@@ -86,7 +86,6 @@ def test_a_consumer_that_may_be_ahead_is_locked_out_until_an_operator_has_looked
     wait_for(lambda: not any("cdc_held" in slot_names(host) for host in lab.data_hosts()), 20, "nothing is left")
 
 
-@with_all
 def test_the_first_copy_of_a_slot_is_held_although_it_is_slow(new_lab):
     lab = new_lab()
     slow_disk.install(lab)
@@ -101,7 +100,6 @@ def test_the_first_copy_of_a_slot_is_held_although_it_is_slow(new_lab):
         assert "cdc_held" in slot_names(new)
 
 
-@with_all
 def test_a_consumer_cannot_take_the_name_while_its_slot_is_swapped(new_lab):
     """On a slow disk its attempt to create the slot waits for the drop of the old one, and on one core it then runs first."""
     lab = new_lab()
@@ -119,7 +117,6 @@ def test_a_consumer_cannot_take_the_name_while_its_slot_is_swapped(new_lab):
         wait_for(lambda: -12 in consumer.items, 20, "the consumer resumes where it was")
 
 
-@with_all
 def test_a_held_slot_is_restored_even_if_its_lock_is_gone(lab):
     lab.primary().sql("select pg_create_logical_replication_slot('cdc', 'test_decoding')")
     wait_for(lambda: changes(lab.primary(), "cdc") is not None and set(copies(lab.primary()).values()) <= set(USABLE), 60, "copies")
@@ -131,7 +128,6 @@ def test_a_held_slot_is_restored_even_if_its_lock_is_gone(lab):
     drop_everywhere(lab, "cdc")
 
 
-@with_all
 def test_a_held_slot_is_recorded_before_it_exists(lab):
     """A primary that fails right after its promotion must still drop that slot as a standby."""
     def record_at_creation(hosts):
@@ -153,7 +149,6 @@ def test_a_held_slot_is_recorded_before_it_exists(lab):
     drop_everywhere(lab, "cdc")
 
 
-@with_all
 @needs_postgres(16, most=16)
 def test_without_slot_hold_the_warning_outlasts_restarts_and_switchovers(new_lab):
     lab = build(new_lab(), slot_hold="off")
@@ -194,7 +189,6 @@ def test_the_copies_of_an_abandoned_slot_give_way(lab):
     drop_everywhere(lab, "forgotten", "retired")
 
 
-@with_all
 @needs_postgres(16)
 def test_replay_goes_on_while_a_copy_is_created_without_feedback(new_lab):
     lab = build(new_lab(), {"hot_standby_feedback": "off"})
@@ -211,7 +205,6 @@ def test_replay_goes_on_while_a_copy_is_created_without_feedback(new_lab):
     wait_for(lambda: changes(primary, "cdc") is not None and set(copies(primary).values()) == {"feedback_off"}, 60, "copies")
 
 
-@with_all
 def test_the_slot_of_an_outside_standby_does_not_hold_back_vacuum_after_a_switchover(lab):
     outside, source = lab["w"], primary_of(lab.data_hosts())
     data = os.path.join(folder(lab, "outside"), "data")
@@ -251,7 +244,6 @@ def test_a_copy_that_a_receiver_has_used_advances_again(lab):
     drop_everywhere(lab, "stray", "later")
 
 
-@with_all
 @needs_postgres(16)
 def test_a_stalled_consumer_of_a_copy_does_not_hold_back_vacuum(lab):
     """The other copy is ahead of its original at first, as in https://github.com/patroni/patroni/issues/3386."""
@@ -278,7 +270,6 @@ def test_a_stalled_consumer_of_a_copy_does_not_hold_back_vacuum(lab):
     drop_everywhere(lab, "stray")
 
 
-@with_all
 def test_a_copy_is_still_dropped_after_repld_has_used_it(lab):
     """It does for a moment, when it clears the slot's xmin."""
     primary, standby = lab.primary(), standbys(lab)[0]
@@ -293,7 +284,6 @@ def test_a_copy_is_still_dropped_after_repld_has_used_it(lab):
     drop_everywhere(lab, "used", "later")
 
 
-@with_all
 @needs_postgres(16, most=16)
 def test_copies_that_cannot_advance_do_not_hold_back_vacuum(new_lab):
     """One standby is down. The other streams, but its daemon hears nothing from the primary's."""
@@ -315,7 +305,6 @@ def test_copies_that_cannot_advance_do_not_hold_back_vacuum(new_lab):
         wait_for_copies(primary, "ready")
 
 
-@with_all
 def test_a_copy_is_not_ready_without_its_plugin(lab):
     primary, standby = lab.primary(), standbys(lab)[0]
     library = os.path.join(os.path.dirname(lab.bin_dir), "lib", "test_decoding.so")
@@ -340,7 +329,6 @@ def test_a_copy_is_not_ready_without_its_plugin(lab):
     drop_everywhere(lab, "cdc")
 
 
-@with_all
 def test_a_receiver_resumes_after_two_promotions_of_a_cluster_that_archives(new_lab):
     lab = build(new_lab(), {"archive_mode": "on", "archive_command": "'true'"})
     lab.primary().sql("select pg_create_physical_replication_slot('barman', true)")
@@ -366,7 +354,6 @@ def test_a_receiver_resumes_after_two_promotions_of_a_cluster_that_archives(new_
         receive()
 
 
-@with_all
 @needs_postgres(18)
 def test_the_idle_timeout_does_not_invalidate_the_copy_of_a_slot_in_use(new_lab):
     lab = build(new_lab(), {"idle_replication_slot_timeout": "30s", "autovacuum": "off"})
@@ -383,7 +370,6 @@ def test_the_idle_timeout_does_not_invalidate_the_copy_of_a_slot_in_use(new_lab)
         wait_for(lambda: decoder.items() == items(primary), 30, "the consumer has every row")
 
 
-@with_all
 def test_too_few_slots_cost_copies_but_no_standby(new_lab):
     lab = build(new_lab(), {"max_replication_slots": "5"})
     primary, standby = lab.primary(), standbys(lab)[0]
@@ -396,7 +382,6 @@ def test_too_few_slots_cost_copies_but_no_standby(new_lab):
     assert lab.wait_healthy(60) is standby and slot_names(standby) >= {f"repld_{host.node_id}" for host in standbys(lab)}
 
 
-@with_all
 def test_a_copy_that_a_start_loads_goes_although_its_slot_is_dropped_meanwhile(new_lab):
     if versions.under_test() >= 16:
         pytest.skip("such a standby creates this copy without a start")
@@ -425,7 +410,6 @@ def hold_reports(primary):
                 "execute function public.refuse()", database="repld")
 
 
-@with_all
 def test_the_report_of_a_failover_outlasts_power_cuts_before_it_is_in_the_table(new_lab):
     """The slow disk makes the report come well after the promotion, and the trigger keeps it out of repld.events. The first
     attempts to save it fail."""
@@ -458,7 +442,6 @@ def test_the_report_of_a_failover_outlasts_power_cuts_before_it_is_in_the_table(
                      [report["time"]], database="repld") == 1
 
 
-@with_all
 def test_the_report_of_a_standby_outlasts_a_power_cut_of_the_primary(new_lab):
     lab = new_lab()
     lab.build(data=2, settings_=PATIENT)

@@ -8,7 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from archived import build, standby_of, start_restored, switch_over, timeline_of
-from conftest import with_all
 from hosts import events, folder, lose_and_return, others
 from lab import consumers
 from lab.lab import holds_for, wait_for
@@ -77,7 +76,6 @@ def gap_warnings(lab):
     return [each for each in lab.show()["warnings"] if "gap_acknowledged" in each["hint"]]
 
 
-@with_all
 def test_barman(trio):
     if shutil.which("barman") is None:
         pytest.skip("barman is not installed")
@@ -134,7 +132,6 @@ def test_pg_receivewal(trio):
     wait_for(lambda: trio.primary().sql("select pg_drop_replication_slot('backup')"), 20, "the slot is dropped")
 
 
-@with_all
 def test_a_receiver_at_a_timeline_that_ends_with_its_segment_is_reported_and_can_resume(trio):
     old, host = trio.primary(), trio["n1"]
     old.sql("create table if not exists kept (n int)")
@@ -159,7 +156,6 @@ def test_a_receiver_at_a_timeline_that_ends_with_its_segment_is_reported_and_can
     wait_for(lambda: trio.primary().sql("select pg_drop_replication_slot('edge')"), 20, "the slot is dropped")
 
 
-@with_all
 def test_a_slot_is_not_called_intact_after_a_torn_record_that_crosses_segments(new_lab):
     lab = new_lab()
     build(lab, data=2)
@@ -178,7 +174,6 @@ def test_a_slot_is_not_called_intact_after_a_torn_record_that_crosses_segments(n
     assert wait_for(lambda: events(new, "slot_failover"), 90, "the slots are reported")[0]["evidence"] == {"backup": "unknown"}
 
 
-@with_all
 def test_a_receiver_with_part_of_a_torn_record_is_reported_and_can_resume(new_lab):
     lab = new_lab()
     build(lab, data=1)

@@ -9,7 +9,7 @@ import pytest
 
 import hints
 import paired
-from conftest import PATIENT, Shelf, needs_postgres, needs_product, with_all
+from conftest import PATIENT, Shelf, needs_postgres, needs_product
 from lab import consumers, http, settings
 from lab.lab import wait_for
 from lab.loss import SETTINGS, Loss, forget_reports
@@ -75,7 +75,6 @@ def test_a_former_primary_that_does_not_open_is_rewound(lab):
     assert incident["omissions"], "the rows that could not be read are declared"
 
 
-@with_all
 @pytest.mark.parametrize("diverges", [False, True])
 def test_a_former_primary_that_replays_its_own_catalog_lock_rejoins(lab, diverges):
     with contextlib.closing(psycopg2.connect(lab.primary().local_dsn)) as job:
@@ -94,7 +93,7 @@ def test_a_former_primary_that_replays_its_own_catalog_lock_rejoins(lab, diverge
     assert_same_orders(lab)
 
 
-@pytest.mark.parametrize("ending", [pytest.param("commit", marks=with_all), "failover", pytest.param("delayed", marks=with_all)])
+@pytest.mark.parametrize("ending", ["commit", "failover", "delayed"])
 def test_a_standby_that_does_not_open_streams_and_can_take_over(lab, ending):
     primary, standby = roles(lab)
     with batch_job(primary) as job:
@@ -131,7 +130,6 @@ def test_a_standby_that_does_not_open_streams_and_can_take_over(lab, ending):
     standby.sql("select pg_reload_conf()")
 
 
-@with_all
 def test_a_standby_without_hot_standby_comes_back_by_a_restart(lab):
     _, standby = roles(lab)
     standby.sql("alter system set hot_standby = off")
@@ -165,7 +163,6 @@ def test_a_half_rewound_directory_is_not_started_on_request(lab):
     lab.wait_healthy(60)
 
 
-@with_all
 @pytest.mark.parametrize(("command", "starter"), [
     ("node rejoin", "repld"), ("standby clone --yes", "repld"),
     ("node rejoin", "boot"), ("standby clone --yes", "boot")])
@@ -197,7 +194,6 @@ def test_an_operator_interrupts_a_start_that_hangs(lab, command, starter):
     stuck.sql("alter system reset restore_command")
 
 
-@with_all
 def test_a_slot_copy_that_the_configuration_rejects_is_removed_but_not_the_original(lab):
     primary, standby = roles(lab)
     primary.sql("select pg_create_logical_replication_slot('cdc', 'test_decoding')")
@@ -227,7 +223,6 @@ def test_a_slot_copy_that_the_configuration_rejects_is_removed_but_not_the_origi
     assert_same_orders(lab)
 
 
-@with_all
 def test_a_reused_pid_is_named_as_the_reason_for_a_failed_start(duo):
     primary, standby = paired.roles(duo)
     standby.power_off()
@@ -239,7 +234,6 @@ def test_a_reused_pid_is_named_as_the_reason_for_a_failed_start(duo):
     assert duo.wait_healthy(90) is primary
 
 
-@with_all
 def test_a_rewind_that_never_began_does_not_keep_the_server_down(new_lab):
     lab = new_lab()
     lab.build(data=2, settings_={**PATIENT, "max_lag": "10GB"})
@@ -260,7 +254,6 @@ def test_a_rewind_that_never_began_does_not_keep_the_server_down(new_lab):
     wait_for(lambda: old.value("select to_regclass('lost')::text"), 30, "its data can be read")
 
 
-@with_all
 def test_a_standby_that_once_crashed_as_the_primary_knows_where_it_is_consistent(new_lab):
     """A restartpoint that is requested during crash recovery stops minRecoveryPoint from advancing."""
     lab = new_lab()
@@ -280,7 +273,6 @@ def test_a_standby_that_once_crashed_as_the_primary_knows_where_it_is_consistent
     assert old.value("select min_recovery_end_lsn >= %s::pg_lsn from pg_control_recovery()", [end])
 
 
-@with_all
 @needs_postgres(13, most=14)
 def test_statistics_work_after_a_reboot_has_removed_their_directory(new_lab):
     lab = new_lab().build(data=2, settings_=PATIENT)
@@ -295,7 +287,6 @@ def test_statistics_work_after_a_reboot_has_removed_their_directory(new_lab):
     wait_for(lambda: standby.value("select n_tup_ins from pg_stat_user_tables where relname = 'counted'"), 30, "autovacuum sees the row")
 
 
-@with_all
 def test_a_start_gives_the_server_what_pg_ctlcluster_would(new_lab):
     lab = new_lab().build(data=2, settings_=PATIENT)
     primary, standby = paired.roles(lab)
@@ -314,7 +305,6 @@ def test_a_start_gives_the_server_what_pg_ctlcluster_would(new_lab):
     assert os.stat(sockets).st_mode & 0o777 == 0o775
 
 
-@with_all
 def test_a_restore_command_that_outlives_the_server_does_not_block_its_start(new_lab):
     """It holds the log pipe, so the logging collector stays too. pgBackRest can deadlock on SIGTERM."""
     lab = new_lab().build(data=2, settings_=PATIENT)

@@ -4,12 +4,10 @@ import pathlib
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
-from conftest import needs_postgres, with_all
+from conftest import needs_postgres
 from lab import processes
 from lab.lab import wait_for
 from paired import roles
-
-pytestmark = with_all
 
 
 def test_a_switchover_fails_if_its_target_loses_the_role_again(duo):

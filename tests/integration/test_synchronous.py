@@ -6,7 +6,7 @@ import time
 import psycopg2
 import pytest
 
-from conftest import LEASE, SETTINGS, with_all
+from conftest import LEASE, SETTINGS
 from hosts import others
 from lab.lab import holds_for, wait_for, writes_continue
 
@@ -107,7 +107,6 @@ def test_an_edited_list_is_restored_and_reported(synchronous_trio):
     edit(',"_repld_rule"', "")
 
 
-@with_all
 def test_blocked_replay_holds_up_remote_apply_for_degrade_delay(synchronous_trio):
     lab, primary = synchronous_trio, synchronous_trio.primary()
     primary.sql("create table if not exists applied (n int)")
@@ -189,7 +188,6 @@ def test_a_standby_with_a_recovery_target_is_promoted_with_all_commits(new_lab):
     assert standby.value("select count(*) from after_the_target") == 1
 
 
-@with_all
 def test_a_stale_connection_of_a_member_is_no_namesake(synchronous_trio):
     """A network fault can leave a walsender that does not stream."""
     primary = synchronous_trio.primary()
@@ -217,7 +215,6 @@ def spread_checkpoint(primary, host):
     raise AssertionError("no checkpoint was started")
 
 
-@with_all
 def test_a_spread_checkpoint_delays_neither_a_failover_nor_a_new_list(new_lab):
     lab = new_lab()
     server = {"log_checkpoints": "on", "checkpoint_timeout": "1h", "max_wal_size": "192MB"}

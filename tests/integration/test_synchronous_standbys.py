@@ -7,13 +7,12 @@ import psycopg2.extras
 import pytest
 
 import hints
-from conftest import PATIENT, PATIENT_LEASE, Shelf, needs_product, with_all
+from conftest import PATIENT, PATIENT_LEASE, Shelf, needs_product
 from hosts import folder, others
 from lab import consumers, settings
 from lab.lab import holds_for, wait_for, writes_continue
 from test_synchronous import events, names
 
-pytestmark = with_all
 LARGE_COMMIT = "select pg_logical_emit_message(true, 'lab', repeat('x', 50000000))"
 
 

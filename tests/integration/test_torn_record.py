@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from conftest import SETTINGS, with_all
+from conftest import SETTINGS
 from hosts import events, folder
 from lab.lab import holds_for, wait_for
 
@@ -48,7 +48,7 @@ def fail_inside_a_record(lab, from_archive=False):
     return first
 
 
-@pytest.mark.parametrize("from_archive", [False, pytest.param(True, marks=with_all)])
+@pytest.mark.parametrize("from_archive", [False, True])
 def test_a_standby_confirms_nothing_across_the_gap(new_lab, from_archive):
     lab = new_lab()
     first = fail_inside_a_record(lab, from_archive)
@@ -74,7 +74,6 @@ def test_a_standby_confirms_nothing_across_the_gap(new_lab, from_archive):
     assert not events(new, "synchronous_degraded")
 
 
-@with_all
 def test_a_gap_that_was_passed_without_the_daemon_prevents_the_election(new_lab):
     lab = new_lab()
     first = fail_inside_a_record(lab)

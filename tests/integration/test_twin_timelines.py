@@ -11,7 +11,7 @@ import pytest
 
 import archived
 from archived import Archive, history_is_archived, timeline_of
-from conftest import Shelf, needs_product, with_all
+from conftest import Shelf, needs_product
 from lab import processes
 from lab.lab import wait_for
 from lab.settings import write_file
@@ -103,7 +103,6 @@ def test_a_test_restore_that_archives(lab):
     check_rows_and_restore(lab)
 
 
-@with_all
 def test_a_promotion_by_hand_long_before_an_election(lab):
     before = timeline_of(lab.primary())
     kill_daemons(lab)
@@ -148,7 +147,6 @@ def test_a_promotion_by_hand_during_an_election(lab):
     check_rows_and_restore(lab)
 
 
-@with_all
 def test_a_twin_of_a_dead_end_is_rewound(lab, request):
     """The elected twin is lost before any standby follows it, so the cluster continues from the timeline before."""
     request.session.broken = True
@@ -173,7 +171,6 @@ def test_a_twin_of_a_dead_end_is_rewound(lab, request):
     assert -1 not in rows_of(lab["n3"])
 
 
-@with_all
 def test_the_last_data_node_has_strayed(lab, request):
     """It cannot lead this cluster, but the manual's steps make it the primary of a new one."""
     request.session.broken = True

@@ -7,7 +7,7 @@ import subprocess
 
 import psycopg2
 
-from conftest import LEASE, with_all
+from conftest import LEASE
 from hosts import others
 from lab import processes
 from lab.lab import holds_for, wait_for
@@ -60,7 +60,6 @@ def test_matrix_of_a_whole_cluster(trio):
     assert " n1   | 1  | * | * | * | *" in text, text
 
 
-@with_all
 def test_matrix_with_a_broken_line(trio):
     """n1 and n2 do not reach each other: here n2 is unknown, and a crosscheck asks it through the others."""
     trio.network.cut_pair("n1", "n2")
@@ -76,7 +75,6 @@ def test_matrix_with_a_broken_line(trio):
     assert nodes["n2"]["told"] and nodes["n2"]["through"] in ("n3", "w"), nodes
 
 
-@with_all
 def test_matrix_of_a_server_that_does_not_let_one_in(trio):
     primary = trio.primary()
     standby = others(trio, primary)[0]
@@ -301,7 +299,6 @@ def test_a_server_that_would_not_start_again_is_not_stopped(trio):
                 file.write(before)
 
 
-@with_all
 def test_a_setting_that_is_gone_is_no_error(trio):
     """It goes with the next restart, which is not refused for it."""
     host = others(trio, trio.primary())[0]

@@ -7,7 +7,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from conftest import PATIENT, SETTINGS, with_all
+from conftest import PATIENT, SETTINGS
 from hints import case, cause, edited, follow, hint_of, server_file
 from hosts import events
 from lab import processes, slow_disk
@@ -103,12 +103,12 @@ def parameter(line):
 
 
 @pytest.mark.parametrize(("state", "name", "wanted"), [
-    case("read_only", parameter("default_transaction_read_only = on"), "n1", "read_only", slow=False),
+    case("read_only", parameter("default_transaction_read_only = on"), "n1", "read_only"),
     case("damaged_primary", damaged, "n1", "damaged"),
     case("full_primary", full_tablespace, "n1", "disk_full"),
     case("strict", strict_alone, "n1", "too_few_standbys"),
     case("stopped", stopped_in_pause, "n1", "server_down"),
-    case("guard", guardless, "n2", "guard", slow=False),
+    case("guard", guardless, "n2", "guard"),
     case("damaged_standby", damaged, "n2", "damaged"),
     case("full_standby", full_tablespace, "n2", "disk_full"),
     case("priority", priority_zero, "n2", "priority"),
@@ -144,7 +144,6 @@ def test_a_read_only_target_blocks_a_switchover(new_lab):
         assert lab.primaries([lab["n1"]])
 
 
-@with_all
 def test_stalled_replay_is_reported(new_lab):
     lab = pair(new_lab)
     startup = lab["n2"].value("select pid from pg_stat_activity where backend_type = 'startup'")
@@ -155,7 +154,6 @@ def test_stalled_replay_is_reported(new_lab):
     lab.wait_healthy(60)
 
 
-@with_all
 def test_explain_names_the_command_that_resumes_replay(new_lab):
     n2 = pair(new_lab)["n2"]
     n2.replctl("standby", "replay", "pause")
@@ -264,7 +262,6 @@ def test_the_metrics_of_a_loss_outlive_a_restart(new_lab):
     wait_for(lambda: metric(n1, "repld_failover_timestamp_seconds"), 20, "so is the failover")
 
 
-@with_all
 def test_a_read_only_default_is_explained(duo):
     primary, standby = roles(duo)
 
@@ -276,7 +273,6 @@ def test_a_read_only_default_is_explained(duo):
         wait_for(lambda value=value: explained() == (value == "on"), 20, f"the explanation follows {value}")
 
 
-@with_all
 def test_a_primary_in_crash_recovery_is_the_only_warning(new_lab):
     lab = new_lab()
     slow_disk.install(lab)

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from conftest import LEASE, SETTINGS, Shelf, needs_product, with_all
+from conftest import LEASE, SETTINGS, Shelf, needs_product
 from lab import settings
 from lab.lab import wait_for, writes_continue
 
@@ -59,7 +59,6 @@ def test_a_changed_password(trio):
     assert len(kept) == 1, "every node has the same"
 
 
-@with_all
 def test_a_node_that_was_away_gets_the_password(trio):
     _, others = standbys(trio)
     others[0].stop_daemon()
@@ -90,7 +89,6 @@ def test_a_new_cluster_key(trio):
     assert not os.path.exists(os.path.join(trio["n1"].dir, "state", "other-keys"))
 
 
-@with_all
 def test_a_key_copied_by_hand(trio):
     """In a pause, as one does without the command: the first resume works."""
     trio["n1"].replctl("cluster", "pause")
@@ -105,7 +103,6 @@ def test_a_key_copied_by_hand(trio):
     trio.wait_healthy()
 
 
-@with_all
 def test_a_new_address(trio):
     """repld.yaml names another address and port; after its restart others reach the host there, as the primary too."""
     primary, others = standbys(trio)
@@ -127,7 +124,6 @@ def test_a_new_address(trio):
         assert trio.wait_healthy() is host
 
 
-@with_all
 def test_a_new_name_in_the_file(trio):
     """The cluster keeps the name under which it waits for the standby's commits."""
     primary, others = standbys(trio)
@@ -143,7 +139,6 @@ def test_a_new_name_in_the_file(trio):
     wait_for(lambda: "repld.yaml" not in warnings(trio, primary), 20, "the warning is gone")
 
 
-@with_all
 def test_a_data_directory_moves(trio):
     """The steps of docs/operations.md."""
     _, others = standbys(trio)

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import psycopg2
 import pytest
 
-from conftest import LEASE, SETTINGS, needs_product, with_all
+from conftest import LEASE, SETTINGS, needs_product
 from hints import powered_off
 from lab import http
 from lab.lab import holds_for, wait_for
@@ -53,7 +53,6 @@ def test_every_report_has_the_verdict(trio):
         assert refused.code == 1 and cause in refused.err, refused
 
 
-@with_all
 def test_a_list_of_synchronous_standbys_that_repld_does_not_manage(trio):
     primary = trio.primary()
     one, two = (host.name for host in trio.data_hosts() if host is not primary)
@@ -70,7 +69,6 @@ def test_a_list_of_synchronous_standbys_that_repld_does_not_manage(trio):
     wait_for(lambda: not blocking(), 20, "no list")
 
 
-@with_all
 def test_an_older_writer_leaves_no_stale_verdict(trio):
     """It begins with an INSERT and does not know the column."""
     primary = trio.primary()
@@ -127,7 +125,6 @@ def test_explain_does_not_call_blocked_commits_writable(trio):
     primary.replctl("cluster", "settings", "synchronous", "0")
 
 
-@with_all
 def test_a_voter_with_a_full_data_disk_is_not_counted_on(new_lab):
     lab = new_lab().build(data=3, witness=False, settings_=SETTINGS)
     n1, n2, n3 = lab.hosts.values()
@@ -193,12 +190,10 @@ def sites(**locations):
     return {name: {"location": location} for name, location in locations.items()}
 
 
-ALWAYS = {
+TOPOLOGIES = {
     "two in the east": Topology(sites(n1="east", n2="east", n3="west", w="third"), SYNC, EAST,
                                 ("manual", "no_majority", "possible")),
     "three sites": Topology(sites(n1="east", n2="west", w="third"), SYNC, EAST, ("automatic", "none", "none")),
-}
-WITH_ALL = {
     "two hosts": Topology({"n1": {}, "n2": {}}, {}, PRIMARY, ("manual", "no_majority", "possible")),
     "two hosts, standby lost": Topology({"n1": {}, "n2": {}}, SYNC, ["--lose", "n2"], ("not_needed", "none", "none")),
     "degraded": Topology(PAIR, SYNC, PRIMARY, ("manual", "synchronous_set", "possible"), degrade),
@@ -211,10 +206,10 @@ WITH_ALL = {
 }
 
 
-@pytest.mark.parametrize("name", [*ALWAYS, *(pytest.param(name, marks=with_all) for name in WITH_ALL)])
+@pytest.mark.parametrize("name", TOPOLOGIES)
 def test_the_prediction_comes_true(new_lab, name):
     needs_product()
-    topology = {**ALWAYS, **WITH_ALL}[name]
+    topology = TOPOLOGIES[name]
     lab = new_lab()
     for number, (host, options) in enumerate(topology.hosts.items(), 1):
         lab.add(host, number, role="witness" if host == "w" else "data", **options)

@@ -261,7 +261,7 @@ class Host:
         if self.daemon_runs():
             self.daemon.terminate()
             try:
-                self.daemon.wait(3)
+                self.daemon.wait(30 if "LSAN_OPTIONS" in os.environ else 3)   # The leak check runs at exit.
             except subprocess.TimeoutExpired:
                 self.daemon.kill()
                 self.daemon.wait()

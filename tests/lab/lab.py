@@ -4,6 +4,7 @@ import json
 import os
 import shutil
 import subprocess
+import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -83,6 +84,8 @@ class Lab:
 
     def __init__(self, label="lab", bin_dir=None, fips_mode=False):
         self.dir = os.path.join(sandbox.directory(), label)
+        if sandbox.keep_on_failure() and os.path.exists(self.dir):   # an earlier lab, which was kept
+            os.rename(self.dir, tempfile.mkdtemp(prefix=f"{label}.", dir=sandbox.directory()))
         os.mkdir(self.dir, 0o755)
         sandbox.give(self.dir)
         self.bin_dir = bin_dir or find_bin_dir()

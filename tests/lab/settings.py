@@ -38,6 +38,7 @@ SERVER = {
     "max_wal_senders": "10",
     "max_replication_slots": "10",
 }
+LOG = f"level: {os.environ.get('LAB_LOG', 'info')}, format: text"
 
 
 def write_file(path, text, mode=0o600):
@@ -96,7 +97,7 @@ def repld_text(host):
         *(host.options["site"].lines(host) if host.options.get("site") else []),
         f"http: {{listen: {host.address}:{HTTP_PORT}}}",
         f"paths: {{state: {host.dir}/state, run: {host.run_dir}}}",
-        f"log: {{{host.options.get('log', 'level: info, format: text')}}}",
+        f"log: {{{host.options.get('log', LOG)}}}",
     ]
     return "\n".join(lines) + "\n"
 

@@ -102,9 +102,8 @@ set_tests_properties(sim.text PROPERTIES LABELS sim TIMEOUT 120)
 # prints its first seed. In a build without optimisation the budgets of the mutants need longer.
 add_test(NAME sim.stories COMMAND repld_sim --stories ${CMAKE_CURRENT_SOURCE_DIR}/stories)
 add_test(NAME sim.determinism COMMAND repld_sim --from 1 --seconds 4 --check-determinism --quiet)
-add_test(NAME sim.schedules COMMAND repld_sim --from 1 --schedules $<IF:$<BOOL:${REPLD_TEST_VERSIONS}>,15000,5000> --quiet)
-add_test(NAME sim.disasters
-  COMMAND repld_sim --from 1 --schedules $<IF:$<BOOL:${REPLD_TEST_VERSIONS}>,5000,2000> --mix disasters --quiet)
+add_test(NAME sim.schedules COMMAND repld_sim --from 1 --schedules 5000 --quiet)
+add_test(NAME sim.disasters COMMAND repld_sim --from 1 --schedules 2000 --mix disasters --quiet)
 foreach(mix sites site_outage drained_outage slow_failover slow_changes too_slow)
   add_test(NAME sim.${mix} COMMAND repld_sim --from 1 --schedules 1000 --mix ${mix} --quiet)
 endforeach()
@@ -121,3 +120,6 @@ foreach(test fingerprints stories determinism schedules disasters sites site_out
     slow_failover slow_changes too_slow selection mutants)
   set_tests_properties(sim.${test} PROPERTIES LABELS sim TIMEOUT 600 RUN_SERIAL TRUE)
 endforeach()
+add_test(NAME sim.more_schedules COMMAND repld_sim --from 5001 --schedules 10000 --quiet)
+add_test(NAME sim.more_disasters COMMAND repld_sim --from 2001 --schedules 3000 --mix disasters --quiet)
+set_tests_properties(sim.more_schedules sim.more_disasters PROPERTIES LABELS "sim;tier3" TIMEOUT 600 RUN_SERIAL TRUE)

@@ -4,20 +4,18 @@ if(REPLD_BUNDLED)
   set_tests_properties(portable PROPERTIES LABELS unit TIMEOUT 60)
 endif()
 
-# The unit tests that need a server, against each version of PostgreSQL: four minutes for each, so
-# only where they are asked for (./test.sh --all). Only against those that postgres_versions.sh has
-# fetched before: a test fetches nothing, and says so where there is nothing.
-option(REPLD_TEST_VERSIONS "tests against other versions of PostgreSQL" OFF)
-if(NOT REPLD_TEST_VERSIONS)
-  return()
-endif()
-find_program(REPLD_PYTHON NAMES python3 PATHS /usr/bin NO_DEFAULT_PATH)
-if(NOT REPLD_PYTHON)
-  return()
-endif()
-foreach(version 13 14 15 16 17 18 19)
-  add_test(NAME versions.${version}
-           COMMAND ${REPLD_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/versions.py ${version} ${PROJECT_BINARY_DIR})
-  set_tests_properties(versions.${version} PROPERTIES
-    LABELS versions TIMEOUT 3600 RUN_SERIAL TRUE SKIP_RETURN_CODE 77)
+find_program(REPLD_PYTHON NAMES python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
+add_test(NAME tools.tiers COMMAND ${REPLD_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run_tiers_test.py)
+set_tests_properties(tools.tiers PROPERTIES LABELS unit TIMEOUT 120)
+
+# The unit tests that need a server, on each version of PostgreSQL that postgres_versions.sh has fetched.
+foreach(version 13 14 16 17 18 19)
+  add_test(NAME pg${version}.unit COMMAND ${REPLD_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/versions.py ${version} ${PROJECT_BINARY_DIR})
+  set_tests_properties(pg${version}.unit PROPERTIES LABELS "versions;tier3" TIMEOUT 3600 RUN_SERIAL TRUE SKIP_RETURN_CODE 77)
 endforeach()
+
+add_test(NAME arm64 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/arm64.sh)
+# ./test.sh --all builds these programs. Their reports go to standard error, and end the program.
+add_test(NAME sanitized.unit COMMAND ${CMAKE_CTEST_COMMAND} --preset asan -R "^unit\\." --no-tests=error
+         WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+set_tests_properties(arm64 sanitized.unit PROPERTIES LABELS tier3 TIMEOUT 7200 RUN_SERIAL TRUE)

@@ -48,3 +48,8 @@ foreach(part core protocol config storage async process net postgres schema guar
     add_subdirectory(${part})
   endif()
 endforeach()
+
+# Everything that the entries "unit.*" run.
+add_custom_target(unit_programs)
+add_dependencies(unit_programs unit_async unit_config unit_core unit_daemon unit_guard unit_import unit_net unit_postgres
+  unit_postgres_server unit_postgres_swap unit_process unit_protocol unit_schema unit_storage)

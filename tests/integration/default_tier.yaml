@@ -1,0 +1,127 @@
+# The lab tests of ./test.sh: the main scenarios, and a regression test for every way in which commits were lost or two servers
+# accepted writes. Each group is one CTest entry, and its tests share a cluster where they can. ./test.sh --extended runs all others.
+
+# Main scenarios.
+cluster:
+  - test_cluster.py::test_create_and_join
+  - test_cluster.py::test_show_json
+  - test_cluster.py::test_answers_have_every_field_of_the_released_commit
+  - test_cluster.py::test_standby_daemon_stops_and_starts
+  - test_http.py::test_codes
+  - test_operations.py::test_switchover
+  - test_verbs.py::test_clone_by_hand
+failover:
+  - test_failover.py::test_crash_failover
+  - test_failover.py::test_a_primary_that_is_lost_with_unsent_wal_is_rewound
+  - test_failover.py::test_primary_host_loses_power
+  # Two writers: a primary that is cut off, or has lost its majority.
+  - test_partition.py::test_primary_is_cut_off_and_comes_back[drop]
+  - test_partition.py::test_one_way_cut
+  - test_partition.py::test_lost_quorum
+logical_slots:
+  - test_logical_slots.py::test_three_consumers_get_everything_through_a_switchover_and_a_crash
+lost:
+  - test_lost.py::test_the_report_is_the_net_effect
+  # Lost rows were rewound before they had been saved.
+  - test_lost.py::test_a_rewind_waits_until_the_primary_has_told_the_fork
+major_upgrade:
+  - test_major_upgrade.py::test_upgrade
+  # Two writers: the pause is ended by force during an upgrade.
+  - test_major_upgrade_clusters.py::test_resume_by_force_in_the_middle
+# Lost commits: the old server takes writes while pg_upgrade runs.
+major_upgrade_safety:
+  - test_major_upgrade_safety.py::test_a_write_during_pg_upgrade_undoes_the_upgrade
+
+# Two writers: the primary's daemon or guard is gone or hangs.
+guard:
+  - test_guard.py::test_daemon_does_not_come_back
+  - test_guard.py::test_daemon_is_stopped_and_goes_on
+  - test_guard.py::test_daemon_is_stopped_and_its_guard_killed
+  - test_guard.py::test_daemon_and_guard_are_killed
+# Two writers: a server is promoted, started or restored outside repld.
+rogue:
+  - test_rogue.py::test_promoted_by_hand[pg_promote]
+  - test_rogue.py::test_old_primary_started_before_its_daemon
+  - test_rogue.py::test_old_primary_boots_with_start_check[down]
+  - test_rogue.py::test_backup_restored_beside_the_cluster[by_hand]
+  - test_rogue.py::test_what_left_the_history_is_no_candidate
+# Two writers, or an old state as the primary: lost state directories, snapshots, copied machines.
+mark:
+  - test_mark.py::test_standby_made_primary_without_a_promotion[running]
+  - test_mark.py::test_state_directory_of_a_former_primary_is_lost[by_hand]
+  - test_mark.py::test_an_older_snapshot_does_not_become_the_primary
+addresses:
+  - test_addresses.py::test_a_copy_of_the_primary_is_refused_and_reported
+adoption:
+  - test_adoption.py::test_the_replaced_primary_is_not_adopted
+# Two writers or lost commits after an operator's decision: a forced quorum, a forced promotion, a pause.
+exits:
+  - test_exits.py::test_both_sides_are_forced
+  - test_exits.py::test_a_standby_that_lacks_commits
+pause:
+  - test_pause.py::test_a_pause_does_not_end_on_another_database
+  - test_pause.py::test_no_pause_ends_while_another_database_has_a_members_address[True-True]
+  # Lost commits: a standby whose replay is paused is promoted without what it has received.
+  - test_replay.py::test_paused_standbys_are_promoted_with_all_that_they_have_received
+
+# Lost commits in synchronous mode: failovers, a list of standbys that is empty or too new, a recovery target, a stale host.
+synchronous:
+  - test_synchronous.py::test_crash_loses_nothing
+  - test_synchronous.py::test_cut_off_primary_loses_nothing
+  - test_synchronous.py::test_a_clone_never_empties_the_list
+  - test_synchronous.py::test_an_edited_list_is_restored_and_reported
+  - test_synchronous.py::test_a_standby_with_a_recovery_target_is_promoted_with_all_commits
+synchronous_standbys:
+  - test_synchronous_standbys.py::test_an_emptied_list_lets_no_standby_without_the_commit_take_over
+  - test_synchronous_standbys.py::test_a_newly_listed_standby_is_not_trusted_with_earlier_commits
+file_edits:
+  - test_file_edits.py::test_synchronous_mode_loses_nothing
+power:
+  - test_power.py::test_stale_host_comes_first[machine]
+# Lost commits: a standby confirms WAL that it does not have. A loss through an unfinished segment or damaged WAL is reported.
+confirmations:
+  - test_confirmations.py::test_a_former_primary_with_a_leftover_conninfo_confirms_nothing_at_its_boot
+  - test_confirmations.py::test_a_restore_command_that_returns_unfinished_segments_is_reported[on]
+  - test_confirmations.py::test_a_promotion_that_stops_at_damaged_wal_does_not_deny_the_loss
+torn_record:
+  - test_torn_record.py::test_a_standby_confirms_nothing_across_the_gap[False]
+  - test_torn_record.py::test_a_gap_that_was_passed_without_the_daemon_prevents_the_election
+  - test_torn_record.py::test_a_standby_that_cannot_be_checked_for_a_gap_is_not_elected
+# Lost commits in asynchronous mode: the WAL is still on the disk of the former primary.
+salvage:
+  - test_salvage.py::test_no_crash_loses_a_write
+  - test_salvage.py::test_a_burst_that_was_never_sent_is_salvaged
+  - test_salvage.py::test_a_resume_after_a_crash_keeps_the_writes_of_the_pause
+  - test_salvage.py::test_an_election_that_begins_late_still_salvages
+  - test_salvage.py::test_standbys_that_were_shut_down_first_wait_for_the_primary
+  - test_salvage.py::test_a_standby_on_an_earlier_timeline_waits_for_a_slow_recovery
+latency:
+  - test_latency.py::test_unsent_wal_arrives_over_a_lossy_link
+progress:
+  - test_progress.py::test_crash_recovery_is_not_abandoned_for_standbys_beyond_max_lag
+
+# Lost commits: another server's WAL replaces the cluster's.
+twin_timelines:
+  - test_twin_timelines.py::test_a_test_restore_that_archives
+  - test_twin_timelines.py::test_a_promotion_by_hand_during_an_election
+foreign_archive:
+  - test_foreign_archive.py::test_the_archive_is_unreachable_during_a_failover
+  - test_foreign_archive.py::test_a_copy_of_the_primary_archives
+  - test_foreign_archive.py::test_a_former_primary_boots_without_the_archive
+  - test_foreign_archive.py::test_standbys_read_the_archive_again_once_it_is_clean
+origin:
+  - test_origin.py::test_an_exchanged_data_directory_is_found[False]
+  - test_origin.py::test_a_drill_on_the_timeline_number_of_production_is_refused
+# Lost commits in a restore: the archive has a gap or a truncated file, or the restore takes the wrong branch.
+archive:
+  - test_archive.py::test_a_restore_finds_every_archived_row
+  - test_archive.py::test_a_former_primary_archives_what_it_had_not
+  - test_archive.py::test_half_a_file_does_not_count_as_archived
+archive_gaps:
+  - test_archive_gaps.py::test_the_new_primary_fills_the_gap_and_nothing_is_archived_twice
+restore:
+  - test_restore.py::test_restored_history_wins
+new_cluster:
+  - test_new_cluster.py::test_latest_does_not_follow_a_test_restore
+restore_timelines:
+  - test_restore_timelines.py::test_a_time_in_the_replaced_history
