@@ -21,6 +21,8 @@ set(one_step run.py --seed 4 --postgres installed --topology 2+w --steps 1 --wor
 add_random(2 slow_voter ${one_step} --world witness_fsync=0.5 --action cleanup --fault power)
 add_random(2 lost_host ${one_step} --world archive_lag=1 --action "lost host" --fault none)
 add_random(2 no_program ${one_step} --action "no program" --fault none)
+add_random(2 accepted_loss run.py --seed 7814 --postgres installed --mode sync --topology 2+w --world ideal --steps 1
+  --action "set+lost host" --fault none)
 foreach(version RANGE 13 19)
   math(EXPR odd "${version} % 2")
   if(odd)
