@@ -338,7 +338,7 @@ task<void> archive_keeper::carry_out(archive_step step, timeline_id living) {
     const bool own_segment = postgres::is_own_segment(step.name, living);
     if (step.what == archive_step::act::confirm ||
         (step.what == archive_step::act::settle && own_segment)) {
-        const bool tell = own_segment || step.name == postgres::history_name(living);
+        const bool tell = postgres::parse_history_name(step.name).value_or(living) == living;
         co_await settle_same(std::move(step.name), tell);
         co_return;
     }
@@ -414,8 +414,8 @@ task<std::optional<bool>> archive_keeper::inquire(std::string name) {
 }
 
 // The archive has refused this file several times, and taken others. It may have lost its copy
-// since the first comparison. People are told only of a file that no other node can have archived:
-// all nodes have the same history files.
+// since the first comparison. The history files of earlier timelines get no event, because all
+// nodes have the same ones.
 task<void> archive_keeper::settle_same(std::string name, bool tell) {
     const auto there = co_await compare(name);
     const bool good = is_as_good(there, name, reign_);
@@ -423,6 +423,7 @@ task<void> archive_keeper::settle_same(std::string name, bool tell) {
     const archive_state wanted = good ? archive_state::done : archive_state::ready;
     const bool marked = co_await mark(name, wanted);
     if (!good || !marked) co_return;
+    if (there == archived_copy::same) static_cast<void>(co_await keep_if_half(name, there));
     if (there != archived_copy::same)
         say(severity::notice, "archive_refused", other_copy_text(name));
     else if (tell)

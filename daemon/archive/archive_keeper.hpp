@@ -69,6 +69,8 @@ public:
     };
     [[nodiscard]] const archiver_facts& facts() const { return facts_; }
     task<bool> ask();
+    // The archiver may be failing although no file waits for it, because all are withdrawn.
+    [[nodiscard]] bool suspects_outage() const { return order_.suspects_outage(facts_.failed_on); }
     // restore_command has fetched a file of the present archive_command.
     [[nodiscard]] bool is_readable() const { return fetchable_with_ == facts_.command; }
     task<std::string> restore_command();

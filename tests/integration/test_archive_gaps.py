@@ -165,6 +165,21 @@ def test_an_archiver_is_judged_by_its_result(new_lab, how):
     await_verdict(primary, "yes", 90)
 
 
+def test_an_outage_at_a_failover_is_reported_until_it_ends_in_a_quiet_cluster(new_lab):
+    lab = build(new_lab())
+    hook(lab["n2"], "exit 1")
+    primary = lose_primary(lab)
+
+    def is_reported():
+        return any(each["check"] == "archiving" for each in warnings(primary))
+    wait_for(lambda: not primary.sql("select name from pg_ls_archive_statusdir() where name ~ 'ready'"), 90, "every file is withdrawn")
+    wait_for(is_reported, 30, "the outage is reported")
+    holds_for(6, is_reported, "the outage stays reported")
+    hook(primary, "")
+    await_verdict(primary, "yes", 120)
+    wait_for(lambda: not is_reported(), 30, "the warning ends")
+
+
 def test_a_slow_archive_that_advances_is_no_failure(new_lab):
     lab = build(new_lab(), data=1)
     backlog(lab, 8, "sleep 12")

@@ -12,7 +12,7 @@ import pytest
 import archived
 from archived import Archive, history_is_archived, timeline_of
 from conftest import Shelf, needs_product
-from lab import processes
+from lab import processes, sandbox
 from lab.lab import wait_for
 from lab.settings import write_file
 
@@ -145,6 +145,28 @@ def test_a_promotion_by_hand_during_an_election(lab):
     for name in ("n3", "n4"):
         lab[name].replctl("standby", "clone", "--yes", limit=120)
     check_rows_and_restore(lab)
+
+
+def test_files_that_the_archive_already_has_are_settled_in_a_quiet_cluster(lab, request):
+    """It rejects three files of the new primary, so slowly that the daemon polls before each answer. One segment follows."""
+    request.session.broken = True
+    archive = Archive(lab)
+    _, earlier = archive.add_row()
+    primary = promote_twins(lab, archives=False)
+    twins_wal = pathlib.Path(lab["n3"].data, "pg_wal")
+    for file in (twins_wal / f"{timeline_of(primary):08X}.history", max(twins_wal.glob("*.partial"))):
+        sandbox.give(shutil.copy(file, archive.path))
+    # As when this server was the primary before, and its last archive_command outlived the archiver.
+    status = pathlib.Path(primary.data, "pg_wal", "archive_status", earlier + ".done")
+    status.rename(status.with_suffix(".ready"))
+    primary.sql("alter system set archive_command = %s", [primary.value("show archive_command") + " || { sleep 1; false; }"])
+    primary.sql("select pg_reload_conf()")
+    primary.sql("insert into kept values (0)")
+    last = primary.value("select pg_walfile_name(pg_switch_wal())")
+    archive.go_on()
+    wait_for(lambda: archived.has_segment(archive.path, last), 150, "the archive accepts the new segment")
+    wait_for(lambda: status.exists() and os.path.exists(status.with_name(f"{timeline_of(primary):08X}.history.done")),
+             60, "the identical files count as archived")
 
 
 def test_a_twin_of_a_dead_end_is_rewound(lab, request):

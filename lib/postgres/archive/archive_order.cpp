@@ -12,6 +12,8 @@ namespace {
 // single refusal may be a fault that has passed.
 constexpr unsigned refusals_enough = 3;
 constexpr std::size_t longest_reach = 1U << 20U;
+// About half a minute, which is also longer than the archiver's statistics can lag.
+constexpr unsigned idle_polls_before_retry = 60;
 
 bool is_partial(std::string_view name) {
     return name.ends_with(".partial");
@@ -20,6 +22,12 @@ bool is_partial(std::string_view name) {
 template <class Item>
 bool contains(const std::vector<Item>& items, const Item& item) {
     return std::find(items.begin(), items.end(), item) != items.end();
+}
+
+std::string pop_front(std::vector<std::string>& names) {
+    std::string first = std::move(names.front());
+    names.erase(names.begin());
+    return first;
 }
 
 }  // namespace
@@ -39,7 +47,12 @@ archive_step archive_order::next(archiver_view seen) {
     if (seen.works && seen.failed_on.empty()) forget_proof();
     if (!contains(seen.waiting, asked_)) asked_.clear();
     const bool fails = contains(seen.waiting, seen.failed_on);
-    if (fails && refuses_copy(seen)) {
+    // One file at a time: offering the next one would discard what is known about this one.
+    if (!fails && has_copy_of_asked()) {
+        waited_for_ = asked_;
+        return {act::wait};
+    }
+    if (seen.failed_on == asked_ && has_copy_of_asked()) {
         if (seen.failures < failures_before_ + refusals_enough) return {act::wake};
         confirmed_ = seen.failed_on;
         return {act::confirm, seen.failed_on};
@@ -69,14 +82,18 @@ archive_step archive_order::next(archiver_view seen) {
 
 archive_step archive_order::offer(const archiver_view& seen, const std::string& name) {
     offered_ = waited_for_ = name;
-    asked_ = seen.works && parse_history_name(name) ? name : "";
+    asked_ = seen.works && !is_own_segment(name, seen.timeline) ? name : "";
     return {archive_step::act::offer, name};
 }
 
-// The archive takes others, and had this very history file before it was offered.
-bool archive_order::refuses_copy(const archiver_view& seen) const {
+// The archive accepts other files, and had an identical copy before this one was offered.
+bool archive_order::has_copy_of_asked() const {
     const auto answer = compared_.find(asked_);
-    return seen.failed_on == asked_ && answer != compared_.end() && answer->second;
+    return answer != compared_.end() && answer->second;
+}
+
+bool archive_order::suspects_outage(const std::string& failed_on) const {
+    return contains(withdrawn_, failed_on) && !refusals_.contains(failed_on);
 }
 
 void archive_order::compared(const std::string& name, bool same) {
@@ -164,12 +181,16 @@ archive_step archive_order::after_refusal(const archiver_view& seen) {
             if (seen.waiting.empty() && file.state == archive_state::open &&
                 !contains(withdrawn_, file.name))
                 return {act::offer, file.name};
-        return {act::wait};
+        // The archiver does not retry withdrawn files, so nothing else would end an outage.
+        const bool is_idle = seen.waiting.empty() && suspects_outage(seen.failed_on);
+        idle_polls_ = is_idle ? idle_polls_ + 1 : 0;
+        if (idle_polls_ < idle_polls_before_retry) return {act::wait};
+        idle_polls_ = 0;
+        return offer(seen, pop_front(withdrawn_));
     }
     if (!seen.failed_on.empty()) return after_two_refusals(seen);
     puts_back_ = false;
-    const std::string name = withdrawn_.front();
-    withdrawn_.erase(withdrawn_.begin());
+    const std::string name = pop_front(withdrawn_);
     // Only people read a partial segment.
     if (++refusals_[name] >= (is_partial(name) ? 1 : refusals_enough)) return {act::settle, name};
     return offer(seen, name);

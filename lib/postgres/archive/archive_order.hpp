@@ -64,10 +64,12 @@ public:
     // compared() is to be told of this file before the archiver is: its own attempts may store one.
     // Empty: of none.
     [[nodiscard]] const std::string& asks_for() const { return asked_; }
+    // That file is withdrawn, and the archive has not been seen to accept another one since.
+    [[nodiscard]] bool suspects_outage(const std::string& failed_on) const;
 
 private:
     archive_step offer(const archiver_view& seen, const std::string& name);
-    [[nodiscard]] bool refuses_copy(const archiver_view& seen) const;
+    [[nodiscard]] bool has_copy_of_asked() const;
     void count_failures(const archiver_view& seen);
     archive_step take_back(const archiver_view& seen);
     archive_step find_proof(const archiver_view& seen);
@@ -78,10 +80,11 @@ private:
 
     std::vector<std::string> withdrawn_{};  // in the order in which they were refused
     bool puts_back_ = false;                // all of them: the archive is down
+    unsigned idle_polls_ = 0;               // in a row, with every file withdrawn
     std::size_t reach_ = 1;  // so many at once; doubled each time that nothing behind them passed
     std::string offered_{};
     std::string waited_for_{};  // a history file that the archiver had at the last look
-    std::string asked_{};       // a history file, offered when the archive had just taken another
+    std::string asked_{};       // offered when the archive had just accepted another file
     std::string confirmed_{};   // refused by an archive that works, and had the same
     std::map<std::string, unsigned> refusals_{};
     std::map<std::string, bool> compared_{};

@@ -142,6 +142,66 @@ TEST_CASE("several files of earlier timelines that the archive has hold up nothi
     CHECK(m.segments.empty());
 }
 
+TEST_CASE("one accepted segment settles all identical files, however slow the archiver is") {
+    const int polls_per_attempt = GENERATE(1, 2, 5);
+    archiver_model m;
+    m.history = {{file_of(7), archive_state::ready}};
+    m.segments = {"000000050000000000000011", "000000060000000000000012.partial"};
+    m.archive = {file_of(7), m.segments[0], m.segments[1]};
+    m.segments.push_back(m.segment(12));
+    archive_order order;
+    archive_step last;
+    for (int turn = 0; turn < 40; ++turn) {
+        m.work();
+        for (int poll = 0; poll < polls_per_attempt; ++poll) last = m.poll(order);
+    }
+    CHECK(m.file(file_of(7)).state == archive_state::done);
+    CHECK(m.segments.empty());
+    CHECK(last.what == act::nothing);
+}
+
+TEST_CASE("a segment of an earlier timeline that only one of two places has is not given up") {
+    archiver_model m;
+    m.overwrites = m.half_served = true;
+    m.segments = {"000000050000000000000011", m.segment(12)};
+    archive_order order;
+    for (int turn = 0; turn < 200; ++turn) {
+        m.half_served = turn < 100;
+        const auto step = m.quiet_turn(order);
+        CHECK((step.what != act::confirm && step.what != act::settle));
+    }
+    CHECK(m.served.contains("000000050000000000000011"));
+}
+
+TEST_CASE("an outage stays visible while every file is withdrawn, and ends without new WAL") {
+    archiver_model m;
+    m.down = true;
+    m.history = {{file_of(7), archive_state::ready}};
+    m.segments = {"000000060000000000000012.partial"};
+    archive_order order;
+    for (int turn = 0; turn < 200; ++turn) {
+        m.quiet_turn(order);
+        const auto waiting = m.seen().waiting;
+        CHECK((std::ranges::count(waiting, m.failed_on) > 0 || order.suspects_outage(m.failed_on)));
+    }
+    REQUIRE(m.seen().waiting.empty());
+    m.down = false;
+    for (int turn = 0; turn < 70; ++turn) m.quiet_turn(order);
+    CHECK(m.archive.contains(file_of(7)));
+    CHECK(m.quiet_turn(order).what == act::nothing);
+}
+
+TEST_CASE("a withdrawn file suggests no outage once the archive has accepted another") {
+    archiver_model m;
+    m.shows_copies = false;
+    m.segments = {"000000050000000000000011", m.segment(12)};
+    m.archive = {m.segments[0]};
+    archive_order order;
+    for (int turn = 0; turn < 10; ++turn) m.quiet_turn(order);
+    REQUIRE(m.failed_on == "000000050000000000000011");
+    CHECK_FALSE(order.suspects_outage(m.failed_on));
+}
+
 TEST_CASE("a history file that only one of two places has is not given up in a quiet cluster") {
     archiver_model m;
     m.overwrites = true;

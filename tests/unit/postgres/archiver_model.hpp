@@ -83,6 +83,10 @@ struct archiver_model {
     }
     archive_step quiet_turn(archive_order& order) {
         work();
+        return poll(order);
+    }
+    // One turn of the daemon alone.
+    archive_step poll(archive_order& order) {
         archive_step step = order.next(seen());
         if (step.what == act::offer && step.name == order.asks_for())
             order.compared(step.name, shows(step.name));
@@ -90,7 +94,7 @@ struct archiver_model {
             order.compared(step.name, shows(step.name));
         } else if (step.what == act::confirm) {
             order.compared(step.name, shows(step.name));
-            if (shows(step.name)) file(step.name).state = archive_state::done;
+            if (shows(step.name)) obey({act::settle, step.name});
         } else {
             obey(step);
         }
