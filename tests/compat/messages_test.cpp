@@ -109,9 +109,13 @@ TEST_CASE("compat: every request between daemons is understood, and asked as bef
     }
 }
 
-TEST_CASE("compat: each release is recognized by its status, although all announce 0.1.0") {
-    const auto [commit, version] = GENERATE(table<std::string, std::string>(
-        {{"313d6e5", "0.1.0"}, {"d567240f", "0.2.0"}, {"9cdfe504", "0.3.0"}}));
+TEST_CASE("compat: each release is recognized by its status, although three announce 0.1.0") {
+    const auto [commit, version] =
+        GENERATE(table<std::string, std::string>({{"313d6e5", "0.1.0"},
+                                                  {"d567240f", "0.2.0"},
+                                                  {"9cdfe504", "0.3.0"},
+                                                  {"206c2c06", "0.4.0"},
+                                                  {"958a9687", "0.5.0"}}));
     std::set<std::string> recognized;
     for (const json& message : testing::released_json(commit + "/messages.json"))
         if (message["t"] == "message" && message["b"].contains("status"))
@@ -124,7 +128,9 @@ TEST_CASE("compat: a setting names the first release that has it") {
     const auto [commit, number] =
         GENERATE(table<std::string, release_id>({{"313d6e5", release_id::v0_1},
                                                  {"d567240f", release_id::v0_2},
-                                                 {"9cdfe504", release_id::v0_3}}));
+                                                 {"9cdfe504", release_id::v0_3},
+                                                 {"206c2c06", release_id::v0_4},
+                                                 {"958a9687", release_id{5}}}));
     const json known = testing::released_json(commit + "/settings.json");
     for (const setting_row& row : list_settings({})) {
         INFO(commit << ": " << row.key);

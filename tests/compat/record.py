@@ -24,6 +24,13 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 SETTINGS = {"lease_duration": "2s", "heartbeat_interval": "400ms", "failover_limit": "off"}
 
 
+def write(output, path, text):
+    path = os.path.join(output, path)
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    with open(path, "w", encoding="utf-8") as file:
+        file.write(text)
+
+
 class Recorder:
     def __init__(self, lab, output):
         self.lab, self.output = lab, output
@@ -39,10 +46,7 @@ class Recorder:
         return host
 
     def write(self, path, text):
-        path = os.path.join(self.output, path)
-        os.makedirs(os.path.dirname(path), exist_ok=True)
-        with open(path, "w", encoding="utf-8") as file:
-            file.write(text)
+        write(self.output, path, text)
 
     def keep_register(self, host, name):
         """The state file as it is now; it is replaced as a whole at each write."""
@@ -55,7 +59,7 @@ class Recorder:
             with open(os.path.join(host.dir, "state", name), encoding="utf-8") as file:
                 text = file.read()
             return containing in text and text
-        self.write(f"state/{name}{suffix}", scrub.text(wait_for(content, 60, f"{host.name} has written {name}")))
+        self.write(f"state/{name}{suffix}", scrub.text(wait_for(content, 60, f"{host.name} has written {name}")).rstrip() + "\n")
 
     def is_at_least(self, minor):
         """Whether the release is 0.MINOR or later. Those before 0.4 all report 0.1.0."""
@@ -191,9 +195,9 @@ def record(output):
         if command in answers.load(output, "commands.json"):
             record_part(name, part.record, output, taps)
     messages, requests, packets = traffic.read(taps)
-    r.write("messages.json", answers.text(messages))
-    r.write("requests.json", answers.text(requests))
-    r.write("guard/packets", "".join(f"{packet}\n" for packet in packets))
+    write(output, "messages.json", answers.text(messages))
+    write(output, "requests.json", answers.text(requests))
+    write(output, "guard/packets", "".join(f"{packet}\n" for packet in packets))
 
 
 def main():
