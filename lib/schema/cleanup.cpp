@@ -17,7 +17,7 @@ struct table {
 };
 
 constexpr table history{"repld.monitoring_history", "last_monitor_time", "standby_node_id"};
-constexpr table events{"repld.events", "event_time", "node_id"};
+constexpr table event_table{"repld.events", "event_time", "node_id"};
 
 task<result<std::uint64_t>> sweep(postgres::connection& on, table from, cleanup_wish wish,
                                   time_budget budget) {
@@ -56,7 +56,7 @@ task<result<cleanup_report>> clean_up(std::string conninfo, cleanup_wish wish, d
     if (!rows) co_return rows.error();
     report.history_rows = *rows;
     if (wish.events) {
-        const auto told = co_await sweep(*on, events, wish, budget);
+        const auto told = co_await sweep(*on, event_table, wish, budget);
         if (!told) co_return told.error();
         report.event_rows = *told;
     }

@@ -306,7 +306,7 @@ task<rejoin_reply> execute_rejoin(const rejoin_context& ctx, api::rejoin_respons
     auto ordered = co_await prepare_order(ctx, command, order, patience, call);
     boot_time begun = platform::boot_now();
     if (ordered) ordered = co_await cluster.request(order, commit_limit);
-    if (!ordered && order.afresh) co_await ctx.copies->drop();
+    if (!ordered && order.afresh) static_cast<void>(co_await ctx.copies->drop());
     if (!ordered) co_return ordered.error();
     boot_time deadline = begun + patience;
     boot_time reported_at{};

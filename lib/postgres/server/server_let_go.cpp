@@ -74,7 +74,7 @@ result<setting_changes> hand_files_over(const fs::path& data, const std::string&
 
 constexpr const char* kept_setting = "wal_keep_size";
 // Certainly repld's: nobody else sets a tebibyte and one megabyte.
-constexpr const char* raised = "1048577MB";
+constexpr const char* raised_keep_size = "1048577MB";
 // Has the earlier value of the file. Missing if the setting was not there.
 constexpr const char* earlier_name = "repld.wal_keep_size";
 
@@ -87,7 +87,7 @@ result<left_setting> find_left_setting(const fs::path& data) {
     const auto now = read_auto_setting(data, kept_setting);
     if (!now) return now.error();
     left_setting found;
-    found.is_raised = *now == raised;
+    found.is_raised = *now == raised_keep_size;
     if (!found.is_raised) return found;
     auto earlier = platform::read_file(data / earlier_name, 256);
     if (earlier)
