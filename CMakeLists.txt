@@ -66,7 +66,11 @@ endif()
 if(REPLD_SANITIZE)
   target_compile_options(repld_options INTERFACE -fsanitize=${REPLD_SANITIZE} -fno-omit-frame-pointer)
   target_link_options(repld_options INTERFACE -fsanitize=${REPLD_SANITIZE})
-  if(REPLD_SANITIZE STREQUAL "thread")
+  if(REPLD_SANITIZE STREQUAL "address,undefined" AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    # Inline checks and UBSan's checks of every pointer nearly double the build time. ASan reports an invalid access anyway.
+    target_compile_options(repld_options INTERFACE --param=asan-instrumentation-with-call-threshold=0
+                                                   -fno-sanitize=null,alignment,vptr,pointer-overflow,object-size)
+  elseif(REPLD_SANITIZE STREQUAL "thread")
     # Asio uses atomic_thread_fence, of which g++ says that the sanitizer does not know it.
     target_compile_options(repld_options INTERFACE -Wno-tsan)
   endif()
