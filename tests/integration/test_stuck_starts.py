@@ -138,7 +138,8 @@ def test_a_standby_without_hot_standby_comes_back_by_a_restart(lab):
     wait_for(lambda: "hot_standby" in standby.replctl("daemon", "status", form="json", check=False).out, 30, "the cause is named")
     with open(os.path.join(standby.data, "postgresql.auto.conf"), "a", encoding="utf-8") as file:
         file.write("hot_standby = on\n")
-    standby.replctl("node", "service", "--action", "restart")
+    # It is refused while the daemon itself is restarting the server, to give it an upstream.
+    wait_for(lambda: standby.replctl("node", "service", "--action", "restart", check=False).code == 0, 60, "the restart is accepted")
     lab.wait_healthy(60)
     assert_same_orders(lab)
 
