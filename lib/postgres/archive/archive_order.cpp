@@ -98,6 +98,8 @@ bool archive_order::suspects_outage(const std::string& failed_on) const {
 
 void archive_order::compared(const std::string& name, bool same) {
     compared_[name] = same;
+    // The copy is gone, so further failures on this file no longer show that the archive works.
+    if (!same && name == confirmed_) refusals_.erase(std::exchange(confirmed_, {}));
     // It was not there before archive_command failed on it.
     if (same && name == proof_) stores_and_fails_ = true;
 }

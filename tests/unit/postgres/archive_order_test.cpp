@@ -173,6 +173,22 @@ TEST_CASE("a segment of an earlier timeline that only one of two places has is n
     CHECK(m.served.contains("000000050000000000000011"));
 }
 
+TEST_CASE("a segment whose copy disappears before it is confirmed is not given up") {
+    const std::string earlier = "000000050000000000000011";
+    archiver_model m;
+    m.segments = {earlier, m.segment(12)};
+    m.archive = {earlier};
+    archive_order order;
+    for (int turn = 0; turn < 20 && order.asks_for() != earlier; ++turn) m.quiet_turn(order);
+    REQUIRE(order.asks_for() == earlier);
+    m.archive.clear();
+    for (int turn = 0; turn < 200; ++turn) {
+        m.down = turn < 100;
+        CHECK(m.quiet_turn(order).what != act::settle);
+    }
+    CHECK(m.served.contains(earlier));
+}
+
 TEST_CASE("an outage stays visible while every file is withdrawn, and ends without new WAL") {
     archiver_model m;
     m.down = true;
