@@ -51,6 +51,7 @@ esac
 # The target of the major upgrades, and the newest release for the main scenarios.
 tests/tools/postgres_versions.sh 17 18 >/dev/null || echo "The tests that need a missing version of PostgreSQL will be skipped." >&2
 
+build_start=$(date +%s.%N)
 cmake --preset release -D REPLD_FUZZ=$fuzz
 cmake --build --preset release
 case $tier in
@@ -63,4 +64,5 @@ esac
 
 echo
 # Two jobs for each core: most tests wait for servers (tests/integration/CMakeLists.txt).
-exec /usr/bin/python3 -B tests/tools/run_tiers.py --build build/release "${selection[@]}" -j $((2 * $(nproc))) "$@"
+exec /usr/bin/python3 -B tests/tools/run_tiers.py --build build/release --build-start "$build_start" \
+    "${selection[@]}" -j $((2 * $(nproc))) "$@"

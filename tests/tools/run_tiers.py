@@ -40,12 +40,14 @@ def digest(paths: Iterable[pathlib.Path], *texts: str) -> str:
     return total.hexdigest()
 
 
-def source_digest(root: pathlib.Path, patterns: Iterable[str]) -> str:
+def source_digest(root: pathlib.Path, patterns: Iterable[str], build_start: float) -> str:
     listing = subprocess.run(["git", "-c", f"safe.directory={root}", "ls-files", "-z", "--cached", "--others", "--exclude-standard",
                               "--", *patterns], cwd=root, capture_output=True, text=True, check=False)
-    if listing.returncode:   # Without git, nothing shows that the code is unchanged.
+    paths = [root / name for name in sorted(listing.stdout.split("\0")) if os.path.isfile(root / name)]
+    # Without git, or after an edit during the build, the code under test is unknown, and its passes never count again.
+    if listing.returncode or any(path.stat().st_mtime > build_start for path in paths):
         return os.urandom(16).hex()
-    return digest(root / name for name in sorted(listing.stdout.split("\0")))
+    return digest(paths)
 
 
 def property_of(entry: dict[str, Any], name: str) -> Any:
@@ -56,14 +58,18 @@ def tier_of(entry: dict[str, Any]) -> int:
     return next((tier for tier in (2, 3) if f"tier{tier}" in property_of(entry, "LABELS")), 1)
 
 
-def fingerprints(root: pathlib.Path, entries: list[dict[str, Any]]) -> dict[str, str]:
+def fingerprints(root: pathlib.Path, entries: list[dict[str, Any]], build_start: float) -> dict[str, str]:
     """What a pass is valid for: the product code, the variables of the lab, the entry's command and the files that it names."""
-    product, everything = source_digest(root, PRODUCT), source_digest(root, ["."])
+    product, everything = source_digest(root, PRODUCT, build_start), source_digest(root, ["."], build_start)
     variables = sorted(f"{name}={value}" for name, value in os.environ.items() if name.startswith(("LAB_", "REPLD_")))
     found = {}
     for entry in entries:
         command = entry.get("command", [])
-        files = (pathlib.Path(property_of(entry, "WORKING_DIRECTORY"), word.partition("::")[0]) for word in command)
+        words = [word.partition("::")[0] for word in command]
+        directory = pathlib.Path(property_of(entry, "WORKING_DIRECTORY"))
+        files = [directory / word for word in words]
+        if "pytest" in words and not any(word.startswith("test_") for word in words):   # It selects its tests by a group or a mark.
+            files += sorted([*directory.glob("test_*.py"), *directory.glob("*.yaml")])
         sources = everything if {"tidy", "docs"} & set(property_of(entry, "LABELS")) else product
         found[entry["name"]] = digest(files, sources, *command, *variables, *property_of(entry, "ENVIRONMENT"))
     return found
@@ -111,6 +117,7 @@ def summarize(results: dict[str, Result], logs: pathlib.Path, whole_table: bool)
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("--build", type=pathlib.Path, required=True)
+    parser.add_argument("--build-start", type=float, default=time.time(), help="when the build began, in seconds since the epoch")
     parser.add_argument("--tier", type=int, choices=(1, 2, 3), action="append", required=True)
     parser.add_argument("--resume", action="store_true", help="leave out the entries that have passed for this code")
     parser.add_argument("--release", action="store_true", help="list every entry, and fail if one was skipped")
@@ -129,7 +136,7 @@ def main() -> int:
     logs, record = options.build / "test-logs", options.build / "test-record.json"
     logs.mkdir(exist_ok=True)
     passes = json.loads(record.read_text(encoding="utf-8")) if record.exists() else {}
-    current = fingerprints(pathlib.Path(__file__).resolve().parents[2], entries)
+    current = fingerprints(pathlib.Path(__file__).resolve().parents[2], entries, options.build_start)
     results = {name: Result() for name in current}
     for name, (fingerprint, seconds, skips) in passes.items():
         if options.resume and current.get(name) == fingerprint:

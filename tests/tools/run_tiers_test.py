@@ -85,6 +85,19 @@ class Tiers(unittest.TestCase):
         (self.root / "lib/code.cpp").write_text("code")
         self.assertEqual(self.play(*resume)[1], [*unsettled, "good", "linter"])
 
+    def test_a_pass_does_not_count_for_code_that_was_edited_during_the_build(self):
+        self.add("good", "true")
+        (self.root / "lib/code.cpp").write_text("code")
+        self.play("--tier", "1", "--build-start", "0")
+        self.assertEqual(self.play("--tier", "1", "--resume"), (0, ["good"]))
+
+    def test_an_entry_that_names_no_file_depends_on_all_tests_of_its_directory(self):
+        (self.build / "CTestTestfile.cmake").write_text('add_test(group /bin/sh -c "echo group >>ran" pytest --group=one)\n')
+        self.play("--tier", "1")
+        self.assertEqual(self.play("--tier", "1", "--resume"), (0, []))
+        (self.build / "default_tier.yaml").write_text("one: [test_new.py]")
+        self.assertEqual(self.play("--tier", "1", "--resume"), (0, ["group"]))
+
     def test_an_interrupted_run_fails_and_continues_where_it_stopped(self):
         os.mkfifo(self.build / "gate")
         self.add("first", "true")
