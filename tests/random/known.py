@@ -2,7 +2,7 @@
 import re
 from typing import NamedTuple
 
-from oracles import FAILOVER, NEW_PRIMARY
+from oracles import FAILOVER
 
 
 class Fault(NamedTuple):
@@ -16,7 +16,7 @@ FAULTS = {
         "log", r"walsender \(n\d\) XX000 .* requested timeline \d+ is not in this server's history", FAILOVER),
     "a diverged server is started with the new timeline's WAL from the archive": Fault(
         "log", r"startup .* (does not contain minimum recovery|is not a child of)|\(no checkpoint in a restored segment\)$",
-        NEW_PRIMARY | {"!test_restore"}),
+        FAILOVER | {"!test_restore"}),
     "a consumer that is ahead can connect before its slot is dropped": Fault(
         "log", r"could not find record while sending logically.* \(reported as ahead\)$", FAILOVER),
     "an archive that is down is taken to lack a file": Fault(

@@ -242,7 +242,7 @@ class Play:
 
     def _still_reachable(self, since, holdings):
         """A later fault may take a holder away; the other rules judge that loss."""
-        hit = {node for (cause, node), end in self.hands.harms.items() if cause in plan.FAULTS and end > since}
+        hit = {node for (cause, node), end in self.hands.harms.items() if cause in oracles.FAILOVER & set(plan.FAULTS) and end > since}
         return holdings._replace(held={node: held for node, held in holdings.held.items() if node not in hit})
 
     # ---- healing --------------------------------------------------------------------------------------
