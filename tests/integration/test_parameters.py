@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from conftest import SETTINGS, needs_product
+from conftest import SETTINGS, needs_postgres, needs_product
 from lab import settings
 from lab.lab import Lab, wait_for
 
@@ -142,11 +142,10 @@ def test_a_node_that_is_down_is_named(lab):
     assert parameter(lab["n1"], "work_mem", "--reset").code == 0
 
 
+@needs_postgres(18)
 def test_an_extension_counts_once_it_is_in_use(lab):
     """The servers share their files here, so the primary gets a directory of its own, which takes version 18."""
     primary = lab["n1"]
-    if int(primary.value("show server_version_num")) < 180000:
-        pytest.skip("needs extension_control_path")
     directory = os.path.join(primary.dir, "extension")
     os.mkdir(directory, 0o755)
     settings.write_file(os.path.join(directory, "mine.control"), "default_version = '1'\n")
