@@ -24,7 +24,7 @@ if(CCACHE_PROGRAM)
 endif()
 
 # .clang-tidy during the build. It is slow and has a build directory of its own:
-# cmake --preset dev -B build/tidy -D REPLD_CLANG_TIDY=ON && cmake --build build/tidy
+# cmake --preset dev -B build/tidy -D REPLD_CLANG_TIDY=ON -D CMAKE_UNITY_BUILD=OFF && cmake --build build/tidy
 option(REPLD_CLANG_TIDY "run clang-tidy 14 on every file that is compiled" OFF)
 if(REPLD_CLANG_TIDY)
   find_program(CLANG_TIDY_PROGRAM NAMES clang-tidy-14 REQUIRED)
