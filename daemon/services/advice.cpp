@@ -15,7 +15,7 @@ namespace {
 
 bool may_refuse_sessions(const std::optional<api::obstacles>& obstacles) {
     using enum api::obstacle_cause;
-    return obstacles && std::ranges::any_of(*verdict, [](const api::obstacle& each) {
+    return obstacles && std::ranges::any_of(*obstacles, [](const api::obstacle& each) {
                return each.cause == server_down || each.cause == starting ||
                       each.cause == not_responding || each.cause == disk_full ||
                       each.cause == damaged || each.cause == no_sessions;
