@@ -50,7 +50,7 @@ constexpr std::string_view waits =
 constexpr std::string_view carries = "the daemons perform the switchover themselves";
 
 // Only for commands that have no option of that name.
-constexpr std::array options{
+constexpr std::array repmgr_options{
     option_row{"--csv", "", takes::nothing, "--format=csv", ""},
     option_row{"--config-file", "", takes::value, "--config", ""},
     option_row{"--help", "-?", takes::nothing, "--help", ""},
@@ -102,7 +102,7 @@ const auto* find_row(const Rows& rows, Matches matches) {
 }
 
 const option_row* row_of(std::string_view name) {
-    return find_row(options, [&](const option_row& row) {
+    return find_row(repmgr_options, [&](const option_row& row) {
         return row.name == name || (!row.letter.empty() && row.letter == name);
     });
 }

@@ -190,8 +190,8 @@ task<void> upgrade_trials::cancel() {
     if (!found) co_return;
     const boot_time deadline = platform::boot_now() + cancel_limit;
     while (busy_ && platform::boot_now() < deadline) {
-        co_await node_.host.disk.run(async::job(postgres::end_trial_programs, *found),
-                                     trial_setup_limit);
+        static_cast<void>(co_await node_.host.disk.run(
+            async::job(postgres::end_trial_programs, *found), trial_setup_limit));
         co_await node_.cluster.changes.next(platform::boot_now() + cancel_interval);
     }
 }
