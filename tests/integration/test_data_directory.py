@@ -282,7 +282,7 @@ def test_a_failed_first_copy_leaves_nothing_on_other_disks(new_lab):
         wait_for(lambda: first.value("select max(tablespaces_streamed) from pg_stat_progress_basebackup"), 60, "the tablespace is copied")
         first.sql("select pg_terminate_backend(pid) from pg_stat_progress_basebackup")
     assert failed.result().code in (5, 6), failed.result()
-    assert set(files()) ^ set(before) == set()
+    assert set(files()) ^ set(before) == set(), failed.result()
     second.replctl(*join, limit=180)
     lab.wait_healthy(60)
     assert second.value("select count(*) from far") == 1000 and os.path.realpath(f"{second.data}/pg_wal") == wal
@@ -338,7 +338,7 @@ def test_a_rewind_finds_restore_command_outside_the_data_directory(outside):
     for host in (primary, standby):
         for path in pathlib.Path(host.data, "pg_wal").glob("?" * 24):
             if path.name[8:] < fork[8:]:
-                path.unlink()
+                path.unlink(missing_ok=True)   # A checkpoint may have removed it.
     inode = os.stat(primary.data).st_ino
     outside.start_daemon(primary)
     loss.rejoin()
