@@ -214,8 +214,8 @@ void upgrade_operation::report_failure(const operation_result& ended) {
 // Kills pg_upgrade at once. The step then fails, and the runner undoes the upgrade.
 task<void> upgrade_operation::interrupt() {
     if (journal_.staged.empty()) co_return;
-    co_await node_.host.disk.run(async::job(postgres::kill_processes_in, journal_.staged),
-                                 kill_limit);
+    static_cast<void>(co_await node_.host.disk.run(
+        async::job(postgres::kill_processes_in, journal_.staged), kill_limit));
 }
 
 task<result<void>> upgrade_operation::record(phase at) {
