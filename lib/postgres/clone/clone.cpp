@@ -2,6 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "async/delay.hpp"
 #include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "postgres/clone/clone_backup.hpp"
@@ -199,6 +200,19 @@ task<std::shared_ptr<wal_reservation>> reserve(clone_options options, std::strin
     co_return nullptr;
 }
 
+// A failed pg_basebackup signals its WAL streamer, but does not wait for it to exit.
+task<void> await_unused(fs::path data_directory, disk_runner disk) {
+    constexpr int polls_max = 50;
+    const std::function<result<void>()> check = [data_directory] {
+        return check_unused(clone_place(data_directory));
+    };
+    for (int poll = 0; poll < polls_max; ++poll) {
+        const auto unused = co_await disk(check, finish_limit);
+        if (unused || unused.error().code != errc::refused) co_return;
+        co_await async::delay(100ms);
+    }
+}
+
 }  // namespace
 
 result<void> check_no_server(const fs::path& data_directory) {
@@ -331,6 +345,7 @@ task<result<finished_copy>> copy_beside(std::string source_conninfo, fs::path da
         why.detail += " The restored files are kept for the next attempt.";
         co_return why;
     }
+    co_await await_unused(data_directory, options.disk);
     std::function<result<void>()> tidy = [data_directory, to] {
         remove_staged_tablespaces(to->tablespaces);
         return clear_clone_place(data_directory);
