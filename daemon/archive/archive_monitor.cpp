@@ -312,8 +312,9 @@ task<archiving_facts> archive_monitor::survey() {
                       fmt::format("{} {}", store_.now().own.begin, keeper_.facts().archived),
                       platform::boot_now());
         facts_ = {files->size()};
-        const bool fails =
-            std::ranges::count(*files, keeper_.facts().failed_on) > 0 || keeper_.suspects_outage();
+        const bool fails = files->empty()
+                               ? keeper_.suspects_outage()
+                               : std::ranges::count(*files, keeper_.facts().failed_on) > 0;
         if (archives && fails)
             facts_.stuck_on = keeper_.facts().failed_on;
         else if (archives && progress_.is_stalled())

@@ -165,19 +165,35 @@ def test_an_archiver_is_judged_by_its_result(new_lab, how):
     await_verdict(primary, "yes", 90)
 
 
-def test_an_outage_at_a_failover_is_reported_until_it_ends_in_a_quiet_cluster(new_lab):
-    lab = build(new_lab())
+def reports_archiving(host):
+    return any(each["check"] == "archiving" for each in warnings(host))
+
+
+def fail_over_in_an_outage(lab):
     hook(lab["n2"], "exit 1")
     primary = lose_primary(lab)
-
-    def is_reported():
-        return any(each["check"] == "archiving" for each in warnings(primary))
     wait_for(lambda: not primary.sql("select name from pg_ls_archive_statusdir() where name ~ 'ready'"), 90, "every file is withdrawn")
-    wait_for(is_reported, 30, "the outage is reported")
-    holds_for(6, is_reported, "the outage stays reported")
+    wait_for(lambda: reports_archiving(primary), 30, "the outage is reported")
+    return primary
+
+
+def test_an_outage_at_a_failover_is_reported_until_it_ends_in_a_quiet_cluster(new_lab):
+    primary = fail_over_in_an_outage(build(new_lab()))
+    holds_for(6, lambda: reports_archiving(primary), "the outage stays reported")
     hook(primary, "")
     await_verdict(primary, "yes", 120)
-    wait_for(lambda: not is_reported(), 30, "the warning ends")
+    wait_for(lambda: not reports_archiving(primary), 30, "the warning ends")
+
+
+def test_withdrawn_files_are_no_failure_while_the_archiver_works_on_another(new_lab):
+    primary = fail_over_in_an_outage(build(new_lab()))
+    gate = pathlib.Path(primary.dir, "gate")
+    hook(primary, f"until test -e {gate}; do sleep 0.1; done")
+    primary.sql("insert into kept values (0)")
+    primary.sql("select pg_switch_wal()")
+    wait_for(lambda: not reports_archiving(primary), 15, "the warning ends while the segment is being archived")
+    gate.touch()
+    await_verdict(primary, "yes", 120)
 
 
 def test_a_slow_archive_that_advances_is_no_failure(new_lab):
