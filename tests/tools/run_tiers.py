@@ -2,6 +2,7 @@
 """Runs tiers of CTest entries, records those that pass, and summarizes the result. Other arguments go to ctest."""
 import argparse
 import collections
+import contextlib
 import dataclasses
 import hashlib
 import json
@@ -82,12 +83,21 @@ def judge(status: str, seconds: float, output: list[str]) -> Result:
     return Result({"Passed": PASSED, "Not Run": NOT_RUN}.get(status, FAILED), seconds, skips)
 
 
+def terminate(pid: int) -> None:
+    """Ends a process and its descendants, since ctest leaves its tests running."""
+    children = subprocess.run(["pgrep", "-P", str(pid)], capture_output=True, check=False).stdout.split()
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(pid, signal.SIGTERM)
+    for child in children:
+        terminate(int(child))
+
+
 def run(command: list[str], logs: pathlib.Path) -> Iterable[tuple[str, Result]]:
     """Yields each entry as it ends, and saves its output. Ctrl-C ends ctest, and with it this loop."""
     outputs = collections.defaultdict(list)
     with subprocess.Popen([*command, "--verbose"], stdout=subprocess.PIPE, text=True, errors="replace") as ctest:
         for number in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(number, lambda *_: ctest.terminate())
+            signal.signal(number, lambda *_: terminate(ctest.pid))
         for line in ctest.stdout or []:
             if match := OUTPUT.match(line):
                 outputs[match[1]].append(match[2])

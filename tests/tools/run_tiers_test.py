@@ -1,6 +1,7 @@
 """run_tiers.py and the pytest plugin lab/outcome.py, on a small CTest project."""
 import os
 import pathlib
+import select
 import shutil
 import signal
 import subprocess
@@ -102,9 +103,12 @@ class Tiers(unittest.TestCase):
         os.mkfifo(self.build / "gate")
         self.add("first", "true")
         self.add("second", "[ ! -e gate ] || cat gate")
-        with self.start("--tier", "1") as runner, open(self.build / "gate", "w", encoding="utf-8"):
+        with self.start("--tier", "1") as runner, open(self.build / "gate", "wb", buffering=0) as gate:
             runner.send_signal(signal.SIGTERM)
             self.assertRegex(runner.communicate(timeout=60)[0], r"not run .* second\n")
+            reader_gone = select.poll()
+            reader_gone.register(gate, select.POLLERR)
+            self.assertTrue(reader_gone.poll(30_000), "the test is still running")
         self.assertEqual(runner.returncode, 1)
         (self.build / "gate").unlink()
         self.assertEqual(self.play("--tier", "1", "--resume"), (0, ["second"]))
