@@ -30,7 +30,7 @@ function(add_lab_test tier kind topic)
   if(tier GREATER 1)
     set_tests_properties(${name} PROPERTIES TIMEOUT 3600)
   endif()
-  if(topic IN_LIST measuring)
+  if(topic IN_LIST measuring OR kind STREQUAL "sanitized")
     set_tests_properties(${name} PROPERTIES PROCESSORS 2)
   endif()
   if(NOT topic IN_LIST on_disk)
@@ -85,7 +85,8 @@ add_lab_test(2 sanitized shutdown test_cluster.py::test_standby_daemon_stops_and
 set(wrapper sh -c [[LAB_FIPS=$("$0") && export LAB_FIPS && exec "$@"]] ${PROJECT_SOURCE_DIR}/tests/tools/fips_module.sh)
 add_lab_test(3 fips hosts test_layouts.py test_secrets.py test_certificates.py)
 unset(wrapper)
-# A crash at every point, where tier 2 takes a sample.
+# Every crash point and seed, where tier 2 takes a sample.
+add_lab_test(3 exhaustive lost_oracles test_lost_oracles.py)
 foreach(topic repair dissolve)
   add_lab_test(3 exhaustive ${topic} test_${topic}.py -k a_crash_at_any_step)
 endforeach()

@@ -6,6 +6,8 @@ import lost_script_oracle
 from conftest import needs_product
 from lab import loss, versions
 
+SEEDS = "1-50" if os.environ.get("REPLD_TEST_ALL", "ON") == "ON" else "1-10"
+
 
 def build(new_lab):
     needs_product()
@@ -13,7 +15,7 @@ def build(new_lab):
     # Compressed page images have longer headers, whose flags changed in 15.
     server = {"max_prepared_transactions": 10, "wal_compression": "on", "fsync": "off", "min_wal_size": "32MB"}
     lab.build(data=2, settings_=loss.SETTINGS, options={"postgres": server})
-    first, last = map(int, os.environ.get("LOST_SEEDS", "1-50").split("-"))
+    first, last = map(int, os.environ.get("LOST_SEEDS", SEEDS).split("-"))
     return lab, [1000 * versions.under_test() + seed for seed in range(first, last + 1)]
 
 
