@@ -15,7 +15,7 @@ from upgraded import Cluster, begin_upgrade, programs_of, refuses_columns
 
 def test_upgrade(new_lab):
     """15 to 17: told before, carried out, followed by the standby; then a switchover and a failover on the new data."""
-    cluster = Cluster(new_lab, postgres={"old_snapshot_threshold": "1h"})
+    cluster = Cluster(new_lab, postgres={"old_snapshot_threshold": "1h"}, settings=PATIENT)
     lab, primary, standby = cluster.lab, cluster.primary, cluster.standby
     primary.sql("create extension pg_stat_statements")
     primary.sql('create database "Shop=1"')
