@@ -46,3 +46,10 @@ foreach(commit ${REPLD_RELEASED_COMMITS})
     LABELS "versions;tier3" TIMEOUT 1200 RUN_SERIAL TRUE SKIP_RETURN_CODE 77 FIXTURES_REQUIRED released.${commit}
     ENVIRONMENT "REPLD_BUILD=${PROJECT_BINARY_DIR};REPLD_RELEASED=${released}/build")
 endforeach()
+# Only the first release knows no major upgrade.
+add_test(NAME compat.major_upgrade
+         COMMAND ${python} -m pytest -q -p no:cacheprovider --tb=short test_major_upgrade_clusters.py -k would_forget_the_upgrade
+         WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/tests/integration)
+set_tests_properties(compat.major_upgrade PROPERTIES
+  LABELS "versions;tier3" TIMEOUT 1200 SKIP_RETURN_CODE 77 FIXTURES_REQUIRED released.313d6e5
+  ENVIRONMENT "REPLD_BUILD=${PROJECT_BINARY_DIR};REPLD_RELEASED=${PROJECT_BINARY_DIR}/released/313d6e5/build")
