@@ -131,11 +131,11 @@ foreach(target repld repld_daemon repld_cli repld_import repld_net repld_postgre
 endforeach()
 if(REPLD_SANITIZE MATCHES undefined AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # With g++'s shared runtimes, UBSan ignores log_path, and a test would miss a daemon's report.
-  foreach(target repld replctl repld-guard)
+  foreach(target repld replctl repld-gate repld-guard)
     target_link_options(${target} PRIVATE -static-libasan -static-libubsan)
   endforeach()
 endif()
-repld_one_unit(repld_cli repld_config repld_core repld_guard repld_logging repld_net repld_process repld_protocol repld_schema)
+repld_one_unit(repld_cli repld_config repld_core repld_guard repld_logging repld_net repld_pgfiles repld_process repld_protocol repld_schema)
 if(REPLD_TESTS)
   enable_testing()
   add_subdirectory(tests)

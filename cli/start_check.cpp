@@ -18,6 +18,8 @@
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/member_mark.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/gate/gate_setting.hpp"
+#include "postgres/gate/gate_state.hpp"
 #include "postgres/server/postmaster.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/start_facts.hpp"
@@ -111,13 +113,19 @@ private:
                         why, whose, (found_.data_directory / postgres::mark_name).string()));
     }
 
-    // R26: a former primary recovers without the archive. The daemon restores the setting.
-    [[nodiscard]] result<void> keep_own_wal() const {
+    // R26. PostgreSQL 13 reads restore_command only now, and the daemon may not be up yet.
+    [[nodiscard]] result<void> install_gate() const {
         const fs::path& data = found_.data_directory;
-        if (!has_daemon_ || !is_there(look_at(data / postgres::mark_name)) ||
+        const postgres::gate_paths gate{postgres::gate_program(), config_->paths.state};
+        if (!is_there(look_at(data / postgres::mark_name)) || !is_there(look_at(gate.program)) ||
             is_there(look_at(data / "recovery.signal")))
             return {};
-        return postgres::keep_primary_from_archive(data);
+        if (!postgres::read_gate_state(gate.state_directory)) {
+            const postgres::gate_state first{.data_directory = data};
+            if (auto put = postgres::write_gate_state(gate.state_directory, first); !put)
+                return put;
+        }
+        return postgres::set_gate(data, gate);
     }
 
     // The control file shows this only until the next start.
@@ -127,7 +135,8 @@ private:
         const auto strayed = postgres::mark_as_standby(found_.data_directory, std::nullopt);
         if (!strayed) return strayed.error();
         if (auto gone = postgres::drop_unborn_timelines(found_.data_directory); !gone) return gone;
-        static_cast<void>(keep_own_wal().has_value());  // no reason to keep the server down
+        if (has_daemon_ && config_)
+            static_cast<void>(install_gate().has_value());  // no reason to keep the server down
         if (!*strayed) return {};
         found_.reason +=
             "; it was started as a primary without being elected and must be re-cloned";

@@ -3,7 +3,7 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS status/page.html)
 configure_file(status/page_text.hpp.in ${CMAKE_CURRENT_BINARY_DIR}/status/page_text.hpp @ONLY)
 
 # A library plus main, so that tests link the same code.
-repld_library(repld_daemon EXCLUDE "^(guard/|main.cpp)"
+repld_library(repld_daemon EXCLUDE "^(gate/|guard/|main.cpp)"
   UNITS operations "server|archive|services|commands|hooks|lost|poolers|security|slots|whatif")
 target_include_directories(repld_daemon PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(repld_daemon PUBLIC repld_core repld_protocol repld_platform repld_logging
@@ -16,9 +16,10 @@ target_precompile_headers(repld_daemon PRIVATE [["async/asio.hpp"]] <nlohmann/js
 
 # Built and installed where it always was.
 add_subdirectory(guard ${PROJECT_BINARY_DIR}/guard)
+add_subdirectory(gate)
 
 add_executable(repld main.cpp)
 target_link_libraries(repld PRIVATE repld_daemon CLI11::CLI11)
-# It starts that one, and is of little use without it.
-add_dependencies(repld repld-guard)
+# It is of little use without those.
+add_dependencies(repld repld-gate repld-guard)
 install(TARGETS repld RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})

@@ -26,6 +26,7 @@ endfunction()
 repld_page(repld.8 "--from;repld.help" COMMAND repld --help > repld.help DEPENDS repld)
 repld_page(repld-guard.8 "--from;repld-guard.help" COMMAND repld-guard --help > repld-guard.help
            DEPENDS repld-guard)
+repld_page(repld-gate.8 "--from;repld-gate.help" COMMAND repld-gate --help > repld-gate.help DEPENDS repld-gate)
 repld_page(repld.yaml.5 "--from;${PROJECT_SOURCE_DIR}/config/repld.yaml"
            DEPENDS ${PROJECT_SOURCE_DIR}/config/repld.yaml)
 repld_page(replctl.1 "")
@@ -34,11 +35,11 @@ add_custom_command(OUTPUT replctl.bash COMMAND repld-manual bash --from ${patter
                    DEPENDS repld-manual ${pattern} VERBATIM)
 # A target of its own, which needs no build of the daemon.
 add_custom_target(replctl_manual ALL DEPENDS replctl.1 repld.yaml.5 replctl.bash)
-add_custom_target(repld_manual ALL DEPENDS repld.8 repld-guard.8)
+add_custom_target(repld_manual ALL DEPENDS repld.8 repld-gate.8 repld-guard.8)
 
 set(made ${CMAKE_CURRENT_BINARY_DIR})
 install(FILES ${made}/replctl.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
 install(FILES ${made}/repld.yaml.5 DESTINATION ${CMAKE_INSTALL_MANDIR}/man5)
-install(FILES ${made}/repld.8 ${made}/repld-guard.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
+install(FILES ${made}/repld.8 ${made}/repld-gate.8 ${made}/repld-guard.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
 install(FILES ${made}/replctl.bash DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions
         RENAME replctl)

@@ -52,7 +52,7 @@ cmake --build --preset package --target repld replctl repld_manual replctl_manua
 DESTDIR=%{buildroot} cmake --install "%{?repld_build}%{!?repld_build:%{repld_source}/build/package}" --prefix /usr
 # By hand, because rpm's own debug_package needs a source archive.
 mkdir -p %{buildroot}/usr/lib/debug/usr/bin
-for program in repld repld-guard replctl; do
+for program in repld repld-gate repld-guard replctl; do
     symbols=%{buildroot}/usr/lib/debug/usr/bin/$program.debug
     objcopy --only-keep-debug --compress-debug-sections %{buildroot}/usr/bin/$program "$symbols"
     chmod 0644 "$symbols"
@@ -115,6 +115,7 @@ systemctl daemon-reload >/dev/null 2>&1 || :
 
 %files
 /usr/bin/repld
+/usr/bin/repld-gate
 /usr/bin/repld-guard
 /usr/bin/replctl
 /usr/share/repld

@@ -71,7 +71,7 @@ host_trouble unsafe_restore(const std::string& name, archived_copy there, std::s
             std::move(hint), std::move(check)};
 }
 
-// When its stream breaks, recovery tries the archive first, and renames that file over its own.
+// Without the gate, recovery renames such a file over its own when its stream breaks.
 host_trouble partial_segments_served() {
     return {
         "restore_command returns unfinished segments, which can replace WAL that a standby has "
@@ -87,6 +87,7 @@ public:
 
     task<std::vector<host_trouble>> run(audit_subject subject) {
         if ((subject.synchronous && !now_.synchronous) ||
+            (!subject.is_protected && now_.is_protected) ||
             subject.restore_command != now_.restore_command)
             next_unfinished_ = {};
         now_ = std::move(subject);
@@ -102,10 +103,11 @@ public:
         if (now_.timeline != 0 && segment_size_ != 0) {
             co_await check_rejected();
             co_await check_timeline();
-        } else if (now_.serves_writes && segment_size_ != 0) {
+        } else if (now_.serves_writes && segment_size_ != 0 && !now_.is_protected) {
             co_await check_streamed_wal();
         }
-        if (now_.serves_writes && serves_partial_) found_.push_back(partial_segments_served());
+        if (now_.serves_writes && serves_partial_ && !now_.is_protected)
+            found_.push_back(partial_segments_served());
         reported_.clear();
         co_return std::exchange(found_, {});
     }
@@ -305,10 +307,11 @@ private:
         report(name, unsafe_restore(name, there, std::move(hint)));
     }
 
-    // Until such a segment is found, it can replace confirmed WAL on a standby. So synchronous mode
-    // asks more often, for up to 1 % of the time.
+    // Until such a segment is found, it can replace confirmed WAL on a standby without the gate. So
+    // synchronous mode then asks more often, for up to 1 % of the time.
     [[nodiscard]] duration unfinished_pause(const answer& said, duration took) const {
-        const bool often = now_.synchronous && said.there == archived_copy::unknown;
+        const bool often =
+            now_.synchronous && !now_.is_protected && said.there == archived_copy::unknown;
         return often ? std::min(100 * took, sound_interval) : sound_interval;
     }
 

@@ -22,6 +22,7 @@ struct audit_subject {
     std::string restore_command{};
     std::string archived{};  // a file that the archive is known to have
     bool synchronous = false;
+    bool is_protected = false;     // every member has the gate
     bool tainted = false;          // according to the register
     timeline_id acknowledged = 0;  // no backup needs the timelines before it
     bool serves_writes = false;    // whether or not it archives

@@ -17,7 +17,7 @@
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/format/data_mode.hpp"
 #include "postgres/format/wal_file.hpp"
-#include "postgres/server/server_archive.hpp"
+#include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/server_files.hpp"
 #include "process/runner.hpp"
 
@@ -58,11 +58,6 @@ bool is_as_good(archived_copy there, const std::string& name, timeline_id living
     return there == archived_copy::same ||
            (there == archived_copy::other && timeline && *timeline < living);
 }
-
-constexpr const char* restore_command_question = R"(
-SELECT coalesce((SELECT setting FROM pg_catalog.pg_file_settings
-    WHERE name = 'restore_command' ORDER BY seqno DESC LIMIT 1),
-  current_setting('restore_command')))";
 
 // The archiver itself knows no limit. A command that is killed may leave half a file.
 constexpr duration archive_command_limit = 30s;
@@ -385,15 +380,10 @@ task<archived_copy> archive_keeper::compare(std::string name) {
                                             host_.config.paths.state);
 }
 
-// Up to version 13 the server keeps the value of its last start. A former primary has none then.
+// Up to version 13 the server keeps the value of its last start.
 task<std::string> archive_keeper::restore_command() {
-    std::string command = local_.last().restore_command;
-    if (local_.last().server_version < 140000) {
-        const auto set = co_await server_.query_value(restore_command_question, shared_link_limit);
-        if (set) command = *set;
-    }
-    if (command != postgres::no_archive) co_return command;
-    // A standby may be promoted before it has its command back.
+    const std::string command = local_.last().restore_command;
+    if (local_.last().server_version >= 140000) co_return command;
     const auto configured = co_await server_.read_disk(
         async::job(postgres::configured_restore_command, server_.settings().data_directory),
         look_limit);

@@ -44,7 +44,6 @@ public:
         return serves_writes() ? foreign_.above(local_.last().timeline) : 0;
     }
     [[nodiscard]] archive_observation observation() const;
-    void see_foreign(timeline_id timeline) { foreign_.see(timeline); }
     void suspect_foreign(timeline_id timeline) { foreign_.suspect(timeline); }
     // Takes the number that another member has told.
     void learn(timeline_id known);

@@ -14,6 +14,7 @@
 #include "postgres/server/server_log.hpp"
 #include "services/limits.hpp"
 #include "services/periodic.hpp"
+#include "services/unprotected.hpp"
 
 namespace repld {
 namespace {
@@ -360,6 +361,7 @@ task<audit_subject> archive_monitor::describe_subject() {
     if (state == nullptr) co_return now;
     now.acknowledged = state->settings.gap_acknowledged;
     now.serves_writes = keeper_.serves_writes();
+    now.is_protected = is_protected_everywhere(*state, node_.peers);
     if (!now.serves_writes || !is_primary()) co_return now;
     now.timeline = node_.server->last().timeline;
     now.archived = keeper_.observation().newest;

@@ -204,10 +204,12 @@ task<std::optional<bool>> archive_answers(postgres::local_server& server,
     std::erase_if(known,
                   [](const std::string& name) { return name.empty() || needs_quotes(name); });
     if (known.empty() || !can_fetch(restore_command, scratch)) co_return true;
+    const boot_time deadline = platform::boot_now() + limit;
     std::optional<bool> there = false;
     for (const std::string& name : known)
         if (there && !*there)
-            there = co_await archive_has(server, restore_command, name, scratch, limit);
+            there = co_await archive_has(server, restore_command, name, scratch,
+                                         std::max(deadline - platform::boot_now(), duration(1)));
     co_return there;
 }
 

@@ -6,7 +6,7 @@
 #include "archive/archived_copy.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/format/wal_file.hpp"
-#include "postgres/server/server_archive.hpp"
+#include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/server_files.hpp"
 #include "services/gather.hpp"
 
@@ -18,9 +18,7 @@ namespace {
 constexpr duration look_interval = std::chrono::minutes(2);
 constexpr duration no_answer_pause = std::chrono::seconds(10);
 constexpr duration primary_ask_limit = std::chrono::seconds(10);
-// A server that starts waits for it, and asks the archive itself.
-constexpr duration start_ask_limit = std::chrono::seconds(2);
-constexpr duration start_search_limit = std::chrono::seconds(4);
+constexpr duration promotion_ask_limit = std::chrono::seconds(2);
 constexpr timeline_id foreign_timelines_max = 16;
 
 }  // namespace
@@ -47,24 +45,10 @@ task<void> foreign_timeline::look(postgres::local_server& server, std::string re
         there = co_await archive_has(server, restore_command, postgres::history_name(next), scratch,
                                      primary_ask_limit);
         if (there && next == living + 1) found_ = *there ? next : 0;
-        if (there.value_or(false)) see(next);
+        if (there.value_or(false)) highest_ = std::max(highest_, next);
     }
     pause_ = there ? duration::zero() : std::clamp(2 * pause_, no_answer_pause, look_interval);
     next_ = platform::boot_now() + (there ? look_interval : pause_);
-}
-
-task<timeline_id> dead_end_in_archive(postgres::local_server& server, std::string restore_command,
-                                      timeline_id own, cluster_state known,
-                                      std::filesystem::path scratch) {
-    const boot_time end = platform::boot_now() + start_search_limit;
-    // Beyond that the cluster has gone on while this node was away.
-    for (timeline_id newest = own; newest <= known.last_timeline() + 1; ++newest) {
-        const auto more = co_await archive_has(
-            server, restore_command, postgres::history_name(newest + 1), scratch, start_ask_limit);
-        if (more && !*more) co_return newest > own&& is_dead_end(known, newest) ? newest : 0;
-        if (!more || platform::boot_now() >= end) break;
-    }
-    co_return 0;
 }
 
 result<timeline_id> foreign_target(const std::filesystem::path& data, const wal_position& own,
@@ -80,14 +64,15 @@ result<timeline_id> foreign_target(const std::filesystem::path& data, const wal_
 }
 
 task<timeline_check> check_new_timeline(postgres::local_server& server, promote_server wanted,
-                                        postgres::observation seen, std::filesystem::path scratch) {
+                                        postgres::promotion_facts own,
+                                        std::filesystem::path scratch) {
     using newest_and_command = std::pair<timeline_id, std::string>;
     std::function<result<newest_and_command>()> read = [data = server.settings().data_directory] {
         return result<newest_and_command>(
             newest_and_command(postgres::newest_history(data),
                                postgres::configured_restore_command(data).value_or("")));
     };
-    const auto local = co_await server.read_disk(std::move(read), start_ask_limit);
+    const auto local = co_await server.read_disk(std::move(read), promotion_ask_limit);
     if (!local) co_return timeline_check();  // the promotion reports a disk that hangs
     server_task_done skip;
     skip.untouched = true;
@@ -101,24 +86,32 @@ task<timeline_check> check_new_timeline(postgres::local_server& server, promote_
         history > 1 && !wanted.archived.empty())
         known.insert(known.begin(), postgres::history_name(history));
     std::vector<task<std::optional<bool>>> probes;
-    probes.push_back(archive_answers(server, command, std::move(known), scratch, start_ask_limit));
+    probes.push_back(
+        archive_answers(server, command, std::move(known), scratch, promotion_ask_limit));
     probes.push_back(archive_has(server, command, postgres::history_name(wanted.timeline), scratch,
-                                 start_ask_limit));
+                                 promotion_ask_limit));
     // Its history file may have been removed. A timeline that forked earlier and overlaps the new
     // one includes this segment.
-    if (const std::uint64_t size = seen.wal_segment_size; size != 0)
+    const auto ask_for_segment = [&](timeline_id timeline) {
+        const std::uint64_t size = own.segment_size;
         probes.push_back(archive_has(
-            server, command,
-            postgres::segment_name(postgres::segment_of(wanted.timeline, seen.wal_end, size), size),
-            scratch, start_ask_limit));
-    const auto answers = co_await all_of(std::move(probes));
+            server, command, postgres::segment_name({timeline, own.end.end.value / size}, size),
+            scratch, promotion_ask_limit));
+    };
+    if (own.segment_size != 0) ask_for_segment(wanted.timeline);
+    const bool asks_for_more = postgres::may_use_archive(own);
+    if (asks_for_more) ask_for_segment(own.end.timeline);
+    auto answers = co_await all_of(std::move(probes));
+    timeline_check found{.has_more = asks_for_more && answers.back().value_or(false)};
+    if (asks_for_more) answers.pop_back();
     const bool taken = answers[1].value_or(false) || answers.back().value_or(false);
-    if (!taken && answers[0].value_or(false) && answers[1] && answers.back())
-        co_return timeline_check{std::nullopt, can_fetch(command, scratch)};
+    if (!taken && answers[0].value_or(false) && answers[1] && answers.back()) co_return found;
     skip.untouched = taken;
     skip.text = taken ? "the archive has another server's files for it"
                       : "the archive does not answer, so another server may have used that number";
-    co_return timeline_check{skip};
+    found.skip = skip;
+    found.hangs = !answers[1];
+    co_return found;
 }
 
 }  // namespace repld

@@ -1,10 +1,8 @@
 // Somebody promotes a standby without repld. It archives the history file of the number after the
 // cluster's timeline, and is fenced. A restore takes the highest number for the newest history, so
-// it would follow that server, and so would a standby that starts. The next election skips that
-// number.
+// it would follow that server. The next election skips that number.
 #pragma once
 
-#include <algorithm>
 #include <filesystem>
 #include <string>
 
@@ -13,6 +11,7 @@
 #include "core/event.hpp"
 #include "core/time.hpp"
 #include "core/types.hpp"
+#include "postgres/gate/gate_decision.hpp"
 #include "postgres/server/server.hpp"
 
 namespace repld {
@@ -31,7 +30,6 @@ public:
         return found_ > living ? found_ : 0;
     }
     // Its segments may outlive its history file, so the number stays reserved.
-    void see(timeline_id timeline) { highest_ = std::max(highest_, timeline); }
     [[nodiscard]] timeline_id highest() const { return highest_; }
 
 private:
@@ -44,13 +42,6 @@ private:
     duration pause_{};  // after a question without an answer
 };
 
-// Before a standby on timeline `own` starts: searches the archive as its recovery would. The
-// timeline at which that ends, if it is a dead end; 0: it is none, or the archive is too slow.
-[[nodiscard]] task<timeline_id> dead_end_in_archive(postgres::local_server& server,
-                                                    std::string restore_command, timeline_id own,
-                                                    cluster_state known,
-                                                    std::filesystem::path scratch);
-
 // The timeline of another server that recovery at `own` is heading for; 0: none. A promotion would
 // name it as the parent, and every later recovery would read its segments. Blocks on the disk.
 [[nodiscard]] result<timeline_id> foreign_target(const std::filesystem::path& data,
@@ -60,13 +51,14 @@ private:
 struct timeline_check {
     // The result of the promotion if the number is taken, or the archive does not answer.
     std::optional<server_task_done> skip{};
-    bool is_unused = false;  // according to the archive; false if there is none to ask
+    bool hangs = false;
+    bool has_more = false;  // the archive has the segment in which this server's WAL ends
 };
 
 // R26, before a promotion.
 [[nodiscard]] task<timeline_check> check_new_timeline(postgres::local_server& server,
                                                       promote_server wanted,
-                                                      postgres::observation seen,
+                                                      postgres::promotion_facts own,
                                                       std::filesystem::path scratch);
 
 }  // namespace repld

@@ -9,6 +9,7 @@
 #include <span>
 
 #include "config/section_reader.hpp"
+#include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/server_limits.hpp"
 
 namespace repld {
@@ -21,7 +22,8 @@ constexpr const char* parameters_sql = R"(
 SELECT count(*) FROM pg_show_all_file_settings();
 WITH file AS MATERIALIZED (
   SELECT DISTINCT ON (lower(name)) lower(name) AS name, setting, sourcefile, sourceline, error
-  FROM pg_show_all_file_settings() WHERE name IS NOT NULL ORDER BY lower(name), seqno DESC),
+  FROM pg_show_all_file_settings() WHERE name IS NOT NULL AND NOT starts_with(setting, '{}')
+  ORDER BY lower(name), seqno DESC),
 start AS MATERIALIZED (
   SELECT lower(coalesce(pg_read_file('postmaster.opts', 0, 65536, true), '')) AS options)
 SELECT coalesce(lower(s.name), f.name) AS name, s.vartype, s.unit, s.reset_val, s.boot_val,
@@ -132,7 +134,8 @@ api::parameter_state parameter_of(const postgres::row_set& rows, std::size_t row
 
 task<result<std::vector<api::parameter_state>>> read_parameters(postgres::connection& session,
                                                                 duration limit) {
-    const auto rows = co_await session.query_simple(parameters_sql, limit);
+    const auto rows = co_await session.query_simple(
+        fmt::format(parameters_sql, postgres::gated_conf_mark), limit);
     if (!rows) co_return rows.error();
     std::vector<api::parameter_state> all;
     all.reserve(rows->size());
@@ -142,6 +145,7 @@ task<result<std::vector<api::parameter_state>>> read_parameters(postgres::connec
 
 std::string canonical_value(const std::string& name, const std::string& text, std::string_view type,
                             std::string_view unit) {
+    if (name == postgres::restore_parameter) return postgres::users_command(text);
     if (type == "integer" || type == "real")
         return canonical_number(text, type == "integer", std::string(unit));
     if (is_quoted_list(name)) {

@@ -115,9 +115,7 @@ SELECT pg_catalog.json_build_object(
        WHERE c ~* '^synchronous_commit=(off|false|no|0|local)$')),
   'held_settings', (SELECT coalesce(json_agg(name ORDER BY name), '[]') FROM pg_settings WHERE
      (name = 'synchronous_standby_names' AND setting ~ '_repld_hold')
-     OR (name = 'wal_keep_size' AND setting = '1048577')
-     OR (name = 'restore_command' AND setting = 'false'
-         AND (pg_stat_file('repld.restore_command', true)).size IS NOT NULL)),
+     OR (name = 'wal_keep_size' AND setting = '1048577')),
 )";
 
 std::string array_literal(const std::vector<std::string>& values) {

@@ -18,6 +18,7 @@
 #include "platform/boottime.hpp"
 #include "security/proofs.hpp"
 #include "services/gather.hpp"
+#include "services/unprotected.hpp"
 #include "slots/slots.hpp"
 #include "status/server_inquiry.hpp"
 #include "status/status_reporter.hpp"
@@ -206,6 +207,7 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
     view.differences = std::move(differences);
     co_await c.peers.refresh_statuses();
     view.warnings = cluster_warnings(c);
+    view.unprotected = unprotected_members(state, c.peers);
 
     api::reply<api::doctor_response> reply(
         api::doctor_response{state.cluster, c.host.config.node.name, run_doctor_checks(view)});

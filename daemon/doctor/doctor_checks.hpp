@@ -39,6 +39,7 @@ struct doctor_view {
     std::map<node_id, clock_rate> clocks;
     std::vector<api::cluster_warning> warnings;      // of `cluster show`, with their consequences
     std::vector<api::doctor_finding> differences{};  // of `cluster diff`
+    std::map<node_id, std::string> unprotected{};
 };
 
 [[nodiscard]] std::vector<api::doctor_finding> run_doctor_checks(const doctor_view& view);

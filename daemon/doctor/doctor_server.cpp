@@ -50,6 +50,9 @@ void check_archiving(const examined_node& n, finding_sink& out) {
         out.warning("archive", found.text, found.hint);
     else
         out.ok("archive", found.text);
+    if (const auto open = n.view.unprotected.find(n.node.id); open != n.view.unprotected.end())
+        out.warning("archive gate", open->second,
+                    "Remove that cause; see \"The archive gate\" in docs/backup.md.");
     // A "no" is among the node's problems.
     const auto& path = n.report.server.archive_path;
     if (!path || path->answer == api::archive_verdict::no) return;

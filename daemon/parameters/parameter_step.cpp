@@ -8,6 +8,7 @@
 #include "checks/parameter_values.hpp"
 #include "parameters/parameter_policy.hpp"
 #include "platform/boottime.hpp"
+#include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/server_reload_errors.hpp"
 
 namespace repld {
@@ -109,7 +110,7 @@ private:
     }
 
     task<result<std::optional<std::string>>> stored_entry() {
-        return server_.read_disk(async::job(postgres::read_auto_setting,
+        return server_.read_disk(async::job(postgres::read_users_entry,
                                             server_.settings().data_directory, request_.name),
                                  step_limit);
     }

@@ -32,7 +32,8 @@ task<void> upstream_probe::check_needed_wal(postgres::connection& upstream, node
     const postgres::observation seen = server_->last();
     const bool reads_archive =
         !seen.restore_command.empty() &&
-        server_->instance().settings().tainted() < std::max<timeline_id>(seen.timeline, 1);
+        (!cluster_.is_member() ||
+         cluster_.state()->tainted < std::max<timeline_id>(seen.timeline, 1));
     if (seen.core.streaming || !seen.wal_end.valid() || reads_archive || seen.wal_segment_size == 0)
         co_return on_missing_wal_(0);
     const auto lacks =

@@ -2,7 +2,6 @@
 // has.
 #include "api/failover.hpp"
 #include "api/upgrade.hpp"
-#include "archive/foreign_timeline.hpp"
 #include "local_node.hpp"
 #include "operations/upgrade/new_home.hpp"
 #include "postgres/format/programs.hpp"
@@ -83,15 +82,7 @@ void local_node::make_server(const node_hooks& hooks) {
     settings.archived_history = [this] { return archive->known(); };
     settings.keep_wal_from = [this] { return archiving->keep_wal_from(); };
     settings.leaves_backlog = [this] { return archiving->leaves_backlog(); };
-    settings.tainted = [this] { return is_member() ? state()->tainted : 0; };
     settings.disk_allowance = [this] { return core.core().speeds().for_own_disk(); };
-    settings.dead_end = [this](std::string command, timeline_id own) -> task<timeline_id> {
-        if (state() == nullptr) co_return 0;
-        const timeline_id found = co_await dead_end_in_archive(server->server(), std::move(command),
-                                                               own, *state(), config.paths.state);
-        archive->see_foreign(found);
-        co_return found;
-    };
     server.emplace(std::move(settings), server_context(hooks));
     archive.emplace(services);
     archiving.emplace(services, *archive);

@@ -1,19 +1,13 @@
 #include "server/gap_watch.hpp"
 
-#include "archive/archived_copy.hpp"
 #include "async/disk_worker.hpp"
-#include "platform/boottime.hpp"
 #include "postgres/client/silence.hpp"
-#include "postgres/format/wal_file.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/torn_record.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
 namespace {
-
-constexpr duration fork_probe_limit = std::chrono::seconds(1);
-constexpr duration fork_probe_interval = std::chrono::seconds(1);
 
 bool withholds_confirmations(const postgres::observation& seen) {
     return seen.primary_conninfo.find(postgres::catch_up_name) != std::string::npos;
@@ -33,7 +27,7 @@ bool gap_watch::concerns(const postgres::observation& seen) const {
            (has_fork_ahead(seen) || withholds_confirmations(seen));
 }
 
-task<bool> gap_watch::may_skip(postgres::observation seen, bool connecting) {
+task<bool> gap_watch::may_skip(postgres::observation seen) {
     if (!has_fork_ahead(seen)) co_return false;
     const auto forks = co_await server_.read_disk(
         async::job(postgres::examine_forks, server_.settings().data_directory,
@@ -41,32 +35,14 @@ task<bool> gap_watch::may_skip(postgres::observation seen, bool connecting) {
         look_limit);
     if (!forks || forks->may_skip) co_return true;
     if (forks->open.empty()) co_return false;
-    // Recovery may yet restore such a segment from the archive.
-    if (seen.postmaster == 0) co_return true;
-    const std::uint64_t size = seen.wal_segment_size;
-    if (seen.restore_command.empty() || size == 0) co_return false;
-    if (forks->open.size() > 1) co_return true;
-    const wal_position fork = forks->open.back();
-    const postgres::wal_segment last = postgres::segment_of(fork.timeline, fork.end, size);
-    const std::string name = postgres::segment_name(last, size);
-    if (name == archived_) co_return true;
-    // Nothing can be skipped until the primary has left that segment, so an ordinary failover does
-    // not wait for the archive.
-    const auto& written = context_.cluster.durable().written;
-    const bool urgent = !written || (written->end.end.value + size / 16) / size > last.number;
-    const bool asks = connecting ? urgent : platform::boot_now() >= ask_again_;
-    if (asks) {
-        const auto there = co_await archive_has(server_, seen.restore_command, name,
-                                                context_.host.config.paths.state, fork_probe_limit);
-        if (there.value_or(true)) archived_ = name;
-    }
-    if (asks || connecting) ask_again_ = platform::boot_now() + fork_probe_interval;
-    co_return name == archived_;
+    // Without the gate, recovery may yet restore such a segment from the archive.
+    co_return seen.postmaster == 0 ||
+        (!seen.restore_command.empty() && !(seen.gated && seen.unprotected.empty()));
 }
 
 task<std::string> gap_watch::conninfo(node_id upstream, postgres::observation seen) {
     std::string own = postgres::with_bounded_silence(context_.host.conninfo.upstream(upstream));
-    const bool withheld = co_await may_skip(seen, true);
+    const bool withheld = co_await may_skip(seen);
     // After a mere change of name, the next look still has to check the former stream.
     if (!withheld || seen.core.upstream != upstream) withheld_ = withheld;
     if (!withheld) co_return own;
@@ -77,7 +53,7 @@ task<std::string> gap_watch::conninfo(node_id upstream, postgres::observation se
 
 task<bool> gap_watch::is_misnamed(postgres::observation seen) {
     const bool withheld = withholds_confirmations(seen);
-    const bool wanted = co_await may_skip(std::move(seen), false);
+    const bool wanted = co_await may_skip(std::move(seen));
     co_return wanted != withheld;
 }
 

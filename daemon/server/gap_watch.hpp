@@ -25,12 +25,10 @@ public:
 
 private:
     [[nodiscard]] bool has_fork_ahead(const postgres::observation& seen) const;
-    task<bool> may_skip(postgres::observation seen, bool connecting);
+    task<bool> may_skip(postgres::observation seen);
 
     postgres::local_server& server_;
     const server_host_context& context_;
-    std::string archived_;  // the archive has, or may have, this last segment of an old timeline
-    boot_time ask_again_{};
     bool withheld_ = false;  // by its last known name, which a freeze or a start erases
 };
 

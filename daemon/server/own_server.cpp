@@ -1,5 +1,7 @@
 #include "server/own_server.hpp"
 
+#include "postgres/gate/gate_setting.hpp"
+
 namespace repld {
 
 namespace {
@@ -33,6 +35,7 @@ postgres::server_settings server_settings_of(const config::host_config& c, loggi
     s.data_directory = p.data_directory;
     s.bin_directory = p.bin_directory;
     s.state_directory = c.paths.state;
+    s.gate_program = postgres::gate_program();
     if (!p.local_conninfo.empty()) s.local_conninfo = p.local_conninfo;
     s.service.start = p.service.start;
     s.service.stop = p.service.stop;

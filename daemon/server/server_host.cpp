@@ -18,10 +18,10 @@
 #include "platform/os_error.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/format/settings_file.hpp"
-#include "postgres/server/server_archive.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/start_gate.hpp"
 #include "postgres/server/wal_salvage.hpp"
+#include "server/restore_failures.hpp"
 #include "server/unreplayed_wal.hpp"
 #include "services/limits.hpp"
 
@@ -148,6 +148,8 @@ void server_host::start() {
     server_.watch([this] { postmaster_died(); });
     // Shows at once that somebody starts or promotes the server.
     server_.watch_files([this] { observe_soon(); });
+    archive_gate_.start();
+    async::spawn(executor_, watch_restore_command(server_, context_, last_));
     async::spawn(executor_, watch_loop());
     async::spawn(executor_, login_.run());
     async::spawn(executor_, rejoin_.load());
@@ -209,7 +211,7 @@ task<postgres::observation> server_host::look() {
         server_.know_members(names_in(context_.cluster.state()));
         seen = co_await server_.observe(look_limit);
         co_await server_.maintain(seen, look_limit);
-        if (!tasks_.has_effects()) co_await server_.avoid_tainted_archive(seen, look_limit);
+        archive_gate_.describe(seen);
         co_await server_.gate().update(seen.postmaster);
         if (seen.core.state == server_state::stopped && !context_.cluster.leads() &&
             !tasks_.changes_server()) {
@@ -227,9 +229,7 @@ task<postgres::observation> server_host::look() {
     if (seen.postmaster != last_.postmaster) wal_gone_at_ = 0;
     seen.core.wal_gone = wal_gone_at_ != 0 && wal_gone_at_ == seen.core.upstream &&
                          seen.core.state == server_state::standby && !seen.core.streaming;
-    seen.core.may_have_restored = !seen.restore_command.empty() &&
-                                  seen.restore_command != postgres::no_archive &&
-                                  seen.replay > seen.receive;
+    seen.core.may_have_restored = !seen.restore_command.empty() && seen.replay > seen.receive;
     seen.core.without_session = seen.by_files;
     seen.core.cannot_rewind = !postgres::settings_allow_rewind(seen);
     // repld's open session may outlast the cause that keeps new ones out.
@@ -412,6 +412,7 @@ task<server_task_done> server_host::carry_out(const server_task& what) {
     if (!std::holds_alternative<fence_server>(what)) {
         co_await server_.await_exits(exits_limit);
         co_await context_.clean_up_lost_rows();
+        co_await archive_gate_.prepare(what);
     }
     task<server_task_done> begun = std::visit([this](const auto& t) { return one(t); }, what);
     server_task_done done = co_await std::move(begun);
@@ -509,9 +510,14 @@ task<server_task_done> server_host::one(promote_server t) {
     if (last_.has_recovery_target)
         co_return failed(error{errc::refused, "a recovery target would cut off received WAL"});
     tasks_.progress().doing = server_activity::promoting;
-    auto number = co_await check_new_timeline(server_, t, last_, context_.host.config.paths.state);
+    postgres::promotion_facts own = archive_gate_.promotion_facts(t);
+    auto number = co_await check_new_timeline(server_, t, own, context_.host.config.paths.state);
+    if (t.asks_archive) archive_has_more_ = number.has_more;
+    // The start that follows installs the gate.
+    if (number.hangs && archive_gate_.needs_restart())
+        co_return failed(error{errc::timed_out, "restore_command hangs"});
     if (number.skip) co_return std::move(*number.skip);
-    const timeline_id parent = last_.core.position ? last_.core.position->timeline : last_.timeline;
+    const timeline_id parent = own.end.timeline;
     // The start that follows drops that target. If it cannot, somebody has to be promoted anyway.
     auto find_target = async::job(foreign_target, server_.settings().data_directory,
                                   wal_position{parent, last_.wal_end}, *context_.cluster.state());
@@ -520,7 +526,9 @@ task<server_task_done> server_host::one(promote_server t) {
         co_return failed(
             error{errc::refused,
                   fmt::format("recovery is heading for timeline {} of another server", *target)});
-    const lsn complete = co_await last_complete_record(server_, last_, parent);
+    own.complete = co_await last_complete_record(server_, last_, parent);
+    own.archive_has_more = archive_has_more_;
+    const auto promotion = co_await archive_gate_.begin_promotion(own);
     const boot_time begun = platform::boot_now();
     auto preparing = std::make_shared<bool>();
     preparing_promotion_ = preparing;
@@ -529,12 +537,10 @@ task<server_task_done> server_host::one(promote_server t) {
     if (!prepared) co_return failed(prepared.error());
     t.deadline += platform::boot_now() - begun;
     checkpoint_.promised(t.timeline);
-    const bool is_unused =
-        number.is_unused && platform::boot_now() < begun + std::chrono::seconds(1);
-    const auto promoted = co_await server_.promote(t.timeline, t.deadline, is_unused);
+    const auto promoted = co_await server_.promote(t.timeline, t.deadline);
     if (!promoted) co_return failed(promoted.error());
-    if (promoted->fork < complete)
-        context_.events.record(wal_not_replayed(promoted->fork, complete));
+    if (promoted->fork < own.complete)
+        context_.events.record(wal_not_replayed(promoted->fork, own.complete));
     // pg_rewind of other nodes needs a checkpoint on the new timeline. It is written in the
     // background: clients come first.
     async::spawn(executor_, after_promotion());

@@ -13,6 +13,7 @@
 #include "core/event.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/server/server_controller.hpp"
+#include "server/archive_gate.hpp"
 #include "server/gap_watch.hpp"
 #include "server/left_wal.hpp"
 #include "server/login_probe.hpp"
@@ -121,6 +122,7 @@ private:
     task_lane tasks_;
     server_rejoin rejoin_;
     origin_check origin_{server_, context_, tasks_};
+    archive_gate archive_gate_{server_, context_, last_, tasks_};
     gap_watch gaps_{server_, context_};
     left_wal left_wal_;
     timeline_checkpoint checkpoint_;
@@ -137,8 +139,9 @@ private:
     boot_time quick_until_{};
     node_id wal_gone_at_ = 0;
     timeline_id refused_target_ = 0;
-    timeline_id wrote_on_ = 0;  // when it last led
-    bool called_ = false;       // for a look, since the last one began
+    timeline_id wrote_on_ = 0;       // when it last led
+    bool called_ = false;            // for a look, since the last one began
+    bool archive_has_more_ = false;  // a promotion that has skipped a number does not ask again
     bool checks_stream_name_ = false;
     bool stopped_ = false;
     std::weak_ptr<bool> preparing_promotion_;         // also expires when the task is cancelled

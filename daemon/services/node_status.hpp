@@ -81,6 +81,8 @@ struct node_status {
     bool shutting_down = false;          // its host is, so commits need not wait for it (R21)
     std::string poolers;                 // pooler_policy()
     bool replay_paused = false;
+    // Why it reads the archive without the gate; empty: it does not. Nothing: an older release.
+    std::optional<std::string> unprotected;
     std::optional<readiness> ready;   // nothing: an older release
     std::string configuration_stamp;  // changes with the configuration of its server
     std::string why_fitness_unknown;
@@ -169,6 +171,7 @@ struct node_status {
         field.if_set("why_fitness_unknown", why_fitness_unknown);
         field.if_set("cannot_follow", cannot_follow);
         field.if_set("archive", archive);
+        field.if_set("unprotected", unprotected);
         field.if_set("advice", advice);
         field.if_set("commit_obstacles", commits);
         field.if_set("takeover_obstacles", takeover);

@@ -141,6 +141,7 @@ void status_exchange::add_server_status(const node_view& v, node_status& s) cons
     s.upstream = o.core.upstream == UINT32_MAX ? 0 : o.core.upstream;
     s.streaming = o.core.streaming;
     s.server_version = o.server_version;
+    s.unprotected = o.unprotected;
     s.timeline = o.core.position ? o.core.position->timeline : o.timeline;
     if (o.core.state == server_state::primary) {
         s.receive = o.wal_end;

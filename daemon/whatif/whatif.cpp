@@ -9,6 +9,7 @@
 #include "core/assert.hpp"
 #include "core/placement.hpp"
 #include "services/gather.hpp"
+#include "services/unprotected.hpp"
 #include "services/verdicts.hpp"
 #include "whatif/wording.hpp"
 
@@ -183,6 +184,8 @@ task<api::reply<api::whatif_response>> run_whatif(const whatif_context& ctx,
             reply.notices.push_back(fmt::format("{} may be elected, and then fail its clients: {}",
                                                 quoted_name(&state, id), defect->text));
     }
+    for (const auto& [id, text] : unprotected_members(state, ctx.peers))
+        reply.notices.push_back(fmt::format("{} is {}", quoted_name(&state, id), text));
     if (const auto gap = similar_locations(state)) reply.notices.push_back(gap->text);
     co_return reply;
 }

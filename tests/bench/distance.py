@@ -24,7 +24,7 @@ def _first_commit(lab, hosts):
     found[0].sql("select pg_current_xact_id(), pg_logical_emit_message(true, 'lab', '')", deadline=PATIENCE)
 
 
-def _outage(lab, event, pace):
+def outage(lab, event, pace):
     """Seconds between two acknowledged writes. The primary alternates between n1 and n2."""
     old = lab.wait_healthy(PATIENCE)
     wait_for(lambda: old.replctl("cluster", "whatif", "--lose", old.name, form="json", check=False).json["rows"][0]["verdict"] == "automatic"
@@ -37,8 +37,12 @@ def _outage(lab, event, pace):
             lab["n2" if old.name == "n1" else "n1"].replctl("standby", "switchover", limit=PATIENCE)
         elif event == "crash":
             old.kill_postmaster()
-        else:
+        elif event == "lost_host":
             old.power_off()
+        else:
+            lab.each(lambda host: host.power_off(), lab.hosts.values())
+            for host in lab.hosts.values():
+                host.start_daemon()
         wait_for(lambda: record.acknowledged()[-1].timeline > record.acknowledged()[0].timeline, PATIENCE, "writes on a new timeline")
     if event == "lost_host":
         lab.start_daemon(old)
@@ -84,7 +88,7 @@ def _floors(synchronous, round_trip, loss, fsync):
     return {"crash": crash, "switchover": switchover, "lost_host": LEASE + crash}
 
 
-def _build(lab, synchronous, values, server=None):
+def build(lab, synchronous, values, server=None):
     """The third voter is a witness, or in synchronous mode a standby with priority 0. Returns it."""
     lab.build(data=2 + synchronous, witness=not synchronous, options={"postgres": server or {}},
               settings_={"failover_limit": "off", "synchronous": str(synchronous), **values})
@@ -101,11 +105,11 @@ def distance(report, arguments):
         floors, cells = _floors(synchronous, round_trip, loss, fsync), []
         with Lab("distance") as lab:
             slow_disk.install(lab)
-            slow_disk.slow_fsync(_build(lab, synchronous, {}), fsync)
+            slow_disk.slow_fsync(build(lab, synchronous, {}), fsync)
             slow_link.set_distance(lab, round_trip, loss)
             time.sleep(5)   # the distance is not news
             for event in EVENTS:
-                seconds = _outage(lab, event, 0.02)
+                seconds = outage(lab, event, 0.02)
                 cells += [(event, seconds, "s"), (f"{event}_floor", floors[event], "s"), (f"{event}_ratio", seconds / floors[event], "")]
         mode = "sync" if synchronous else "async"
         report.row(f"distance_{name}_{mode}", name, cells, digits=2, remark=mode)
@@ -122,31 +126,39 @@ def _archiving(lab, setup):
         archive = os.path.join(lab.dir, "archive")
         os.mkdir(archive)
         sandbox.give(archive)
-        _build(lab, 1, values, {"archive_mode": "on", "restore_command": f"'cp {archive}/%f %p'",
+        build(lab, 1, values, {"archive_mode": "on", "restore_command": f"'cp {archive}/%f %p'",
                                 "archive_command": f"'cp %p {archive}/%f.$$ && mv {archive}/%f.$$ {archive}/%f'"})
     else:
-        _build(lab, 0, values)
+        build(lab, 0, values)
     lab["n1"].sql("select pg_switch_wal()")
 
 
-def side_by_side(report, arguments):
+def builds_in_turn(arguments):
     """Two clusters of one build can differ by a quarter, so each sample has its own cluster. The builds take turns as A B B A."""
     if not arguments.against:
         raise Skipped("--against names no other build")
     own = build_directory()
+    for each in ((own, arguments.against, arguments.against, own) * arguments.runs)[:2 * arguments.runs]:
+        os.environ["REPLD_BUILD"] = each
+        shutil.rmtree(os.path.join(sandbox.directory(), "bin"), ignore_errors=True)   # the copies of the other build
+        yield each
+    os.environ["REPLD_BUILD"] = own
+    shutil.rmtree(os.path.join(sandbox.directory(), "bin"), ignore_errors=True)
+
+
+def side_by_side(report, arguments):
+    own, events = build_directory(), (*EVENTS, "cold_start")
     report.title(f"side_by_side: median ms without writes, beside {arguments.against}")
-    report.columns([head for event in EVENTS for head in (event, "other build", "ratio")])
+    report.columns([head for event in events for head in (event, "other build", "ratio")])
     for setup in ("no_archive", "cp_sync", "pgbackrest"):
-        taken = {(build, event): [] for build in (own, arguments.against) for event in EVENTS}
-        for build in (own, arguments.against, arguments.against, own) * arguments.runs:
-            os.environ["REPLD_BUILD"] = build
-            shutil.rmtree(os.path.join(sandbox.directory(), "bin"), ignore_errors=True)   # the copies of the other build
+        taken = {(each, event): [] for each in (own, arguments.against) for event in events}
+        for each in builds_in_turn(arguments):
             with Lab("side") as lab:
                 _archiving(lab, setup)
-                for event in EVENTS:
-                    taken[build, event].append(_outage(lab, event, 0.004) * 1e3)
+                for event in events:
+                    taken[each, event].append(outage(lab, event, 0.004) * 1e3)
         cells = []
-        for event in EVENTS:
-            ours, theirs = (statistics.median(taken[build, event]) for build in (own, arguments.against))
+        for event in events:
+            ours, theirs = (statistics.median(taken[each, event]) for each in (own, arguments.against))
             cells += [(event, ours, "ms"), (f"{event}_other", theirs, "ms"), (f"{event}_ratio", ours / theirs, "")]
         report.row(f"side_by_side_{setup}", setup, cells, digits=2)

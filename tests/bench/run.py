@@ -3,7 +3,9 @@
 
     bad_night   slow disks, replay backlogs and absent nodes, each beside its floor and its target; five minutes
     distance   a crash, a switchover and a lost host on long or lossy links and with a slow disk; twenty minutes
-    side_by_side   the same three on a local network, with and without an archive, beside the build in --against
+    side_by_side   the same three and a cold start on a local network, with and without an archive, beside the build in --against
+    bad_archive   what each misbehaviour of restore_command adds to those four
+    archive_replay   the speed of replay from the archive, beside the build in --against
     floor   plain PostgreSQL, two servers, no repld: SIGKILL, then pg_ctl promote to the first write
     kill    failover after SIGKILL of the postmaster, and where its time goes
     kill_large   the same with gigabytes of shared buffers in use; needs 10 GB of memory and of disk
@@ -36,20 +38,23 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 from bench import (  # noqa: E402
-    bad_night, cost, distance, failover, fencing, floor, growth, latency, lost, major, phases, poolers, reactions, repair, rewind,
-    slots, strings, switchover, synchronous, witness)
+    archive_gate, bad_night, cost, distance, failover, fencing, floor, growth, latency, lost, major, phases, poolers, reactions, repair,
+    rewind, slots, strings, switchover, synchronous, witness)
 from bench.report import Report  # noqa: E402
 from lab import sandbox  # noqa: E402
 from lab.lab import Lab, find_program  # noqa: E402
 from lab.network import Skipped  # noqa: E402
 
+# Each builds several labs.
+WITH_OWN_LABS = {"distance": distance.distance, "side_by_side": distance.side_by_side, "bad_archive": archive_gate.bad_archives,
+                 "archive_replay": archive_gate.replay}
 MEASURES = {"floor": floor.crash, "by_hand": floor.by_hand, "kill": failover.kill, "cut": None, "fence": fencing.fence,
             "kill_large": failover.kill_large, "sync": synchronous.overhead, "reactions": reactions.measure,
             "switchover": switchover.idle, "pgbench": switchover.loaded, "pooler": poolers.switchover,
             "proxy": poolers.behind_haproxy, "silent_host": strings.silent_host,
             "show": latency.show, "idle": cost.idle, "witness": witness.many, "growth": growth.growth,
             "major_upgrade": major.upgrade, "slots": slots.hundred, "lost": lost.delay, "repair": repair.in_place,
-            "rewind_files": rewind.many_files, "rewind_wal": rewind.much_wal, "bad_night": None, "distance": None, "side_by_side": None}
+            "rewind_files": rewind.many_files, "rewind_wal": rewind.much_wal, "bad_night": None, **dict.fromkeys(WITH_OWN_LABS)}
 # They make their own servers.
 WITHOUT_CLUSTER = {"floor", "by_hand", "kill_large", "witness", "growth", "major_upgrade", "lost", "repair",
                    "rewind_files", "rewind_wal"}
@@ -83,9 +88,9 @@ def run(arguments):
     report = Report()
     if "bad_night" in names:
         bad_night.run(report, arguments)
-    for name in [each for each in names if each in ("distance", "side_by_side")]:
+    for name in [each for each in names if each in WITH_OWN_LABS]:
         try:
-            getattr(distance, name)(report, arguments)
+            WITH_OWN_LABS[name](report, arguments)
         except Skipped as reason:
             report.skipped(name, str(reason))
     for name in [each for each in names if each in WITHOUT_CLUSTER]:

@@ -1,12 +1,16 @@
 """The common part of the tests of the archive: a cluster that archives, and restores from it."""
 import contextlib
+import json
 import os
+import pathlib
 import shutil
+import signal
 
 import pytest
 
 from conftest import SETTINGS, Shelf, needs_product
 from hosts import copy_whole, folder
+from lab import processes
 from lab.lab import wait_for
 
 PORT = 6599
@@ -19,14 +23,14 @@ def has_segment(path, name):
     return os.path.exists(file) and os.path.getsize(file) == SEGMENT_BYTES
 
 
-def build(lab, data=3):
+def build(lab, data=3, wrap=str):
     """The manual's archive_command, on a folder that all hosts share; it fails while the file `down` is there. The folder
-    `offered` has the checksums of all that it was called for."""
+    `offered` has the checksums of all that it was called for. `wrap` changes restore_command."""
     archive, offered = folder(lab, "archive"), folder(lab, "offered")
     command = (f"test ! -f {lab.dir}/down && echo $(sha256sum < %p) $PWD >> {offered}/%f && "
                f"test ! -f {archive}/%f && {copy_whole(archive)}")
     lab.build(data=data, witness=True, settings_=SETTINGS, options={"postgres": {
-        "archive_mode": "on", "archive_command": f"'{command}'", "restore_command": f"'cp {archive}/%f %p'"}})
+        "archive_mode": "on", "archive_command": f"'{command}'", "restore_command": f"'{wrap(f'cp {archive}/%f %p')}'"}})
     primary = lab.primary()
     primary.sql("create table kept (n int)")
     primary.pg("pg_basebackup", "-d", primary.local_dsn, "-D", os.path.join(lab.dir, "backup"), "-c", "fast", "-X", "fetch")
@@ -141,6 +145,17 @@ def archive(trio):
     yield found
     twice = found.offered_twice()
     assert not twice, twice
+
+
+def break_stream(standby):
+    """Its recovery then asks the archive."""
+    receiver = wait_for(lambda: standby.value("select pid from pg_stat_wal_receiver where status = 'streaming'"), 30, "it streams")
+    processes.send(receiver, signal.SIGTERM)
+    assert processes.wait_gone([receiver], 30)
+
+
+def register_has(host, key):
+    return json.dumps(key) in pathlib.Path(host.dir, "state", "register.json").read_text(encoding="utf-8")
 
 
 def unsafe(lab, name, host=None):

@@ -100,6 +100,16 @@ latency:
 progress:
   - test_progress.py::test_crash_recovery_is_not_abandoned_for_standbys_beyond_max_lag
 
+# No failover, or lost commits, because restore_command fails, hangs or returns a bad file.
+archive_gate:
+  - test_archive_gate.py::test_no_failover_depends_on_the_archive[exit_255-switchover-sync]
+  - test_archive_gate.py::test_no_failover_depends_on_the_archive[damaged-crash-sync]
+  - test_archive_gate.py::test_no_failover_depends_on_the_archive[unfinished-cold_start-sync]
+  - test_archive_gate.py::test_no_failover_depends_on_the_archive[hang-lost_host-async]
+  - test_archive_gate.py::test_an_asynchronous_failover_uses_wal_that_only_the_archive_has[healthy]
+restore_command:
+  - test_restore_command.py::test_a_change_takes_effect_wherever_it_is_made
+  - test_restore_command.py::test_a_base_backup_restores_elsewhere[postgresql.conf-absent]
 # Lost commits: another server's WAL replaces the cluster's.
 twin_timelines:
   - test_twin_timelines.py::test_a_test_restore_that_archives
@@ -107,7 +117,8 @@ twin_timelines:
 foreign_archive:
   - test_foreign_archive.py::test_the_archive_is_unreachable_during_a_failover
   - test_foreign_archive.py::test_a_copy_of_the_primary_archives
-  - test_foreign_archive.py::test_a_former_primary_boots_without_the_archive
+  - test_foreign_archive.py::test_a_former_primary_boots_with_its_own_wal
+  - test_foreign_archive.py::test_foreign_wal_that_continues_the_standbys_own_is_not_read_once_it_is_known
   - test_foreign_archive.py::test_standbys_read_the_archive_again_once_it_is_clean
 origin:
   - test_origin.py::test_an_exchanged_data_directory_is_found[False]

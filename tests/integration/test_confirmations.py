@@ -50,10 +50,15 @@ def test_a_former_primary_with_a_leftover_conninfo_confirms_nothing_at_its_boot(
 
 @pytest.mark.parametrize("archive_mode", ["off", "on"])
 def test_a_restore_command_that_returns_unfinished_segments_is_reported(new_lab, archive_mode):
+    """Only where some member is without the archive gate."""
     lab = new_lab()
     server = {"archive_mode": archive_mode, "archive_command": "true"}
     primary = lab.build(data=2, settings_=SETTINGS, options={"postgres": server})["n1"]
     primary.sql("select pg_create_physical_replication_slot('stream', true)")
+    standby = lab["n2"]
+    standby.stop_daemon()
+    standby.pg("pg_ctl", "restart", "-D", standby.data, "-l", os.devnull, "-o", "-c restore_command=/bin/false")
+    lab.start_daemon(standby)
 
     def restore_with(command):
         primary.sql("alter system set restore_command = %s", [command])

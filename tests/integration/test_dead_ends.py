@@ -34,9 +34,11 @@ def test_a_standby_that_aims_at_a_dead_end_streams_again(trio, archive):
     standby, other = [host for host in trio.data_hosts() if host is not primary]
     told = len(standby.log_text())
     archive_a_fork(archive, primary, "F/0")   # ahead of the standby, whatever is written meanwhile
+    standby.stop_daemon()   # or the gate would know better
     primary.sql("select pg_terminate_backend(pid) from pg_stat_replication where application_name = %s", [standby.name])
     heard = os.path.join(standby.data, "pg_wal", f"{timeline_of(primary) + 1:08X}.history")
     wait_for(lambda: os.path.exists(heard), 30, "it has heard of that timeline")
+    trio.start_daemon(standby)
     trio.wait_healthy(60)
     os.unlink(os.path.join(archive.path, os.path.basename(heard)))   # as if a primary had told this one alone, and was lost
     switch_over(trio, other)
@@ -59,17 +61,10 @@ def test_half_of_the_last_segment_in_the_archive_prevents_no_failover(trio, arch
     with open(half, "xb") as file:
         file.write(bytes(5376304))
     sandbox.give(half)
-    # PostgreSQL 13 takes the command back only with a start: a former primary has none.
-    asks_archive = [host for host in standbys if host.value("show restore_command") != "false"]
-    settings = "select array_agg(setting order by seqno) from pg_file_settings where name = 'restore_command'"
-    before = {host: (host.postmaster(), host.value(settings)) for host in asks_archive}
+    before = {host: host.postmaster() for host in standbys}
     old.power_off()
     new = trio.wait_healthy(90, members=[host for host in trio.hosts.values() if host is not old])
-    if new in asks_archive and new.value("select current_setting('server_version_num')::int < 140000"):
-        assert "because of a truncated WAL file in the archive" in new.log_text()
-    elif new in asks_archive:
-        assert new.postmaster() == before[new][0], "the first promotion succeeds"
-        wait_for(lambda: new.value(settings) == before[new][1], 30, "restore_command is as before")
+    assert new.postmaster() == before[new], "the first promotion succeeds"
     archive.go_on()
     wait_for(lambda: unsafe(trio, segment, new), 60, "the new primary names the file")
     os.unlink(half)
@@ -118,9 +113,6 @@ def test_a_standby_that_restores_past_its_fork_before_its_promotion_is_elected_a
     """No promotion starts while the guards hang. Meanwhile the last segment of the lost primary reaches the archive."""
     old = trio.primary()
     standbys = [host for host in trio.data_hosts() if host is not old]
-    for host in standbys:
-        host.replctl("node", "service", "--action", "restart")   # on 13, a former primary lacks restore_command until then
-        trio.wait_healthy(60)
     archive.add_row()
     archive.stop()
     guards = [host.guard_pid() for host in standbys]
@@ -285,8 +277,6 @@ def test_a_timeline_of_a_server_that_was_promoted_without_repld(trio, archive):
 def test_a_standby_that_misses_two_promotions_in_one_segment_catches_up_in_a_quiet_cluster(trio, archive):
     archive.add_row()
     standby, other = others(trio, trio.primary())[:2]
-    standby.replctl("node", "service", "--action", "restart")   # on 13, a former primary lacks restore_command until then
-    trio.wait_healthy(60)
     startup, receiver = (standby.value("select pid from pg_stat_activity where backend_type = %s", [kind])
                          for kind in ("startup", "walreceiver"))
     processes.send(startup, signal.SIGSTOP)   # so that it starts no other walreceiver

@@ -1,12 +1,11 @@
 """Another server writes to the archive of a synchronous cluster. No acknowledged commit may be lost to its files (R26)."""
-import json
 import os
 import pathlib
 
 import pytest
 
 import archived
-from archived import Archive, timeline_of
+from archived import Archive, register_has, timeline_of
 from hosts import events, lose_and_return, others
 from lab.lab import holds_for, wait_for
 
@@ -36,10 +35,6 @@ def archive_foreign_wal(lab, recovers=True):
     return [pathlib.Path(archive.path, name) for name in names]
 
 
-def register_has(host, key):
-    return json.dumps(key) in pathlib.Path(host.dir, "state", "register.json").read_text(encoding="utf-8")
-
-
 def survives_a_power_cut(lab):
     lab.primary().sql("insert into kept values (2)")
     lab.each(lambda host: host.power_off(), lab.hosts.values())
@@ -49,8 +44,18 @@ def survives_a_power_cut(lab):
         wait_for(lambda host=host: host.sql("select n from kept order by n") == [(1,), (2,)], 30, f"{host.name} has the rows")
 
 
-def reads_archive(host):
-    return host.value("show restore_command") != "false"
+def audit_now(lab):
+    """A new restore_command is audited at once, and otherwise every two minutes."""
+    lab.primary().sql("alter system set restore_command = %s", [f"cp -- {Archive(lab).path}/%f %p"])
+    lab.primary().sql("select pg_reload_conf()")
+
+
+def restores_foreign_rows(lab):
+    """Whether the standby replays the archive's next segments when its stream breaks."""
+    standby = lab["n2"]
+    for _ in range(2):
+        archived.break_stream(standby)
+    return standby.value("select count(*) from kept where n < 0") > 0
 
 
 def test_the_archive_is_unreachable_during_a_failover(lab):
@@ -72,7 +77,10 @@ def test_segments_outlive_their_history_file(lab):
 
 def test_a_number_that_a_member_has_seen_stays_reserved(lab):
     files = archive_foreign_wal(lab)
-    lab["n2"].replctl("node", "service", "--action", "restart", "--force")
+    lab["n1"].replctl("cluster", "settings", "lease_duration", "6s")
+    lab["n1"].stop_daemon()
+    lab.start_daemon(lab["n1"])   # it asks the archive after its start, and then every two minutes
+    wait_for(lambda: any(each["check"] == "archive" for each in lab.show()["warnings"]), 60, "the primary has seen it")
     lab.wait_healthy(60)
     for file in (*files, files[0].with_name("00000002.history")):
         file.unlink()
@@ -80,7 +88,7 @@ def test_a_number_that_a_member_has_seen_stays_reserved(lab):
     assert timeline_of(lab["n2"]) == 3
 
 
-def test_a_standby_that_is_heading_for_a_foreign_timeline_is_restarted_first(lab):
+def test_a_standby_does_not_head_for_a_foreign_timeline(lab):
     history = pathlib.Path(Archive(lab).path, "00000002.history")
     history.write_text("1\t1/0\tno recovery target specified\n", encoding="utf-8")
     lab["n1"].kill_postmaster()
@@ -93,25 +101,38 @@ def test_a_standby_that_is_heading_for_a_foreign_timeline_is_restarted_first(lab
 
 
 def test_a_copy_of_the_primary_archives(lab):
+    """Before the audit has noticed it."""
     archive_foreign_wal(lab, recovers=False)
-    wait_for(lambda: not reads_archive(lab["n2"]), 60, "the standby has stopped reading the archive")
+    survives_a_power_cut(lab)
+
+
+def test_foreign_wal_that_continues_the_standbys_own_is_not_read_once_it_is_known(lab):
+    archive_foreign_wal(lab, recovers=False)
+    audit_now(lab)
+    wait_for(lambda: register_has(lab["n2"], "tainted"), 60, "the standby knows of the foreign files")
+    assert not restores_foreign_rows(lab)
     survives_a_power_cut(lab)
 
 
 def test_standbys_read_the_archive_again_once_it_is_clean(lab):
     first, *rest = archive_foreign_wal(lab, recovers=False)
+    audit_now(lab)
     wait_for(lambda: archived.unsafe(lab, first.name), 60, "a warning")
     first.unlink()
     wait_for(lambda: archived.unsafe(lab, rest[0].name), 60, "a warning of the next file")
-    assert not reads_archive(lab["n2"])
+    assert register_has(lab["n2"], "tainted")
     for file in rest:
         file.unlink()
-    wait_for(lambda: reads_archive(lab["n2"]), 90, "the standby reads the archive")
-    Archive(lab).add_row()
+    wait_for(lambda: not register_has(lab["n2"], "tainted"), 90, "the archive is clean")
+    lab["n1"].replctl("cluster", "settings", "synchronous", "0")
+    lab.network.cut_port("n2", "n1", lab["n1"].port)
+    archived.break_stream(lab["n2"])
+    row, _ = Archive(lab).add_row()
+    wait_for(lambda: lab["n2"].value("select max(n) from kept") == row, 90, "the standby reads the archive")
     assert Archive(lab).restored_rows() == [1, 2]
 
 
-def test_a_former_primary_boots_without_the_archive(lab):
+def test_a_former_primary_boots_with_its_own_wal(lab):
     old = lab["n1"]
     foreign = archive_foreign_wal(lab, recovers=False)[0]
     old.sql("insert into kept values (2)")
@@ -144,11 +165,3 @@ def test_a_restore_command_on_the_command_line_is_left_alone(lab):
     archive_foreign_wal(lab, recovers=False)
     wait_for(lambda: register_has(standby, "tainted"), 60, "the standby knows of the foreign files")
     holds_for(3, lambda: standby.value("select pg_conf_load_time()") == loaded, "neither a reload nor a restart")
-
-
-def test_synchronous_mode_brings_the_next_audit_forward(lab):
-    lab["n1"].replctl("cluster", "settings", "synchronous", "0")
-    holds_for(12, lambda: reads_archive(lab["n2"]), "an audit in asynchronous mode finds nothing")
-    lab["n1"].replctl("cluster", "settings", "synchronous", "1")
-    archive_foreign_wal(lab, recovers=False)
-    wait_for(lambda: not reads_archive(lab["n2"]), 60, "the standby has stopped reading the archive")

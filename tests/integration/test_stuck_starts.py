@@ -172,13 +172,14 @@ def test_an_operator_interrupts_a_start_that_hangs(lab, command, starter):
     primary, standby = roles(lab)
     stuck = primary if starter == "boot" else standby
     reached = os.path.join(stuck.dir, "reached")
-    hang_once = f"grep -q postgres /proc/$PPID/comm && test ! -e {reached} && touch {reached} && kill -STOP $PPID; false"
+    startup = "$(pgrep -P $(head -1 postmaster.pid) -f startup)"
+    hang_once = f"case %p in *RECOVERY*) test ! -e {reached} && kill -STOP {startup} && touch {reached};; esac; false"
     with contextlib.suppress(FileNotFoundError):
         os.unlink(reached)
     if starter == "boot":
         primary.power_off()
         wait_for(lambda: lab.primaries([standby]), 30, "the standby is promoted")
-        stuck.replctl("node", "start-check")   # it would disable the command below
+        stuck.replctl("node", "start-check")
     else:
         standby.stop_daemon()
         standby.stop_server()
@@ -311,7 +312,7 @@ def test_a_restore_command_that_outlives_the_server_does_not_block_its_start(new
     lab = new_lab().build(data=2, settings_=PATIENT)
     primary, standby = paired.roles(lab)
     hung = os.path.join(standby.dir, "log", "hung")
-    command = f"if [ %p = pg_wal/RECOVERYXLOG -a ! -e {hung} ]; then (trap '' TERM; exec sleep 600) & echo $! > {hung}; fi; false"
+    command = f"if [ $(basename %p | tail -c 13) = RECOVERYXLOG -a ! -e {hung} ]; then (trap '' TERM; exec sleep 600) & echo $! > {hung}; fi; false"
     standby.sql("alter system set restore_command = %s", [command])
     for _ in range(2):
         standby.replctl("node", "service", "--action", "restart", limit=45)

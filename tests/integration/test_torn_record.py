@@ -56,8 +56,8 @@ def test_a_standby_confirms_nothing_across_the_gap(new_lab, from_archive):
     victim = other if from_archive else old
     if from_archive:   # as late as a former primary's archiver may deliver it
         old.run("cp", os.path.join(old.data, "pg_wal", first), os.path.join(lab.dir, "archive"))
-        wait_for(lambda: "application_name=n3" not in other.value("show primary_conninfo").replace("'", "")
-                 and f'"{first}" from archive' in other.server_log_text(), 60, "it has the torn record")
+        other.sql("select pg_reload_conf()")   # recovery asks the archive again
+        holds_for(6, lambda: f'"{first}" from archive' not in other.server_log_text(), "the archive supplies nothing past the fork")
         lab.network.heal()
     else:
         lab.start_daemon(old)
@@ -69,7 +69,7 @@ def test_a_standby_confirms_nothing_across_the_gap(new_lab, from_archive):
     requests = [request(line) for line in new.server_log_text().splitlines() if "command: START_REPL" in line and line.endswith("TIMELINE 2")]
     fork = int(first[16:], 16)
     before_the_fork = requests[:[segment for _, segment in requests].index(fork)]
-    assert set(before_the_fork) == {(False, fork + 1)}
+    assert set(before_the_fork) == (set() if from_archive else {(False, fork + 1)})
     wait_for(lambda: victim.sql("select n from kept order by n") == [(1,), (2,)], 30, "it has both rows")
     assert not events(new, "synchronous_degraded")
 

@@ -149,7 +149,7 @@ class Lab:
         copy = os.path.join(folder, name)
         if not os.path.exists(copy):
             os.makedirs(folder, 0o755, exist_ok=True)
-            for program in ("repld", "replctl", "repld-guard"):
+            for program in ("repld", "replctl", "repld-gate", "repld-guard"):
                 found = find_program(program)
                 if found:
                     shutil.copy(found, os.path.join(folder, program))

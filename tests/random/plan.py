@@ -6,6 +6,8 @@ WORDS go to replctl, after the fields in braces are filled in; those that begin 
 import random
 from typing import NamedTuple
 
+from lab import bad_archive
+
 VERSIONS = range(13, 20)
 TOPOLOGIES = {"2": (2, False), "2+w": (2, True), "3": (3, False), "3+w": (3, True), "4+w": (4, True)}
 # The weight of each kind of fault. Those of HARMLESS excuse no loss, even in asynchronous mode.
@@ -23,7 +25,7 @@ class World(NamedTuple):
     round_trip: float = 0
     packet_loss: float = 0
     archive_lag: float = 0     # added to each archive_command
-    archive_outage: float = 0  # the share of steps in which no member reaches the archive, until the healing
+    archive_outage: float = 0  # the share of steps in which the archive misbehaves, until the healing
 
 
 class Layout(NamedTuple):
@@ -59,7 +61,7 @@ class Step(NamedTuple):
     actions: list
     moment: str          # of the faults: "during" the last command, or "after" it
     faults: list
-    outage: bool = False  # of the archive
+    outage: str = ""     # of the archive: "away", or how restore_command misbehaves
 
 
 def layout(seed, version=None, topology=None, mode=None, overrides=()):
@@ -190,4 +192,5 @@ def step(seed, number, cluster, names=(), kinds=()):
     if kinds:
         moment, faults = "after", [Fault(kind, role or "leader", 3, 12) for kind, _, role in (each.partition("@") for each in kinds)
                                    if kind != "none"]
-    return Step(number, dice.getrandbits(32), chosen, moment, faults, dice.random() < cluster.world.archive_outage)
+    pick, has_outage = dice.getrandbits(32), dice.random() < cluster.world.archive_outage
+    return Step(number, pick, chosen, moment, faults, dice.choice(("away", "away", *bad_archive.BEHAVIOURS)) if has_outage else "")

@@ -74,13 +74,13 @@ class Play:
         self._timeline = max((write.timeline for write in self.stage.record.acknowledged()[-1:]), default=0)
         self.stage.samples, self.undo, self.commands, self.forecast = [], [], [], None
         say(f"---- step {step.number}: {' + '.join(each.name for each in step.actions)}; {step.moment}:",
-            ", ".join(each.kind for each in step.faults) or "no fault", "; the archive is unreachable" * step.outage)
-        self.hands.causes.update(["archive outage"] * step.outage)
+            ", ".join(each.kind for each in step.faults) or "no fault", step.outage and f"; archive: {step.outage}")
+        self.hands.causes.update(["archive outage"] * bool(step.outage))
         self._forced = []   # (when, Holdings)
         self._tried.clear()
         self._judged.clear()
         self._stuck_clone = None
-        with self.stage.outage() if step.outage else contextlib.nullcontext():
+        with self.stage.outage(step.outage) if step.outage else contextlib.nullcontext():
             self._act(step)
         self.hands.finish()
         self._try_advice()
@@ -108,7 +108,7 @@ class Play:
         code = self.hands.run(command, roles)
         if code != REFUSED:
             self._forced += forced
-        outage = os.path.exists(f"{self.stage.archive}.away")
+        outage = self.stage.has_outage
         # A clone from an old backup needs WAL that only the archive has, and cannot stream until the outage ends.
         role = command.split(":")[0]
         if code == 4 and "clone --yes --command" in command:

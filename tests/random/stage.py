@@ -17,7 +17,7 @@ import archives
 import dba
 import oracles
 import plan
-from lab import consumers, http, judge, pki, pooler, sandbox, settings, slow_disk, slow_link
+from lab import bad_archive, consumers, http, judge, pki, pooler, sandbox, settings, slow_disk, slow_link
 from lab.client import Client
 from lab.host import Host
 from lab.lab import PATIENCE, wait_for
@@ -45,6 +45,7 @@ class Stage(contextlib.ExitStack):
         self.samples, self.readers, self.poolers, self._wrong_since = [], {}, {}, {}
         self.slots = ["offset", "decoder", STREAM]
         self.archive = self._folder("archive")
+        self._commands, self.has_outage = bad_archive.BadArchive(os.path.join(lab.dir, "fetch")).install(), False
         self.foreign_files = pathlib.Path(lab.dir, "foreign_files")   # the names that test restores have archived
         settings.write_file(str(self.foreign_files), "")
         self.tool, self.verdicts = archives.TOOLS[layout.archive or "cp"](self.archive), []
@@ -61,8 +62,9 @@ class Stage(contextlib.ExitStack):
     def build(self):
         lab, archive, world = self.lab, self.archive, self.layout.world
         reach = f"test ! -f {archive}.away && " if world.archive_outage else ""
+        fetch = self._commands.wrap(self.tool.fetch) if world.archive_outage else self.tool.fetch
         server = {**consumers.SERVER, "max_connections": 100, "min_wal_size": "4MB", "max_wal_size": "32MB", "archive_mode": "on",
-                  "log_line_prefix": "'%m [%p] %b (%a) %e '", "restore_command": f"'{reach}{self.tool.fetch}'"}
+                  "log_line_prefix": "'%m [%p] %b (%a) %e '", "restore_command": f"'{reach}{fetch}'"}
         store = f"{reach}test ! -f {archive}.down && sleep {world.archive_lag} && {self.tool.store}"
         if not self.layout.benign:
             store = f"../archiver && {store}"
@@ -149,11 +151,17 @@ class Stage(contextlib.ExitStack):
         host.repld_log = os.path.join(host.dir, "log", "repld.log")
 
     @contextlib.contextmanager
-    def outage(self):
-        """No member can write or read the archive."""
-        settings.write_file(self.archive + ".away", "")
+    def outage(self, kind):
+        """No member can write or read the archive ("away"), or restore_command misbehaves."""
+        self.has_outage = True
+        if kind == "away":
+            settings.write_file(self.archive + ".away", "")
+        else:
+            self._commands.behave(kind)
         yield
-        os.unlink(self.archive + ".away")
+        pathlib.Path(self.archive + ".away").unlink(missing_ok=True)
+        self._commands.behave("")
+        self.has_outage = False
 
     @contextlib.contextmanager
     def rogue(self, host):

@@ -141,7 +141,7 @@ def daemon_has_layers(tree):
     layers = {directory: int(layer) for layer, directory in rows}
     for path in tree.having(CPP, ["daemon/"]):
         own, _, below = path.removeprefix("daemon/").partition("/")
-        if not below or own == "guard":
+        if not below or own in ("gate", "guard"):
             continue
         if own not in layers:
             yield Finding(path, 1, "daemon-layers", f"daemon/{own} has no layer in {readme}")
@@ -185,6 +185,8 @@ def asio_has_one_door(tree):
 def forbidden_calls(tree):
     for path in tree.having(CPP, PROGRAMS):
         rules = FORBIDDEN + (FORBIDDEN_IN_CORE if path.startswith("lib/core/") else [])
+        if path.startswith("daemon/gate/"):   # it has no event loop
+            rules = [rule for rule in rules if "event loop" not in rule[1]]
         for line, code in enumerate(cpp_text.code_of(tree.text(path)).splitlines(), 1):
             for pattern, why in rules:
                 match = pattern.search(code)

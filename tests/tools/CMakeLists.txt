@@ -1,6 +1,6 @@
 if(REPLD_BUNDLED)
   add_test(NAME portable COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/portable.sh
-           $<TARGET_FILE:repld> $<TARGET_FILE:replctl> $<TARGET_FILE:repld-guard>)
+           $<TARGET_FILE:repld> $<TARGET_FILE:replctl> $<TARGET_FILE:repld-gate> $<TARGET_FILE:repld-guard>)
   set_tests_properties(portable PROPERTIES LABELS unit TIMEOUT 60)
 endif()
 

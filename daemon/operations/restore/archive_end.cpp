@@ -14,6 +14,7 @@
 #include "postgres/client/connection.hpp"
 #include "postgres/format/settings_file.hpp"
 #include "postgres/format/wal_file.hpp"
+#include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
 
@@ -36,7 +37,7 @@ struct archive_access {
 };
 
 result<archive_access> read_access(const std::filesystem::path& data, timeline_id wanted) {
-    const auto command = postgres::read_auto_setting(data, "restore_command");
+    const auto command = postgres::read_users_entry(data, postgres::restore_parameter);
     if (!command) return command.error();
     archive_access found{command->value_or(""),
                          wanted != 0 ? wanted : postgres::newest_history(data) - 1};

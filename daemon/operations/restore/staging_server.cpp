@@ -19,6 +19,7 @@
 #include "postgres/datadir/layout.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/member_mark.hpp"
+#include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/postmaster.hpp"
 #include "postgres/server/programs.hpp"
 #include "postgres/server/server_files.hpp"
@@ -158,7 +159,7 @@ result<void> prepare_first_start(const staging_server& s) {
     if (auto gone = forget_origin(data); !gone) return gone;
     if (auto put = platform::write_file_durably(s.place.access(), staging_access, 0600); !put)
         return put;
-    const auto archive = postgres::read_auto_setting(data, "restore_command");
+    const auto archive = postgres::read_users_entry(data, postgres::restore_parameter);
     if (!archive) return archive.error();
     if (!*archive && s.wal_command.empty())
         return error{errc::refused, "the backup tool did not set restore_command", "",

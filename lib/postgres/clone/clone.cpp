@@ -12,6 +12,7 @@
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/data_mode.hpp"
 #include "postgres/format/programs.hpp"
+#include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_kill.hpp"
@@ -88,7 +89,7 @@ task<result<void>> fill(clone_options options, std::string source_conninfo, clon
 // started.
 result<std::optional<std::string>> restored_command(const fs::path& place,
                                                     const fs::path& data_directory) {
-    auto found = read_auto_setting(place, "restore_command");
+    auto found = read_users_entry(place, restore_parameter);
     if (!found || !*found) return found;
     std::string text = **found;
     const std::string from = place.string();
@@ -261,7 +262,7 @@ result<void> make_standby(const fs::path& place, const fs::path& data_directory,
     if (!configured) return configured.error();
     setting_changes changes = std::move(*configured);
     if (*archive) {
-        const auto kept = read_auto_setting(place, "restore_command");
+        const auto kept = read_users_entry(place, restore_parameter);
         if (saved.empty() || copy.replaces_unrelated || !kept || !*kept)
             changes["restore_command"] = **archive;
     }

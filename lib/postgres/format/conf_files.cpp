@@ -189,6 +189,15 @@ std::vector<fs::path> conf_candidates(const fs::path& data_directory, const fs::
     return found;
 }
 
+fs::path last_config_file(const fs::path& data_directory) {
+    std::error_code failed;
+    if (const auto told = told_at_last_start(data_directory);
+        told && fs::exists(data_directory / *told, failed))
+        return data_directory / *told;
+    const auto found = conf_candidates(data_directory);
+    return found.empty() ? fs::path() : found.front();
+}
+
 std::optional<fs::path> conf_outside(const fs::path& data_directory, const fs::path& root) {
     for (const fs::path& file : conf_candidates(data_directory, root))
         if (file != data_directory / "postgresql.conf") return file;

@@ -36,6 +36,9 @@ struct conf_contents {
 [[nodiscard]] std::vector<std::filesystem::path> conf_candidates(
     const std::filesystem::path& data_directory, const std::filesystem::path& root = "/");
 
+// The one that the last start has named, or else the first of these. Empty: there is none.
+[[nodiscard]] std::filesystem::path last_config_file(const std::filesystem::path& data_directory);
+
 // The first of these that lies outside the data directory.
 [[nodiscard]] std::optional<std::filesystem::path> conf_outside(
     const std::filesystem::path& data_directory, const std::filesystem::path& root = "/");

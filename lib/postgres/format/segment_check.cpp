@@ -11,21 +11,27 @@
 namespace repld::postgres {
 namespace {
 
-// XLogLongPageHeaderData
-struct long_page_header {
-    std::uint32_t magic_and_flags;
-    std::uint32_t timeline;
-    std::uint64_t address;
-    std::uint32_t continued_bytes;
-    std::uint64_t system_identifier;
-    std::uint32_t segment_size;
-    std::uint32_t page_size;
-};
-
 constexpr std::uint64_t switch_record_bytes = 24;
 
 bool is_switch(const wal_record& record) {
     return record.manager == 0 && (record.info & 0xF0U) == 0x40;
+}
+
+// The rest of a record that began in the previous segment, as far as its pages are there.
+std::uint64_t continuation_end(const wal_pages& pages, const segment_header& first) {
+    constexpr std::uint64_t short_header = 24;
+    std::uint64_t left = first.continued_bytes;
+    std::uint64_t end = 0;
+    for (wal_page page{}; left > 0 && pages(lsn{first.address + end}, page);) {
+        segment_header header{};
+        std::memcpy(static_cast<void*>(&header), page.data(), short_header);
+        if (header.address != first.address + end || header.continued_bytes != left) break;
+        const std::uint64_t header_bytes = end == 0 ? sizeof first : short_header;
+        const std::uint64_t part = std::min(left, wal_page_size - header_bytes);
+        end += header_bytes + part;
+        left -= part;
+    }
+    return std::min<std::uint64_t>(end, first.segment_size);
 }
 
 }  // namespace
@@ -36,8 +42,8 @@ segment_contents check_segment(const std::filesystem::path& file,
     std::ifstream next(following, std::ios::binary);
     wal_page first{};
     own.read(first.data(), first.size());
-    long_page_header header{};
-    std::memcpy(&header, first.data(), sizeof header);
+    segment_header header{};
+    std::memcpy(static_cast<void*>(&header), first.data(), sizeof header);
     const std::uint64_t size = header.segment_size;
     if (!own || !valid_segment_size(size) || header.address % size != 0) return {};
     segment_contents found{lsn{header.address}};
@@ -57,6 +63,7 @@ segment_contents check_segment(const std::filesystem::path& file,
         source.seekg(static_cast<std::streamoff>(offset % size));
         return static_cast<bool>(source.read(into.data(), wal_page_size));
     };
+    found.valid_bytes = continuation_end(pages, header);
     const auto visit = [&](const wal_record& record) {
         const std::uint64_t end =
             is_switch(record) ? record.start.value + switch_record_bytes : record.end.value;

@@ -8,6 +8,18 @@
 
 namespace repld::postgres {
 
+// XLogLongPageHeaderData. Only the first page of a segment has the last three fields.
+struct segment_header {
+    std::uint16_t magic = 0;
+    std::uint16_t flags = 0;
+    std::uint32_t timeline = 0;
+    std::uint64_t address = 0;
+    std::uint32_t continued_bytes = 0;
+    std::uint64_t system_identifier = 0;
+    std::uint32_t segment_size = 0;
+    std::uint32_t page_size = 0;
+};
+
 struct segment_contents {
     lsn start{};                    // according to its first page
     std::uint64_t valid_bytes = 0;  // recovery reads nothing after them

@@ -45,6 +45,7 @@ constexpr std::size_t first_page_header = 40;  // of the first page of a segment
 
 constexpr std::size_t record_header = 24;
 constexpr std::size_t checksummed_header = 20;  // the bytes before xl_crc
+constexpr std::size_t previous_end = 16;        // of xl_prev
 constexpr std::uint8_t xlog_manager = 0;
 constexpr std::uint8_t switch_record = 0x40;
 
@@ -148,6 +149,10 @@ private:
                 std::memcpy(head.data() + done, piece.data(), part);
                 piece.remove_prefix(part);
             }
+            // Early, so that old data in a recycled segment is not followed to further pages.
+            if (previous != 0 && done + size >= previous_end &&
+                number_at<std::uint64_t>(head.data() + 8) != previous)
+                return {};
             sum = crc32c(piece, sum);
             if (visit_) body_ += piece;
             done += size;
@@ -162,8 +167,6 @@ private:
             if ((flags() & continues_record) == 0 || remaining() != length - done) return {};
             at = lsn{page.value + header_at(page)};
         }
-        const auto before = number_at<std::uint64_t>(head.data() + 8);
-        if (previous != 0 && before != previous) return {};
         if (crc32c({head.data(), checksummed_header}, sum) !=
             number_at<std::uint32_t>(head.data() + checksummed_header))
             return {};
@@ -171,7 +174,8 @@ private:
         const auto manager = static_cast<std::uint8_t>(head[17]);
         if (manager == xlog_manager && (info & 0xF0U) == switch_record)
             at.value = (at.value + segment_size_ - 1) / segment_size_ * segment_size_;
-        last_ = {start, at, number_at<std::uint32_t>(head.data() + 4), info, manager, body_};
+        last_ = {start,   at,    number_at<std::uint32_t>(head.data() + 4),     info,
+                 manager, body_, lsn{number_at<std::uint64_t>(head.data() + 8)}};
         return {outcome::valid, at};
     }
 

@@ -33,6 +33,7 @@ struct wal_record {
     std::uint8_t info = 0;
     std::uint8_t manager = 0;
     std::string_view body{};  // after XLogRecord; valid only during the visit
+    lsn previous{};           // the start of the record before it
 };
 // Returns false to stop.
 using record_visitor = std::function<bool(const wal_record&)>;

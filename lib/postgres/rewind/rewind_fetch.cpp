@@ -17,8 +17,8 @@
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/data_mode.hpp"
 #include "postgres/format/wal_file.hpp"
+#include "postgres/gate/gate_setting.hpp"
 #include "postgres/rewind/rewind_source.hpp"
-#include "postgres/server/server_archive.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/wal_salvage.hpp"
 

@@ -17,12 +17,12 @@
 #include "postgres/datadir/layout.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
+#include "postgres/gate/gate_setting.hpp"
 #include "postgres/rewind/rewind_branch.hpp"
 #include "postgres/rewind/rewind_fetch.hpp"
 #include "postgres/rewind/rewind_marker.hpp"
 #include "postgres/rewind/rewind_run.hpp"
 #include "postgres/server/server.hpp"
-#include "postgres/server/server_archive.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/upstream_wal.hpp"
@@ -209,8 +209,9 @@ task<result<void>> check_branch(local_server& server, const rewind_plan& p) {
 // does not check that this WAL still exists.
 task<result<void>> check_source_wal(local_server& server, const rewind_plan& p) {
     if (p.resumed || !p.request.fork.valid()) co_return result<void>{};
-    const auto archive = co_await server.read_disk(async::job(has_archive, p.data), file_limit);
-    if (archive.value_or(true)) co_return result<void>{};
+    const auto archive =
+        co_await server.read_disk(async::job(configured_restore_command, p.data), file_limit);
+    if (!archive || !archive->empty()) co_return result<void>{};
     const auto control = co_await read_control_data(p.bin, p.data, program_limit);
     auto source = co_await connection::open(p.request.source_conninfo, program_limit);
     if (!control || !source) co_return result<void>{};  // the later steps report that

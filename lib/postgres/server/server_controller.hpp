@@ -29,8 +29,9 @@ public:
     // After an observation: corrects the mark of membership, keeps a spare file for standby.signal,
     // and wakes recovery that rests between two timelines.
     [[nodiscard]] task<void> maintain(const observation& seen, duration limit);
-    // R26: disables the restore_command of a standby. Version 13 needs core.start_again for that.
-    [[nodiscard]] task<void> avoid_tainted_archive(observation& seen, duration limit);
+    // R26: puts the gate into restore_command, or takes it out. Call this when the server has read
+    // its configuration. Errors: those of a statement, io, corrupt.
+    [[nodiscard]] task<result<gate_obstacle>> keep_gate(bool wanted, observation seen);
 
     // R14: empties primary_conninfo durably, waits until the walreceiver is gone (checked twice),
     // then returns the position. Errors: refused (not in recovery), timed_out (also if the position
@@ -78,9 +79,7 @@ public:
     // deadline moves with the progress of replay. Errors: refused (not a standby, or its timeline
     // is not below), timed_out (it may still be promoted: fence it), postgres, io, needs_person (it
     // took a lower timeline).
-    // `is_unused`: the archive has just said that it lacks this timeline.
-    [[nodiscard]] task<result<promotion>> promote(timeline_id timeline, boot_time deadline,
-                                                  bool is_unused = false);
+    [[nodiscard]] task<result<promotion>> promote(timeline_id timeline, boot_time deadline);
 
     // Points a standby at `conninfo` (with its application_name and passfile) through `slot` ("":
     // none), by one reload. Does nothing if both are set already. Releases the WAL that

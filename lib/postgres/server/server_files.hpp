@@ -16,16 +16,6 @@ namespace repld::postgres {
 // The limit for work on a few small files, off the event loop.
 inline constexpr duration file_limit = std::chrono::seconds(10);
 
-// Restores the restore_command in postgresql.auto.conf that a start took away, if one did
-// (server_archive.cpp). Precondition: no server runs, or it accepts no connections. Errors: io,
-// corrupt.
-[[nodiscard]] result<void> give_archive_back(const std::filesystem::path& data_directory);
-
-// A former primary recovers with its own WAL alone, and gets its restore_command back when it
-// streams. The archive may lead to a timeline that this server has left, and PostgreSQL then
-// refuses to start. Call this as the last step before such a start. Errors: io, corrupt.
-[[nodiscard]] result<void> keep_primary_from_archive(const std::filesystem::path& data_directory);
-
 // The directory exists and is empty, like a mount point without its disk.
 [[nodiscard]] bool holds_no_data(const std::filesystem::path& data_directory);
 // Puts standby.signal on disk, unless the directory holds no data. If a new file cannot be created

@@ -109,8 +109,7 @@ task<result<void>> local_server::state::take_settings_back(boot_time deadline) {
     // While the server still streams.
     result<void> outcome = co_await return_kept_wal(deadline);
     note_first(outcome, co_await running.change(std::move(changes), deadline));
-    archive_away.cut_short();
-    note_first(outcome, co_await archive_away.give_back(deadline));
+    note_first(outcome, co_await change_gate(*this, running, std::nullopt, deadline));
     if (auto given = co_await rule.give_back(deadline); !given && outcome)
         outcome = std::move(given).error();
     note_first(outcome, alone);
@@ -155,8 +154,7 @@ task<result<void>> server_controller::hand_over(std::string passfile, duration l
     result<void> outcome = co_await held->return_kept_wal(deadline);
     // Also without a change: an earlier call may have ended before its reload.
     note_first(outcome, co_await held->running.change(std::move(*changes), deadline));
-    held->archive_away.cut_short();
-    note_first(outcome, co_await held->archive_away.give_back(deadline));
+    note_first(outcome, co_await change_gate(*held, held->running, std::nullopt, deadline));
     if (!standby) co_return outcome;
     // Its list was meant for a promotion by repld.
     if (auto given = co_await held->rule.give_back(deadline); !given && outcome)

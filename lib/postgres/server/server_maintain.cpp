@@ -7,29 +7,6 @@
 
 namespace repld::postgres {
 
-task<void> server_controller::avoid_tainted_archive(observation& seen, duration limit) {
-    constexpr int reloads_command_since = 140000;
-    const auto held = state_;
-    if (seen.core.state != server_state::standby || seen.restore_command.empty() ||
-        seen.restore_command == no_archive)
-        co_return;
-    const bool tainted =
-        co_await held->archive_away.is_tainted(limit, seen.timeline <= held->settings.tainted());
-    if (!tainted) co_return;
-    const boot_time deadline = platform::boot_now() + limit;
-    const auto setting = co_await held->statement_until(
-        "SELECT source, pending_restart FROM pg_catalog.pg_settings WHERE name = 'restore_command'",
-        deadline);
-    // Neither a reload nor a restart would change that.
-    if (setting && setting->text(0, "source") == "command line") co_return;
-    result<void> taken;
-    if (!setting || !setting->flag(0, "pending_restart"))
-        taken = co_await held->archive_away.take(deadline);
-    if (!taken) held->note(note_level::warning, words_of(taken.error()));
-    if (taken && seen.server_version < reloads_command_since && seen.core.streaming)
-        seen.core.start_again = "it must stop reading the archive, which has another server's WAL";
-}
-
 task<void> server_controller::maintain(const observation& seen, duration limit) {
     const auto held = state_;
     held->mark.write_changes();

@@ -64,8 +64,21 @@ task<void> progress_deadline::poll() {
     const auto sample = co_await sample_activity(server_);
     if (!sample) co_return;
     const bool advanced = meter_.advanced(work_, *sample);
-    if (advanced) extend();
+    if (advanced || waits_for_gate(*sample)) extend();
     co_await examine(*sample, advanced);
+}
+
+// The gate waits that long only for WAL that recovery needs, and has its own limits.
+bool progress_deadline::waits_for_gate(const server_activity& sample) {
+    constexpr duration long_wait = std::chrono::seconds(3);
+    pid_t gate = 0;
+    for (const process_activity& each : sample)
+        if (each.role == server_role::startup)
+            for (const auto& child :
+                 process::children_of(each.pid).value_or(std::vector<process::process_info>()))
+                if (child.comm == "repld-gate") gate = child.pid;
+    if (gate != gate_.first) gate_ = {gate, platform::boot_now()};
+    return gate != 0 && passed(gate_.second + long_wait);
 }
 
 task<void> progress_deadline::examine(const server_activity&, bool) {

@@ -40,12 +40,14 @@ protected:
 
 private:
     task<void> expiry();
+    bool waits_for_gate(const server_activity& sample);
 
     server_base& server_;
     server_work work_;
     duration stall_limit_;
     work_meter meter_{};
     bool fixed_ = false;
+    std::pair<pid_t, boot_time> gate_{};  // that recovery waits for, and since when
     boot_time at_ = platform::boot_now() + stall_limit_;
     boot_time next_sample_ = platform::boot_now() + progress_interval;
 };

@@ -7,14 +7,12 @@
 #include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "postgres/archive/archive_status.hpp"
-#include "postgres/archive/archive_watch.hpp"
 #include "postgres/server/replay_conflicts.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_kill.hpp"
 #include "postgres/server/server_reload.hpp"
 #include "postgres/server/server_state.hpp"
 #include "postgres/server/server_title.hpp"
-#include "postgres/server/size_check.hpp"
 #include "process/proc_table.hpp"
 #include "process/runner.hpp"
 
@@ -22,7 +20,6 @@ namespace repld::postgres {
 namespace {
 
 using namespace std::chrono_literals;
-using asio::experimental::awaitable_operators::operator&&;
 
 constexpr duration promote_look_again = 2ms;
 // A promotion that nothing blocks is often finished by then. The search costs more CPU than all
@@ -31,7 +28,6 @@ constexpr duration between_conflicts = 30ms;
 // Frequent polls would slow a long replay down.
 constexpr duration long_promotion = 1s;
 constexpr duration long_promotion_poll = 20ms;
-constexpr std::uint64_t short_replay_bytes = 1U << 20U;
 constexpr int summarizer_version = 170000;
 
 // PostgreSQL forces its own removal of these files to disk.
@@ -81,8 +77,7 @@ struct stop_promote_run {
 // pg_promote() would need one more round trip and backend, and a lock or a full connection table
 // could delay it.
 task<result<void>> local_server::state::trigger_promotion(const observation& seen,
-                                                          timeline_id wanted, bool is_unused,
-                                                          boot_time deadline) {
+                                                          timeline_id wanted, boot_time deadline) {
     const timeline_id current = seen.timeline;
     std::optional<promotion_archive> archive;
     if (seen.archive_mode == "on") {
@@ -103,10 +98,7 @@ task<result<void>> local_server::state::trigger_promotion(const observation& see
             return reserved;
         return archive ? prepare_archive(directory, *archive) : result<void>{};
     };
-    auto both =
-        disk.run(std::move(reserve), until(deadline)) &&
-        add_size_check(*this, running, seen, inside.startup(), is_unused ? wanted : 0, deadline);
-    auto reserved = co_await std::move(both);
+    auto reserved = co_await disk.run(std::move(reserve), until(deadline));
     if (!reserved || !settings.service.promote.empty()) co_return reserved;
     co_return co_await signal_promotion(deadline);
 }
@@ -132,17 +124,11 @@ task<process_life> local_server::state::find_summarizer() {
 task<result<void>> local_server::state::wait_until_writable(
     progress_deadline& deadline, std::function<task<result<void>>()> look) {
     std::optional<error> last;
-    archive_watch archive;
     const boot_time begun = platform::boot_now();
     boot_time in_the_way = begun + between_conflicts;
     std::string replayed;
     const process_life summarizer = co_await find_summarizer();
     for (;;) {
-        if (archive.due())
-            if (auto hangs = co_await archive.look(looking, last_postmaster.pid))
-                co_return error{errc::timed_out,
-                                "could not promote PostgreSQL: restore_command hangs",
-                                std::move(*hangs)};
         co_await deadline.poll();
         if (passed(deadline.at())) {
             const std::string stalled = fmt::format("Replay is stalled at {}.", replayed);
@@ -162,10 +148,8 @@ task<result<void>> local_server::state::wait_until_writable(
         } else {
             last = rows.error();
             auto alive = co_await find(until(deadline.at()));
-            if (alive && !alive->has_value()) {
-                starter.promotion_ended();
+            if (alive && !alive->has_value())
                 co_return error{errc::io, "PostgreSQL exited during promotion"};
-            }
             if (alive && is_shut_out()) {
                 const observation seen = co_await outside.look(**alive, *last, deadline.at());
                 if (seen.core.state == server_state::primary && !seen.promotion_under_way)
@@ -196,8 +180,7 @@ task<observation> local_server::state::look_before_promotion(boot_time deadline)
     co_return co_await look(until(deadline));
 }
 
-task<result<promotion>> server_controller::promote(timeline_id timeline, boot_time deadline,
-                                                   bool is_unused) {
+task<result<promotion>> server_controller::promote(timeline_id timeline, boot_time deadline) {
     const auto held = state_;
     observation seen = co_await held->look_before_promotion(deadline);
     if (seen.core.state != server_state::standby) {
@@ -217,10 +200,7 @@ task<result<promotion>> server_controller::promote(timeline_id timeline, boot_ti
     }
     held->promoting = held->last_postmaster;
     held->mark.begin_epoch();
-    // After a long replay that answer would be old.
-    is_unused = is_unused && timeline == seen.timeline + 1 &&
-                seen.wal_end.value < seen.replay.value + short_replay_bytes;
-    auto told = co_await held->trigger_promotion(seen, timeline, is_unused, deadline);
+    auto told = co_await held->trigger_promotion(seen, timeline, deadline);
     if (!told) co_return std::move(told).error();
     held->may_summarize = seen.server_version >= summarizer_version;
     progress_deadline moving(*held, server_work::promotion, until(deadline));

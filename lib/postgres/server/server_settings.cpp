@@ -12,6 +12,7 @@
 #include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
+#include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/server_reload_errors.hpp"
 #include "postgres/server/server_title.hpp"
 #include "process/proc_table.hpp"
@@ -43,7 +44,8 @@ constexpr int repair_rounds_max = 20;
 
 constexpr const char* running_values_query = R"(
 SELECT lower(name) AS key, name, reset_val, sourcefile FROM pg_catalog.pg_show_all_settings()
-  WHERE source = 'configuration file' AND sourcefile NOT LIKE '%/postgresql.auto.conf')";
+  WHERE source = 'configuration file'
+    AND (sourcefile NOT LIKE '%/postgresql.auto.conf' OR starts_with(reset_val, '{}')))";
 
 constexpr const char* configured_names_query = R"(
 SELECT lower(name) AS key FROM pg_catalog.pg_show_all_file_settings()
@@ -221,7 +223,8 @@ task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) 
 task<result<void>> running_settings::read_running_values(boot_time deadline) {
     const auto is_current = [this] { return !edited_file_.empty() && !passed(values_expire_); };
     if (is_current()) co_return result<void>{};
-    auto rows = co_await link_.statement_until(running_values_query, deadline);
+    auto rows = co_await link_.statement_until(fmt::format(running_values_query, gated_conf_mark),
+                                               deadline);
     if (!rows) co_return rows.error();
     if (is_current()) co_return result<void>{};  // a concurrent repair has begun to edit
     running_values_ = std::move(*rows);
@@ -245,7 +248,7 @@ task<result<void>> running_settings::keep_running_values(boot_time deadline) {
         if (configured.contains(running_values_.text(row, "key"))) continue;
         lines += fmt::format("{} = {}  # added by repld: the value in force\n",
                              running_values_.text(row, "name"),
-                             quote_setting(running_values_.text(row, "reset_val")));
+                             quote_setting(users_command(running_values_.text(row, "reset_val"))));
         // A file that is no longer included may have been a private one.
         if (running_values_.text(row, "sourcefile") != file) mode_mask = 0600U;
     }

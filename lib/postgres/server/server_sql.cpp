@@ -1,4 +1,5 @@
 #include "postgres/server/server_sql.hpp"
+#include "postgres/gate/gate_setting.hpp"
 
 #include <spdlog/fmt/fmt.h>
 
@@ -39,7 +40,7 @@ SELECT r.rec AS in_recovery,
   s.pid AS startup, s.wait_event AS startup_wait,
   current_setting('primary_conninfo') AS primary_conninfo,
   current_setting('primary_slot_name') AS primary_slot_name,
-  current_setting('restore_command') AS restore_command,
+  current_setting('restore_command') AS restore_command, pg_conf_load_time() AS loaded_at,
   current_setting('archive_mode') AS archive_mode,
   current_setting('recovery_min_apply_delay') AS apply_delay,
   current_setting('recovery_target_timeline') AS target_timeline,
@@ -139,7 +140,10 @@ void read_slots(const json& slots, observation& seen) {
 void read_settings(const row_set& rows, observation& seen) {
     seen.primary_conninfo = rows.text(0, "primary_conninfo");
     seen.primary_slot_name = rows.text(0, "primary_slot_name");
-    seen.restore_command = rows.text(0, "restore_command");
+    seen.restore_command = users_command(rows.text(0, "restore_command"));
+    seen.gated = is_gated(rows.text(0, "restore_command"));
+    seen.loaded_at = rows.text(0, "loaded_at");
+    seen.config_file = rows.text(0, "config_file");
     seen.archive_mode = rows.text(0, "archive_mode");
     seen.apply_delay = rows.text(0, "apply_delay");
     if (seen.in_recovery && seen.apply_delay != "0")

@@ -15,7 +15,6 @@
 #include "async/disk_worker.hpp"
 #include "core/assert.hpp"
 #include "platform/files.hpp"
-#include "postgres/archive/archive_watch.hpp"
 #include "postgres/client/causes.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/format/conf_files.hpp"
@@ -55,7 +54,8 @@ constexpr std::string_view start_purpose = "start PostgreSQL as a standby";
 
 result<void> prepare(const fs::path& data_directory, const upstream_target& upstream,
                      const std::optional<mark_owner>& owner,
-                     const std::map<std::string, std::string>& own_settings) {
+                     const std::map<std::string, std::string>& own_settings,
+                     const std::optional<gate_paths>& gate) {
     if (holds_no_data(data_directory))
         return error{
             errc::io, fmt::format("data directory \"{}\" is empty", data_directory.string()),
@@ -74,12 +74,13 @@ result<void> prepare(const fs::path& data_directory, const upstream_target& upst
     if (!control) return control.error();
     if (auto led = lead_to_newest_timeline(data_directory, control->timeline); !led) return led;
     if (auto gone = forget_recovery_target(data_directory); !gone) return gone;
-    if (auto back = give_archive_back(data_directory); !back) return back;
     setting_changes changes(own_settings.begin(), own_settings.end());
     changes["primary_conninfo"] = upstream.conninfo;
     changes["primary_slot_name"] = upstream.slot;
     if (auto put = write_auto_settings(data_directory, changes); !put) return put;
-    return keep_primary_from_archive(data_directory);
+    // The running server gets it later, or is reported as unprotected.
+    static_cast<void>(set_gate(data_directory, gate).has_value());
+    return {};
 }
 
 // After a power cut, another program may have the postmaster's process ID. repld leaves the file
@@ -174,15 +175,6 @@ bool are_last_ones(const std::vector<server_process>& living) {
 constexpr duration version_limit = 5s;
 constexpr duration first_login_limit = 5s;
 
-// The archive has led the server to a timeline of another history. Recovery keeps the history file
-// of its target timeline (readTimeLineHistory in timeline.c), and fails if the server has left that
-// timeline's history.
-result<bool> targets_wrong_timeline(const fs::path& data, const control_data& control) {
-    if (newest_history(data) <= control.timeline) return false;
-    if (has_archive(data).value_or(false)) return true;
-    return has_left_newest_timeline(data, control);
-}
-
 result<void> prepare_primary(const fs::path& data, const std::optional<mark_owner>& owner) {
     if (owner)
         if (auto marked = mark_as_primary(data, *owner); !marked) return marked;
@@ -221,14 +213,12 @@ void log_dropped(const server_base& server, const setting_changes& overrides) {
 }
 
 constexpr duration failed_start_limit = 3s;
-constexpr duration give_back_limit = 5s;
 
 }  // namespace
 
 task<result<void>> server_starter::wait_until_up(run& current, progress_deadline& deadline) {
     const boot_time appears = std::min(deadline.at(), platform::boot_now() + appears_within);
     bool seen_alive = false;
-    archive_watch archive;
     for (;;) {
         auto alive =
             co_await server_.find(std::max<duration>(until(deadline.at()), start_file_limit));
@@ -260,13 +250,6 @@ task<result<void>> server_starter::wait_until_up(run& current, progress_deadline
                 if (closed) co_return result<void>{};
             }
             co_await deadline.poll();
-            if (archive.due())
-                if (auto hangs = co_await archive.look(server_.looking, (*alive)->file.pid)) {
-                    current.archive_hangs = true;
-                    co_return error{errc::timed_out,
-                                    "could not start PostgreSQL: restore_command hangs",
-                                    std::move(*hangs)};
-                }
         } else if (seen_alive || passed(appears)) {
             co_return co_await did_not_start(
                 server_.looking, server_.settings,
@@ -374,32 +357,23 @@ task<result<start_facts>> server_starter::gather_facts(run& current) {
     if (facts.as_primary) co_return facts;
     current.torn = torn_.take();
     facts.torn_record = current.torn.has_value();
-    facts.promotion_crashed = std::exchange(promotion_ended_, false);
-    auto command =
-        co_await server_.looking.run(async::job(restore_command_at_start, data), limits_limit);
-    facts.has_archive = command && !command->empty();
-    facts.archive_tainted = co_await archive_.is_tainted(limits_limit);
-    if (!facts.has_archive || !server_.settings.dead_end) co_return facts;
-    const auto own = co_await server_.looking.run(async::job(newest_with_wal, data), limits_limit);
-    if (own) facts.dead_end = co_await server_.settings.dead_end(std::move(*command), *own);
     co_return facts;
 }
 
 task<start_failure> server_starter::diagnose(run& current, errc code) {
-    start_failure found{.archive_hangs = std::exchange(current.archive_hangs, false)};
+    start_failure found;
     if (code != errc::io && code != errc::timed_out) co_return found;
     const fs::path data = server_.settings.data_directory;
     auto control = co_await read_control_data(server_.settings.bin_directory, data, limits_limit);
     if (control) current.control = *control;
-    if (code == errc::timed_out) {
-        // Recovery looks for its checkpoint in the WAL of its target timeline. If the archive has
-        // that segment, a standby reads it again and again and does not exit.
-        if (!control) co_return found;
+    // Recovery looks for its checkpoint in the WAL of its target timeline. It then exits, or reads
+    // that segment again and again.
+    if (control) {
         const auto left = co_await server_.looking.run(
             async::job(has_left_newest_timeline, data, current.control), limits_limit);
         found.wrong_timeline = left.value_or(false);
-        co_return found;
     }
+    if (code == errc::timed_out) co_return found;
     current.rejected = co_await find_rejected_slots(server_, !current.upstream);
     found.slots_rejected = !current.rejected.empty();
     found.slots_installed = !current.installed->empty();
@@ -407,9 +381,6 @@ task<start_failure> server_starter::diagnose(run& current, errc code) {
     const auto low = co_await server_.looking.run(
         async::job(has_low_limits, data, current.control.primary_limits), limits_limit);
     found.limits_too_low = low.value_or(false);
-    const auto wrong = co_await server_.looking.run(
-        async::job(targets_wrong_timeline, data, current.control), limits_limit);
-    found.wrong_timeline = wrong.value_or(false);
     co_return found;
 }
 
@@ -418,20 +389,18 @@ std::function<result<void>()> server_starter::file_edits(const run& current,
     const server_settings& settings = server_.settings;
     const bool installs = plan.install_slots && settings.slots;
     return [current, plan, data = settings.data_directory, owner = mark_.owner(),
-            own_settings = settings.standby,
+            own_settings = settings.standby, gate = gate_of(server_),
             slots = installs ? settings.slots() : slots_to_load{}]() -> result<void> {
         result<void> done;
         if (plan.drop_slots) done = remove_slots(data, current.rejected, *current.installed);
         if (!current.upstream) return done ? prepare_primary(data, owner) : done;
         if (done && plan.drop_left_timelines) done = drop_left_timelines(data, current.control);
-        if (done && plan.drop_history != 0)
-            done = platform::remove_file_durably(data / "pg_wal" / history_name(plan.drop_history));
         if (done && plan.erase_torn_record) done = erase_torn_record(data, *current.torn);
-        if (done) done = prepare(data, *current.upstream, owner, own_settings);
+        if (done) done = prepare(data, *current.upstream, owner, own_settings, gate);
         if (!done) return done;
         for (fs::path& slot : install_slot_files(data, slots))
             current.installed->push_back(std::move(slot));
-        return plan.bypass == archive_bypass_reason::none ? done : bypass_archive(data);
+        return done;
     };
 }
 
@@ -454,21 +423,7 @@ task<result<void>> server_starter::attempt(run& current, const start_plan& plan)
                      fmt::format("removing repld's own replication slots, which wal_level or "
                                  "max_replication_slots no longer allows: {}",
                                  fmt::join(current.rejected.names, ", ")));
-    if (plan.bypass == archive_bypass_reason::none)
-        co_return co_await launch(current, file_edits(current, plan));
-    server_.note(note_level::warning, fmt::format("starting PostgreSQL without restore_command: {}",
-                                                  describe_bypass(plan)));
-    auto started = co_await launch(current, file_edits(current, plan));
-    archive_.begin();
-    const bool tainted = co_await archive_.is_tainted(limits_limit);
-    if (started || tainted) co_return started;
-    // The server may need WAL that only the archive has before it accepts connections.
-    const auto given =
-        co_await server_.disk.run(async::job(give_archive_back, data), give_back_limit);
-    if (!given) co_return given;
-    const auto told = co_await server_.signal(SIGHUP, give_back_limit);
-    static_cast<void>(told.has_value());  // the error of the start says more
-    co_return started;
+    co_return co_await launch(current, file_edits(current, plan));
 }
 
 task<result<void>> server_starter::start(std::optional<upstream_target> upstream, duration limit) {
@@ -489,11 +444,7 @@ task<result<void>> server_starter::start(std::optional<upstream_target> upstream
         failures.push_back(failure);
         plan = plan_start(*facts, failures);
         if (!plan.withheld.empty())
-            co_return error{.code = errc::io,
-                            .message = plan.withheld,
-                            .kind = plan.bypass == archive_bypass_reason::foreign
-                                        ? error_kind::edit_withheld
-                                        : error_kind::slots_withheld};
+            co_return error{.code = errc::io, .message = plan.withheld, .kind = plan.withheld_kind};
         if (plan.gives_up) co_return started;
         auto ended =
             co_await kill_all(server_.looking, server_.settings.data_directory,

@@ -23,13 +23,11 @@ namespace repld::postgres {
 class server_starter {
 public:
     server_starter(server_base& server, kept_link& link, mark_keeper& mark,
-                   const watched_stop& stopping, archive_bypass& archive, torn_record_watch& torn,
-                   halted_recovery& halts)
+                   const watched_stop& stopping, torn_record_watch& torn, halted_recovery& halts)
         : server_(server),
           link_(link),
           mark_(mark),
           stopping_(stopping),
-          archive_(archive),
           torn_(torn),
           halts_(halts) {}
 
@@ -38,9 +36,6 @@ public:
     task<result<void>> start(std::optional<upstream_target> upstream, duration limit);
     // The next start is the second half of a restart.
     void start_by_restart() { restarts_ = true; }
-    // The last record is read once more at the end of recovery, from the archive if that has its
-    // segment. Half a file there, of a primary that died while it archived, is fatal only then.
-    void promotion_ended() { promotion_ended_ = true; }
     [[nodiscard]] bool started_after_primary_crash() const {
         return recovering_.pid != 0 && recovering_ == server_.last_postmaster;
     }
@@ -53,9 +48,8 @@ private:
         std::optional<upstream_target> upstream{};
         duration limit{};
         std::optional<wal_position> torn{};
-        control_data control{};      // after the last failure
-        rejected_slots rejected{};   // likewise
-        bool archive_hangs = false;  // in the last attempt
+        control_data control{};     // after the last failure
+        rejected_slots rejected{};  // likewise
         // Written on the disk thread, which may outlive the start.
         std::shared_ptr<std::vector<std::filesystem::path>> installed =
             std::make_shared<std::vector<std::filesystem::path>>();
@@ -77,13 +71,11 @@ private:
     kept_link& link_;
     mark_keeper& mark_;
     const watched_stop& stopping_;
-    archive_bypass& archive_;
     torn_record_watch& torn_;
     halted_recovery& halts_;
     start_gate gate_{server_};
     int programs_ = 0;  // their major version; 0: not known yet
     bool restarts_ = false;
-    bool promotion_ended_ = false;
     process_life recovering_{};  // the postmaster that was started after the crash of a primary
 };
 

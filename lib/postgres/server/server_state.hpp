@@ -62,9 +62,8 @@ struct local_server::state : server_base {
     halted_recovery halts{*this, link, outside};
     rule_keeper rule{*this, link, running};
     watched_stop stopping{*this, death};
-    archive_bypass archive_away{*this, inside, running};
     torn_record_watch torn{*this};
-    server_starter starter{*this, link, mark, stopping, archive_away, torn, halts};
+    server_starter starter{*this, link, mark, stopping, torn, halts};
 
     bool orphans_exit = false;  // the last fence has not waited until they were gone
     process_life frozen{};      // frozen by us in this life, and given no upstream since
@@ -110,6 +109,7 @@ struct local_server::state : server_base {
 
     // The position of a server that was frozen a moment ago and still is (server_upstream.cpp).
     task<std::optional<wal_position>> still_frozen(boot_time deadline);
+    task<void> count_restored_wal(observation& seen, boot_time deadline);
     task<result<wal_position>> frozen_position(boot_time deadline);
 
     // Salvage (server_upstream.cpp).
@@ -126,7 +126,7 @@ struct local_server::state : server_base {
     // Steps of promote() (server_promote.cpp).
     task<observation> look_before_promotion(boot_time deadline);
     task<result<void>> trigger_promotion(const observation& seen, timeline_id wanted,
-                                         bool is_unused, boot_time deadline);
+                                         boot_time deadline);
     task<result<void>> signal_promotion(boot_time deadline);
     task<process_life> find_summarizer();
     // `look`: called whenever the server is not writable yet. Its error ends the wait.

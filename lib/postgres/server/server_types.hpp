@@ -81,11 +81,8 @@ struct server_settings {
     // If the WAL that a switchover leaves unarchived can be archived later: how long it waits for
     // the command that is running.
     std::function<std::optional<duration>()> leaves_backlog = [] { return std::nullopt; };
-    // The timeline that recovery would find as the newest after `own` by this restore_command, if
-    // the cluster does not go on with that one; 0: none. May be empty.
-    std::function<task<timeline_id>(std::string restore_command, timeline_id own)> dead_end{};
-    // R26: the archive has another server's files of this timeline; 0: of none.
-    std::function<timeline_id()> tainted = [] { return timeline_id{0}; };
+    // repld-gate, which each start as a standby puts into restore_command. Empty: none.
+    std::filesystem::path gate_program{};
     // Logical slots to install before a start as a standby. May be empty.
     std::function<slots_to_load()> slots{};
     // Written to postgresql.auto.conf before each start as a standby; see also keep_settings().
@@ -151,7 +148,10 @@ struct server_parameters {
     std::string primary_conninfo{};  // may hold a password: never log it
     std::string primary_slot_name{};
     std::string synchronous_standby_names{};
-    std::string restore_command{};
+    std::string restore_command{};  // the user's
+    bool gated = false;             // recovery runs it through the gate
+    std::string loaded_at{};        // of the configuration files; only compared
+    std::string config_file{};
     std::string archive_mode{};
     std::string apply_delay{};  // recovery_min_apply_delay, with its unit; "0": none
 };
@@ -178,7 +178,12 @@ struct observation : recovery_facts, server_parameters {
     std::vector<slot_facts> slots{};
     std::vector<sync_wait> sync_waits{};       // primary: commits that wait for standbys
     std::vector<sync_wait> cancelled_waits{};  // found by this look; each is reported once
+    std::string
+        unprotected{};  // why recovery runs restore_command without the gate; from the daemon
 };
+
+// Why recovery runs restore_command without the gate.
+enum class gate_obstacle { none, needs_restart, command_line, no_program };
 
 // The application_name with which each member streams.
 using member_names = std::map<node_id, std::string>;

@@ -6,6 +6,8 @@
 
 #include "async/disk_worker.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/format/wal_file.hpp"
+#include "postgres/gate/gate_state.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/server_state.hpp"
 #include "postgres/server/server_title.hpp"
@@ -22,6 +24,7 @@ using namespace std::chrono_literals;
 constexpr duration patience = 20ms;
 constexpr duration settle = 4ms;
 constexpr duration reload_takes = 200ms;
+constexpr duration rename_takes = 500ms;
 constexpr duration look_for_end = 2ms;
 constexpr duration signal_again = 50ms;
 constexpr duration look_counts = 20ms;
@@ -129,13 +132,39 @@ task<std::optional<wal_position>> local_server::state::still_frozen(boot_time de
     co_return frozen_look->first.core.position;
 }
 
+// Recovery may not have replayed a segment that the gate has just delivered.
+task<void> local_server::state::count_restored_wal(observation& seen, boot_time deadline) {
+    std::function<result<wal_position>()> find = [data = settings.data_directory,
+                                                  known = *seen.core.position,
+                                                  size = segment_size]() -> result<wal_position> {
+        const fetch_record last = read_fetch_record(data, fetch_kind::segment);
+        const auto segment = parse_segment_name(last.name, size);
+        if (last.outcome != fetch_outcome::delivered || !segment ||
+            *segment != segment_of(known.timeline, known.end, size))
+            return known;
+        if (std::error_code failed; std::filesystem::exists(data / "pg_wal/RECOVERYXLOG", failed))
+            return error{errc::unreachable, "recovery has yet to rename the segment"};
+        return find_end_of_wal(data, known, size);
+    };
+    const boot_time latest = std::min(deadline, platform::boot_now() + rename_takes);
+    auto end = co_await looking.run(find, until(latest));
+    while (!end && end.error().code == errc::unreachable && !passed(latest)) {
+        co_await pause_for(settle);
+        end = co_await looking.run(find, until(latest));
+    }
+    if (!end || *end <= *seen.core.position) co_return;
+    inside.salvaged(*end);
+    seen.core.position = *end;
+    seen.wal_end = end->end;
+}
+
 // Read after the end of the walreceiver, which flushes its WAL when it ends. An unknown position
 // becomes known when replay or the scan reaches the end.
 task<result<wal_position>> local_server::state::frozen_position(boot_time deadline) {
     std::string unknown;
     const boot_time reads_by = platform::boot_now() + reload_takes;
     for (;;) {
-        const observation seen = co_await look(std::max<duration>(until(deadline), 1ms));
+        observation seen = co_await look(std::max<duration>(until(deadline), 1ms));
         if (seen.core.state != server_state::standby) {
             // The last look had no time left, so the result of the one before counts.
             if (passed(deadline) && !unknown.empty()) break;
@@ -155,6 +184,7 @@ task<result<wal_position>> local_server::state::frozen_position(boot_time deadli
             told_all = files ? !files->flag(0, "sound") : !passed(deadline);
         }
         if (seen.core.position && told_all) {
+            if (seen.gated) co_await count_restored_wal(seen, deadline);
             frozen = last_postmaster;
             frozen_look.emplace(seen, platform::boot_now());
             co_return *seen.core.position;
@@ -274,14 +304,10 @@ task<result<void>> local_server::keep_settings() {
     const boot_time deadline =
         platform::boot_now() + follow_limit + held->settings.disk_allowance();
     if (auto back = co_await held->return_kept_wal(deadline); !back) co_return back;
-    const bool tainted = co_await held->archive_away.is_tainted(until(deadline));
-    if (held->torn.pending()) co_return result<void>{};
-    if (!tainted)
-        if (auto back = co_await held->archive_away.give_back(deadline); !back) co_return back;
     setting_changes changes;
     for (const auto& [name, value] : held->settings.standby) {
-        if (name == "restore_command" && (tainted || held->archive_away.lasts())) continue;
-        const auto stored = co_await held->stored_setting(name, until(deadline));
+        const auto stored = co_await held->looking.run(
+            async::job(read_users_entry, held->settings.data_directory, name), until(deadline));
         if (!stored) co_return stored.error();
         if (*stored != value) changes[name] = value;
     }

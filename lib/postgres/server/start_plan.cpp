@@ -7,32 +7,17 @@
 namespace repld::postgres {
 namespace {
 
-archive_bypass_reason first_bypass(const start_facts& facts) {
-    if (!facts.has_archive) return archive_bypass_reason::none;
-    if (facts.dead_end != 0) return archive_bypass_reason::dead_end;
-    if (facts.archive_tainted) return archive_bypass_reason::tainted;
-    if (facts.promotion_crashed) return archive_bypass_reason::promotion_crashed;
-    return facts.torn_record ? archive_bypass_reason::torn_record : archive_bypass_reason::none;
-}
-
 // Proven causes come before suspected ones. False: every remedy for this failure has been tried.
 bool add_remedy(start_plan& plan, const start_failure& failure, bool as_primary) {
     if (failure.slots_rejected && !plan.drop_slots) return plan.drop_slots = true;
     if (as_primary) return false;
-    if (failure.archive_hangs && plan.bypass == archive_bypass_reason::none) {
-        plan.bypass = archive_bypass_reason::hangs;
-        return true;
-    }
     if (failure.limits_too_low && !plan.raise_limits) return plan.raise_limits = true;
-    if (failure.wrong_timeline && !plan.drop_left_timelines) {
-        plan.bypass = archive_bypass_reason::foreign;
-        return plan.drop_left_timelines = true;
-    }
+    if (failure.wrong_timeline && !plan.drop_left_timelines) return plan.drop_left_timelines = true;
     if (failure.slots_installed && !plan.drop_slots) return plan.drop_slots = true;
     return false;
 }
 
-// R52. The history file of a dead end is removed in any case (R26).
+// R52
 void withhold_edits(start_plan& plan) {
     plan.gives_up = plan.gives_up || plan.drop_slots;
     if (plan.drop_slots)
@@ -45,6 +30,7 @@ void withhold_edits(start_plan& plan) {
             "the newest history file in pg_wal is not part of this server's history, and "
             "file_edits is off; run \"replctl cluster "
             "settings file_edits on\" to let repld remove the file";
+    if (!plan.drop_slots) plan.withheld_kind = error_kind::edit_withheld;
     plan.erase_torn_record = plan.drop_left_timelines = false;
     plan.drop_slots = plan.install_slots = false;
 }
@@ -88,11 +74,7 @@ start_plan plan_start(const start_facts& facts, std::span<const start_failure> f
     start_plan plan;
     plan.refusal = why_not_start(facts.directory);
     if (plan.refusal) return plan;
-    if (!facts.as_primary) {
-        plan.erase_torn_record = facts.torn_record;
-        plan.bypass = first_bypass(facts);
-        if (plan.bypass == archive_bypass_reason::dead_end) plan.drop_history = facts.dead_end;
-    }
+    plan.erase_torn_record = !facts.as_primary && facts.torn_record;
     for (const start_failure& failure : failures) {
         REPLD_ASSERT(!plan.gives_up);
         plan.gives_up = !add_remedy(plan, failure, facts.as_primary);
@@ -100,27 +82,6 @@ start_plan plan_start(const start_facts& facts, std::span<const start_failure> f
     plan.install_slots = !facts.as_primary && !plan.drop_slots;
     if (!facts.file_edits) withhold_edits(plan);
     return plan;
-}
-
-std::string describe_bypass(const start_plan& plan) {
-    switch (plan.bypass) {
-        case archive_bypass_reason::dead_end:
-            return fmt::format(
-                "the archive ends with timeline {}, which is not known to be the cluster's",
-                plan.drop_history);
-        case archive_bypass_reason::promotion_crashed:
-            return "PostgreSQL exited during promotion, possibly because of a truncated WAL file "
-                   "in the archive";
-        case archive_bypass_reason::torn_record:
-            return "the archive may have the incomplete WAL record too";
-        case archive_bypass_reason::tainted:
-            return "the archive has another server's files of this timeline";
-        case archive_bypass_reason::hangs: return "restore_command hangs";
-        case archive_bypass_reason::foreign:
-        case archive_bypass_reason::none: break;
-    }
-    REPLD_ASSERT(plan.bypass == archive_bypass_reason::foreign);
-    return "the archive has a timeline that is not part of this server's history";
 }
 
 }  // namespace repld::postgres

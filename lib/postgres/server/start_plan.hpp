@@ -29,52 +29,32 @@ struct directory_facts {
 struct start_facts {
     directory_facts directory{};
     bool as_primary = false;
-    bool has_archive = false;        // restore_command is set
-    timeline_id dead_end = 0;        // the archive's newest timeline, if the cluster has left it
-    bool torn_record = false;        // replay was stuck at an incomplete record
-    bool promotion_crashed = false;  // the server exited during its last promotion
-    bool file_edits = true;          // the cluster setting
-    bool archive_tainted = false;    // recovery would find another server's files there
+    bool torn_record = false;  // replay was stuck at an incomplete record
+    bool file_edits = true;    // the cluster setting
 };
 
 // What was found after a failed attempt.
 struct start_failure {
-    bool archive_hangs = false;
     bool slots_rejected = false;   // the configuration does not allow slots that repld has created
     bool limits_too_low = false;   // for the WAL that it has to replay
     bool wrong_timeline = false;   // recovery may have targeted another history
     bool slots_installed = false;  // by this start
 };
 
-// Why a standby starts without restore_command.
-enum class archive_bypass_reason {
-    none,
-    dead_end,
-    promotion_crashed,
-    torn_record,
-    hangs,
-    foreign,
-    tainted
-};
-
 struct start_plan {
     std::optional<error> refusal{};  // nothing may be changed
     bool gives_up = false;           // the last failure has no remedy that is still untried
     bool erase_torn_record = false;
-    timeline_id drop_history = 0;  // the history file of this timeline
     bool drop_left_timelines = false;
     bool raise_limits = false;
     bool drop_slots = false;  // the rejected and the installed ones
     bool install_slots = false;
-    archive_bypass_reason bypass = archive_bypass_reason::none;
     std::string withheld{};  // it gives up because file_edits is off: the cause and the repair
+    error_kind withheld_kind = error_kind::slots_withheld;
 };
 
-// The next attempt. Each failure adds one remedy, so a start ends after at most five attempts.
+// The next attempt. Each failure adds one remedy, so a start ends after at most four attempts.
 [[nodiscard]] start_plan plan_start(const start_facts& facts,
                                     std::span<const start_failure> failures);
-
-// Precondition: the plan bypasses the archive.
-[[nodiscard]] std::string describe_bypass(const start_plan& plan);
 
 }  // namespace repld::postgres

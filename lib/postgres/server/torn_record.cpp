@@ -168,7 +168,7 @@ std::optional<wal_position> torn_record_watch::take() {
         not_before_ = platform::boot_now() + restart_interval;
     }
     stall_.reset();
-    return pending();
+    return passed(not_before_) ? std::nullopt : erased_;
 }
 
 }  // namespace repld::postgres

@@ -49,12 +49,8 @@ public:
         left_in_place_ = false;
     }
     [[nodiscard]] bool may_be_stuck() const { return stall_.has_value(); }
-    // The record that the next start has to erase.
+    // The record that the next start has to erase: until replay has passed it, or for a minute.
     [[nodiscard]] std::optional<wal_position> take();
-    // Until replay has passed it, or for a minute, the archive must not bring the record back.
-    [[nodiscard]] std::optional<wal_position> pending() const {
-        return passed(not_before_) ? std::nullopt : erased_;
-    }
 
 private:
     struct stall {

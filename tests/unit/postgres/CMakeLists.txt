@@ -11,6 +11,8 @@ repld_unit(postgres
   debian_cluster_test.cpp
   directory_watch_test.cpp
   foreign_folders_test.cpp
+  gate_decision_test.cpp
+  gate_setting_test.cpp
   member_mark_test.cpp
   package_state_test.cpp
   postmaster_test.cpp

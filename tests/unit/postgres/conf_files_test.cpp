@@ -6,7 +6,6 @@
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
 #include "postgres/format/settings_file.hpp"
-#include "postgres/server/server_archive.hpp"
 #include "postgres/server/server_limits.hpp"
 
 using namespace repld;
@@ -126,19 +125,6 @@ TEST_CASE("a server whose last start nobody knows is started with its configurat
     const std::string told = R"("-c" "config_file=/etc/postgresql/15/main/postgresql.conf")";
     put(data / "postmaster.opts", "/bin/postgres \"-D\" \"data\" " + told + "\n");
     CHECK(start_arguments(data, root.path()) == told);
-}
-
-TEST_CASE("the operator's restore_command is known while it is bypassed") {
-    const testing::temporary_directory dir;
-    put(dir.path() / "postgresql.conf", "");
-    put(dir.path() / "postgresql.auto.conf", "");
-    put(dir.path() / "backup_label", "");  // not a former primary
-    put(dir.path() / GENERATE("postgresql.conf", "postgresql.auto.conf"),
-        "restore_command = 'fetch %f %p'\n");
-    REQUIRE(bypass_archive(dir.path()));
-    REQUIRE(read_auto_setting(dir.path(), "restore_command").value_or("") == no_archive);
-    CHECK(configured_restore_command(dir.path()).value_or("") == "fetch %f %p");
-    CHECK(restore_command_at_start(dir.path()).value_or("") == "fetch %f %p");
 }
 
 TEST_CASE("a limit that no file sets has the default of the data directory's version") {

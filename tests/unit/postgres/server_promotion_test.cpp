@@ -139,34 +139,6 @@ TEST_CASE("a replay that is paused stays paused when it is looked at") {
     CHECK(b->sql("SELECT count(*) FROM t") == "0");
 }
 
-// Recovery asks the archive before it lets anybody in: without an end to that neither vote nor
-// election is to be had from this node.
-TEST_CASE("a standby whose archive does not answer starts without it, and has it back later") {
-    test_group group;
-    auto a = group.primary("a");
-    auto b = group.standby("b", *a);
-    hanging_archive archive(group, *b);
-    const std::string command = *must(postgres::read_auto_setting(b->data(), "restore_command"));
-    must(group.loop().run(b->server().stop(postgres::stop_mode::fast, 10s)));
-    archive.hang();
-    must(group.loop().run(b->server().start_as_standby(30s)));
-    CHECK(b->sql("SELECT pg_is_in_recovery()") == "t");
-    CHECK(group.loop().run_until([&] { return b->observe().core.position.has_value(); }));
-    must(group.loop().run(b->server().keep_settings()));
-    CHECK(*must(postgres::read_auto_setting(b->data(), "restore_command")) == "false");
-    // A person's settings of that time stay.
-    const bool changed = GENERATE(false, true);
-    if (changed) b->sql("ALTER SYSTEM SET restore_command = 'exit 1'");
-    must(group.loop().run(b->server().follow(a->conninfo_as("b"), "")));
-    REQUIRE(
-        b->wait_for("SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming'", "1"));
-    must(group.loop().run(b->server().keep_settings()));
-    CHECK(*must(postgres::read_auto_setting(b->data(), "restore_command")) ==
-          (changed ? "exit 1" : command));
-    a->sql("INSERT INTO t VALUES (7)");
-    CHECK(b->wait_for("SELECT count(*) FROM t WHERE i = 7", "1"));
-}
-
 TEST_CASE("R14 a mistake in postgresql.conf keeps no standby from being cut off and promoted") {
     test_group group;
     auto a = group.primary("a");

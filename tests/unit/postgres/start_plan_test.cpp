@@ -12,26 +12,15 @@ using namespace repld::postgres;
 
 namespace {
 
-constexpr unsigned fact_combinations = 32;
-constexpr unsigned failure_combinations = 32;
-constexpr timeline_id abandoned = 7;
+constexpr unsigned fact_combinations = 4;
+constexpr unsigned failure_combinations = 16;
 
 start_facts facts_of(unsigned bits) {
-    return {{},
-            (bits & 1U) != 0,
-            (bits & 2U) != 0,
-            (bits & 4U) != 0 ? abandoned : 0,
-            (bits & 8U) != 0,
-            (bits & 16U) != 0};
+    return {{}, (bits & 1U) != 0, (bits & 2U) != 0};
 }
 
 start_failure failure_of(unsigned bits) {
-    return {(bits & 1U) != 0, (bits & 2U) != 0, (bits & 4U) != 0, (bits & 8U) != 0,
-            (bits & 16U) != 0};
-}
-
-bool bypasses(const start_plan& plan) {
-    return plan.bypass != archive_bypass_reason::none;
+    return {(bits & 1U) != 0, (bits & 2U) != 0, (bits & 4U) != 0, (bits & 8U) != 0};
 }
 
 // No edit without its cause, and no giving up before each cause has had its remedy.
@@ -44,23 +33,14 @@ bool is_sound(const start_facts& facts, const std::vector<start_failure>& failur
     if (plan.gives_up && (failures.empty() || (last.slots_rejected && !plan.drop_slots)))
         return false;
     if (facts.as_primary)
-        return !bypasses(plan) && !plan.erase_torn_record && plan.drop_history == 0 &&
-               !plan.drop_left_timelines && !plan.raise_limits &&
+        return !plan.erase_torn_record && !plan.drop_left_timelines && !plan.raise_limits &&
                plan.drop_slots == seen(&start_failure::slots_rejected);
-    const bool distrusts_archive =
-        facts.has_archive && (facts.dead_end != 0 || facts.torn_record || facts.promotion_crashed);
-    const bool has_causes =
-        plan.erase_torn_record == facts.torn_record &&
-        plan.drop_history == (facts.has_archive ? facts.dead_end : 0) &&
-        (!plan.raise_limits || seen(&start_failure::limits_too_low)) &&
-        (!plan.drop_left_timelines || (seen(&start_failure::wrong_timeline) && bypasses(plan))) &&
-        (!plan.drop_slots || seen(&start_failure::slots_rejected) ||
-         seen(&start_failure::slots_installed)) &&
-        (bypasses(plan)
-             ? distrusts_archive || seen(&start_failure::archive_hangs) || plan.drop_left_timelines
-             : !distrusts_archive);
-    const bool tried_all = (!last.archive_hangs || bypasses(plan)) &&
-                           (!last.limits_too_low || plan.raise_limits) &&
+    const bool has_causes = plan.erase_torn_record == facts.torn_record &&
+                            (!plan.raise_limits || seen(&start_failure::limits_too_low)) &&
+                            (!plan.drop_left_timelines || seen(&start_failure::wrong_timeline)) &&
+                            (!plan.drop_slots || seen(&start_failure::slots_rejected) ||
+                             seen(&start_failure::slots_installed));
+    const bool tried_all = (!last.limits_too_low || plan.raise_limits) &&
                            (!last.wrong_timeline || plan.drop_left_timelines) &&
                            (!last.slots_installed || plan.drop_slots);
     return has_causes && (!plan.gives_up || tried_all);
@@ -71,7 +51,6 @@ std::size_t most_attempts(const start_facts& facts, std::vector<start_failure>& 
     const start_plan plan = plan_start(facts, failures);
     if (plan.refusal || !is_sound(facts, failures, plan)) return 0;
     if (plan.gives_up) return failures.size();
-    if (bypasses(plan) && describe_bypass(plan).empty()) return 0;
     std::size_t most = 0;
     for (unsigned bits = 0; bits < failure_combinations; ++bits) {
         // After the second failure the single causes reach every state that is left.
@@ -87,17 +66,17 @@ std::size_t most_attempts(const start_facts& facts, std::vector<start_failure>& 
 
 }  // namespace
 
-TEST_CASE("every start is planned soundly, and ends after at most five attempts") {
+TEST_CASE("every start is planned soundly, and ends after at most four attempts") {
     for (unsigned bits = 0; bits < fact_combinations; ++bits) {
         std::vector<start_failure> failures;
         const std::size_t attempts = most_attempts(facts_of(bits), failures);
         INFO("facts " << bits);
         CHECK(attempts >= 2);
-        CHECK(attempts <= 5);
+        CHECK(attempts <= 4);
     }
 }
 
-TEST_CASE("R52 with file_edits off a start removes only the history file of a dead end") {
+TEST_CASE("R52 with file_edits off a start edits no file") {
     for (unsigned bits = 0; bits < fact_combinations * failure_combinations; ++bits) {
         start_facts facts = facts_of(bits % fact_combinations);
         const std::vector<start_failure> failures{failure_of(bits / fact_combinations)};
@@ -107,8 +86,6 @@ TEST_CASE("R52 with file_edits off a start removes only the history file of a de
         INFO("facts and failure " << bits);
         CHECK_FALSE((plan.erase_torn_record || plan.drop_left_timelines || plan.drop_slots ||
                      plan.install_slots));
-        CHECK(plan.drop_history == allowed.drop_history);
-        CHECK(plan.bypass == allowed.bypass);
         CHECK(plan.withheld.empty() == !allowed.drop_slots);
     }
 }

@@ -1,0 +1,59 @@
+// R26: the daemon's side of repld-gate. Tells it what the cluster knows, and keeps it in
+// restore_command (docs/decisions/0017).
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "async/disk_worker.hpp"
+#include "postgres/gate/gate_decision.hpp"
+#include "server/server_context.hpp"
+#include "server/task_lane.hpp"
+
+namespace repld {
+
+class archive_gate {
+public:
+    // The references outlive this object.
+    archive_gate(postgres::server_controller& server, const server_host_context& context,
+                 const postgres::observation& last, const task_lane& tasks)
+        : server_(server), context_(context), last_(last), tasks_(tasks) {}
+
+    void start();
+    // Before a task: the gate then knows all that the core knew when it chose the task.
+    task<void> prepare(const server_task& what);
+    // Sets `unprotected`, and core.start_again if only a restart can keep foreign WAL out.
+    void describe(postgres::observation& seen) const;
+    [[nodiscard]] bool needs_restart() const {
+        return obstacle_ == postgres::gate_obstacle::needs_restart && !last_.gated;
+    }
+
+    // What this node's election says about the WAL beyond its own, `complete` excepted.
+    [[nodiscard]] postgres::promotion_facts promotion_facts(const promote_server& wanted) const;
+    // The gate follows these facts for as long as the result exists.
+    [[nodiscard]] task<std::shared_ptr<void>> begin_promotion(postgres::promotion_facts facts);
+
+private:
+    [[nodiscard]] std::optional<postgres::gate_state> wanted_state();
+    task<void> publish(duration limit);
+    task<void> keep_state();
+    task<void> keep_setting();
+    void hold();
+
+    postgres::server_controller& server_;
+    const server_host_context& context_;
+    const postgres::observation& last_;
+    const task_lane& tasks_;
+    async::disk_worker disk_{};
+
+    std::uint64_t started_ = 0;  // this process, in clock ticks
+    std::optional<std::optional<postgres::gate_state>> published_{};
+    std::string config_file_{};
+    ballot promised_{};
+    boot_time led_at_{};  // when a leader was last known
+    boot_time held_until_{};
+    std::weak_ptr<postgres::gate_state> promotion_{};
+    postgres::gate_obstacle obstacle_ = postgres::gate_obstacle::none;
+};
+
+}  // namespace repld

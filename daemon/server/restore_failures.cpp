@@ -1,0 +1,140 @@
+#include "server/restore_failures.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+
+#include "archive/archived_copy.hpp"
+#include "async/disk_worker.hpp"
+#include "logging/redact.hpp"
+#include "platform/boottime.hpp"
+#include "postgres/archive/archive_fetch.hpp"
+#include "postgres/format/wal_file.hpp"
+#include "postgres/gate/gate_state.hpp"
+#include "services/limits.hpp"
+
+namespace repld {
+namespace {
+
+using postgres::fetch_outcome;
+using postgres::fetch_record;
+
+constexpr duration fetch_watch_interval = std::chrono::seconds(2);
+constexpr duration suspicious_fetch_time = std::chrono::seconds(20);
+constexpr duration first_recheck_pause = std::chrono::seconds(5);
+constexpr duration longest_recheck_pause = std::chrono::minutes(2);
+
+class restore_watch {
+public:
+    restore_watch(postgres::local_server& server, const server_host_context& context,
+                  const postgres::observation& last)
+        : server_(server), context_(context), last_(last) {}
+
+    task<std::vector<host_trouble>> look() {
+        const bool recovers = last_.core.state == server_state::starting ||
+                              (last_.core.state == server_state::standby && last_.gated);
+        if (recovers) {
+            const auto record = co_await server_.read_disk(
+                async::job(postgres::read_fetch_record, server_.settings().data_directory,
+                           postgres::fetch_kind::segment),
+                look_limit);
+            if (record) note(*record);
+        }
+        const bool is_set = !last_.restore_command.empty() || last_.loaded_at.empty();
+        if (!is_set || (!is_broken_ && (!recovers || last_.core.streaming))) failure_ = {};
+        if (failure_.name.empty()) co_return std::vector<host_trouble>();
+        if (is_broken_ && platform::boot_now() >= recheck_at_) co_await recheck();
+        co_return failure_.name.empty() ? std::vector<host_trouble>() : std::vector{trouble()};
+    }
+
+private:
+    // Most commands fail alike for a missing file and for an outage.
+    [[nodiscard]] bool is_archived(const std::string& name) const {
+        const auto& written = context_.cluster.durable().written;
+        const std::uint64_t size = last_.wal_segment_size;
+        if (!written || size == 0) return false;
+        const auto wanted = postgres::parse_segment_name(name, size);
+        const auto newest = postgres::parse_segment_name(written->archived, size);
+        return wanted && newest && wanted->timeline == newest->timeline &&
+               wanted->number <= newest->number;
+    }
+
+    void note(fetch_record record) {
+        if (record.outcome == fetch_outcome::running) {
+            if (record.slowest != duration::zero() ||
+                platform::boot_now() < record.started + suspicious_fetch_time)
+                return;
+            record.outcome = fetch_outcome::failed;
+            record.problem = fmt::format("did not finish within {} s",
+                                         suspicious_fetch_time / std::chrono::seconds(1));
+        }
+        if (record.name.empty() || std::exchange(noted_, record) == record) return;
+        if (record.outcome == fetch_outcome::failed && !is_broken_) {
+            pause_ = first_recheck_pause;
+            recheck_at_ = platform::boot_now() + pause_;
+        }
+        is_broken_ = record.outcome == fetch_outcome::failed;
+        const bool is_failure =
+            is_broken_ || record.outcome == fetch_outcome::rejected ||
+            (record.outcome == fetch_outcome::absent && is_archived(record.name));
+        failure_ = is_failure ? record : fetch_record();
+    }
+
+    // A server that streams, or has been promoted, does not run the command again.
+    task<void> recheck() {
+        const std::filesystem::path copy = context_.host.config.paths.state / "rechecked-copy";
+        if (!can_fetch(last_.restore_command, copy)) co_return;
+        const auto outcome = co_await postgres::run_restore_command(
+            last_.restore_command, server_.settings().data_directory, failure_.name, copy,
+            std::max(pause_, suspicious_fetch_time));
+        std::function<result<bool>()> remove = [copy] {
+            std::error_code failed;
+            return result<bool>(std::filesystem::remove(copy, failed));
+        };
+        static_cast<void>((co_await server_.read_disk(std::move(remove), look_limit)).has_value());
+        pause_ = std::min(2 * pause_, longest_recheck_pause);
+        recheck_at_ = platform::boot_now() + pause_;
+        if (!outcome || outcome->timed_out || outcome->signal != 0 ||
+            outcome->exit_code > postgres::highest_ordinary_status)
+            co_return;
+        is_broken_ = false;
+        failure_ = {};
+    }
+
+    [[nodiscard]] host_trouble trouble() const {
+        std::string text =
+            fmt::format("restore_command {} for \"{}\"", failure_.problem, failure_.name);
+        if (failure_.outcome == fetch_outcome::rejected)
+            text = fmt::format("for \"{}\", restore_command {}", failure_.name, failure_.problem);
+        if (!failure_.output.empty()) text += ": " + logging::redact(failure_.output);
+        return {std::move(text),
+                "Repair the archive or restore_command. Streaming and failovers do not need it, "
+                "but a standby that has fallen far behind does.",
+                "archive"};
+    }
+
+    postgres::local_server& server_;
+    const server_host_context& context_;
+    const postgres::observation& last_;
+    fetch_record noted_{};
+    fetch_record failure_{};
+    bool is_broken_ = false;  // the command itself, whichever file it is asked for
+    duration pause_{};
+    boot_time recheck_at_{};
+};
+
+}  // namespace
+
+task<void> watch_restore_command(postgres::local_server& server, const server_host_context& context,
+                                 const postgres::observation& last) {
+    restore_watch watch(server, context, last);
+    asio::steady_timer timer(context.host.loop);
+    for (;;) {
+        co_await context.host.beat.next(timer, fetch_watch_interval);
+        if (context.host.stopped()) co_return;
+        auto found = co_await watch.look();
+        context.events.health.set("restore_command", std::move(found));
+    }
+}
+
+}  // namespace repld

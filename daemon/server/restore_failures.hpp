@@ -1,0 +1,13 @@
+// Reports the failures of restore_command that the gate keeps away from recovery.
+#pragma once
+
+#include "server/server_context.hpp"
+
+namespace repld {
+
+// Runs until the daemon stops. The references outlive it.
+[[nodiscard]] task<void> watch_restore_command(postgres::local_server& server,
+                                               const server_host_context& context,
+                                               const postgres::observation& last);
+
+}  // namespace repld

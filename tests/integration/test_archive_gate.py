@@ -1,0 +1,206 @@
+"""The archive can add WAL to a member, and do nothing else to it (R26)."""
+import os
+import signal
+import time
+
+import pytest
+
+import archived
+from archived import Archive, break_stream, history_is_archived, standby_of
+from conftest import Shelf, needs_product
+from hosts import events, others
+from lab import bad_archive, processes
+from lab.lab import PATIENCE, holds_for, wait_for
+
+
+def commands_of(lab):
+    return bad_archive.BadArchive(os.path.join(lab.dir, "fetch"))
+
+
+def build(lab):
+    archived.build(lab, wrap=commands_of(lab).install().wrap)
+    lab.primary().sql("create table padding (t text)")
+
+
+@pytest.fixture(scope="module")
+def trio_shelf():
+    needs_product()
+    shelf = Shelf(build)
+    yield shelf
+    shelf.drop()
+
+
+@pytest.fixture
+def behave(trio):
+    yield commands_of(trio).behave
+    commands_of(trio).behave("")
+
+
+def set_mode(lab, standbys):
+    primary = lab.primary()
+    primary.replctl("cluster", "settings", "synchronous", str(standbys))
+    wait_for(lambda: bool(primary.value("show synchronous_standby_names")) == bool(standbys), 30, "the mode is in force")
+
+
+def crash(_, old):
+    old.kill_postmaster()
+
+
+def lost_host(_, old):
+    old.power_off()
+
+
+def switchover(lab, old):
+    old.replctl("standby", "switchover", "--to", others(lab, old)[0].name, limit=90)
+
+
+def cold_start(lab, _):
+    lab.each(lambda host: host.power_off(), lab.hosts.values())
+    for host in lab.hosts.values():
+        host.start_daemon()
+
+
+EVENTS = (crash, lost_host, switchover, cold_start)
+TABLE = [(behaviour, event, mode) for behaviour in bad_archive.BEHAVIOURS for event in EVENTS for mode in ("sync", "async")]
+
+
+@pytest.mark.parametrize("behaviour, event, mode", TABLE)
+def test_no_failover_depends_on_the_archive(trio, behave, behaviour, event, mode):
+    set_mode(trio, int(mode == "sync"))
+    Archive(trio).add_row()
+    old = trio.primary()
+    term = trio.show(old)["term"]
+    old.sql("insert into padding select md5(n::text) from generate_series(1, 3000) n")
+    rows = old.value("select count(*) from padding")
+    trio.wait_replicated(old)
+    postmasters = {host: host.postmaster() for host in others(trio, old)}
+    behave(behaviour)
+    begun = time.monotonic()
+    event(trio, old)
+
+    def elected():
+        new = trio.primary([host for host in trio.data_hosts() if host.daemon_runs()])
+        return trio.glance(new)["term"] > term and new
+    new = wait_for(elected, 60, "a new primary")
+    new.sql("insert into padding values ('after')", deadline=30)
+    # The benchmark bad_archive measures the delay. One call of the slowest command would exceed this.
+    assert time.monotonic() - begun < 20 * PATIENCE
+    if event is lost_host:
+        trio.start_daemon(old)
+    trio.wait_healthy(90)
+    for host in trio.data_hosts():
+        wait_for(lambda host=host: host.value("select count(*) from padding") == rows + 1, 30, f"{host.name} has every row")
+    if event is not cold_start:
+        assert {host: host.postmaster() for host in postmasters} == postmasters, "the standbys have stayed up"
+
+
+def archive_warnings(lab, text):
+    return [each for each in lab.show()["warnings"] if each["check"] == "archive" and text in each["text"]]
+
+
+def test_a_failure_is_shown_with_its_message_until_the_command_works(trio, behave):
+    standby = standby_of(trio)
+    behave("exit_255")
+    break_stream(standby)
+    wait_for(lambda: archive_warnings(trio, bad_archive.MESSAGE), 30, "a warning")
+    trio.wait_healthy(30)
+    behave("")
+    wait_for(lambda: not archive_warnings(trio, bad_archive.MESSAGE), 150, "the warning ends")
+
+
+def running_commands(lab, host):
+    """Those of recovery, for a segment."""
+    words = {pid: " ".join(processes.arguments(pid)) for pid in host.pids()}
+    found = {pid for pid, line in words.items() if line.startswith(f"/bin/sh {commands_of(lab).script}") and "RECOVERYXLOG" in line}
+    return list(found.difference(*map(processes.children, found)))
+
+
+def test_abandoned_commands_do_not_pile_up(trio, behave):
+    standby = standby_of(trio)
+    behave("hang")
+    for _ in range(4):
+        Archive(trio).add_row()
+        break_stream(standby)
+        trio.wait_healthy(30)
+        trio.wait_replicated(trio.primary())
+        wait_for(lambda: len(running_commands(trio, standby)) <= 1, 10, "one command at most")
+    standby.replctl("node", "service", "--action", "restart")
+    left = running_commands(trio, standby)
+    standby.stop_daemon()
+    standby.stop_server()
+    assert processes.wait_gone(left, 10), "they end with the server"
+    trio.start_daemon(standby)
+
+
+@pytest.mark.parametrize("seconds, segments", [(1, 3), (60, 1)])
+def test_a_standby_gets_wal_from_a_slow_command_while_its_daemon_is_down(trio, behave, seconds, segments):
+    set_mode(trio, 0)
+    standby = standby_of(trio)
+    standby.stop_daemon()
+    behave(f"slow={seconds}")
+    standby.sql("alter system set primary_conninfo = ''")
+    standby.sql("select pg_reload_conf()")
+    wait_for(lambda: not standby.sql("select from pg_stat_wal_receiver"), 30, "it no longer streams")
+    for _ in range(segments):
+        row, _ = Archive(trio).add_row()
+    wait_for(lambda: standby.value("select max(n) from kept") == row, 30 + 3 * seconds * segments, "it has restored the rows")
+    trio.start_daemon(standby)
+
+
+@pytest.mark.parametrize("behaviour", ["", "slow=4"], ids=["healthy", "slow"])
+def test_an_asynchronous_failover_uses_wal_that_only_the_archive_has(trio, behave, behaviour):
+    set_mode(trio, 0)
+    old = trio.primary()
+    old.replctl("cluster", "settings", "max_lag", "1GB")
+    for pid in old.walsenders():
+        os.kill(pid, signal.SIGSTOP)
+    for _ in range(2):
+        row, segment = Archive(trio).add_row()
+    wait_for(lambda: all(archived.register_has(host, segment) for host in others(trio, old)), 60, "the standbys have heard of it")
+    behave(behaviour)
+    old.power_off()
+    new = trio.wait_healthy(90, members=[host for host in trio.hosts.values() if host is not old])
+    assert new.value("select max(n) from kept") == row
+    behave("")
+    trio.start_daemon(old)
+
+
+@pytest.mark.parametrize("first", ["daemon", "server"])
+def test_a_standby_that_missed_a_failover_does_not_replay_the_discarded_wal(new_lab, first):
+    """The old primary's last segment reaches the archive after the failover. `first` starts first on the standby's host."""
+    lab = new_lab()
+    archived.build(lab, data=4)
+    archive, old, away = Archive(lab), lab["n1"], lab["n4"]
+    archive.add_row()
+    lab.wait_replicated(old)
+    away.power_off()
+    archive.stop()
+    for pid in old.walsenders():
+        processes.send(pid, signal.SIGSTOP)
+    old.sql("insert into kept values (-1)")
+    segment = old.value("select pg_walfile_name(pg_current_wal_insert_lsn())")
+    old.replctl("cluster", "settings", "max_lag", "1GB")
+    old.sql("select pg_switch_wal()")
+    old.power_off()
+    wait_for(lambda: lab.primaries([lab["n2"], lab["n3"]]), 60, "a new primary")
+    archive.go_on()
+    history_is_archived(lab)
+    archive.stop()
+    old.run("cp", os.path.join(old.data, "pg_wal", segment), archive.path)
+    if first == "server":
+        away.start_server()
+    lab.start_daemon(away)
+    lab.wait_healthy(60, members=[host for host in lab.hosts.values() if host is not old])
+    assert away.sql("select n from kept") == [(1,)] and not events(lab.primary(), "node_rejoin")
+    assert f'"{segment}" from archive' not in away.server_log_text()
+
+
+def test_an_idle_synchronous_cluster_does_not_poll_the_archive(new_lab):
+    lab = new_lab()
+    calls = os.path.join(lab.dir, "calls")
+    archived.build(lab, data=2, wrap=lambda command: f"echo %f >> {calls}; {command}")
+    set_mode(lab, 1)
+    Archive(lab).add_row()
+    wait_for(lambda: time.time() - os.path.getmtime(calls) > 30, 100, "half a minute without a call")
+    size = os.path.getsize(calls)
+    holds_for(10, lambda: os.path.getsize(calls) == size, "it stays quiet")
