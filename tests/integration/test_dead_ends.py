@@ -109,7 +109,7 @@ def await_election(host):
     wait_for(lambda: elections() - before, 60, "another election")
 
 
-def test_a_standby_that_restores_past_its_fork_before_its_promotion_is_elected_again(trio, archive):
+def test_wal_that_is_archived_after_an_election_reaches_the_next_promotion(trio, archive):
     """No promotion starts while the guards hang. Meanwhile the last segment of the lost primary reaches the archive."""
     old = trio.primary()
     standbys = [host for host in trio.data_hosts() if host is not old]
@@ -126,9 +126,9 @@ def test_a_standby_that_restores_past_its_fork_before_its_promotion_is_elected_a
     os.chmod(late, 0o644)
     os.rename(late, os.path.join(archive.path, segment))
     archive.go_on()
-    wait_for(lambda: all(host.value("select max(n) from kept") == row for host in standbys), 60, "both have restored it")
     await_election(standbys[0])
     assert not trio.primaries(standbys)
+    assert all(host.value("select max(n) from kept") < row for host in standbys), "no voter has raced ahead"
     for pid in guards:
         os.kill(pid, signal.SIGCONT)
     wait_for(lambda: trio.primaries(standbys), 60, "a new primary")

@@ -163,5 +163,6 @@ def test_a_restore_command_on_the_command_line_is_left_alone(lab):
     lab.wait_healthy(60)
     loaded = standby.value("select pg_conf_load_time()")
     archive_foreign_wal(lab, recovers=False)
+    audit_now(lab)
     wait_for(lambda: register_has(standby, "tainted"), 60, "the standby knows of the foreign files")
     holds_for(3, lambda: standby.value("select pg_conf_load_time()") == loaded, "neither a reload nor a restart")
