@@ -212,6 +212,7 @@ bool background_fetch::start(const fetch_record& previous) {
     record.started = platform::boot_now();
     record.slowest = previous.slowest;
     record.timeouts = previous.timeouts;
+    record.is_first = previous.name.empty();
     const auto startup = process::look_up(::getppid());
     std::array<int, 2> pipe{};
     if (!startup || !postgres::write_fetch_record(".", kind_, record) ||

@@ -26,6 +26,7 @@ using postgres::wal_page_size;
 using postgres::wal_segment;
 
 constexpr std::size_t small_file_max = std::size_t{1} << 20U;
+constexpr std::uint64_t page_header_bytes = 24;
 constexpr timeline_id any_timeline = std::numeric_limits<timeline_id>::max();
 
 class segment_file {
@@ -173,6 +174,14 @@ postgres::local_segment inspect_local(const gate_facts& facts, wal_segment segme
            file.header(own.written_bytes - wal_page_size).address !=
                start.value + own.written_bytes - wal_page_size)
         own.written_bytes -= wal_page_size;
+    // The pages of a record that was received in part begin no other record.
+    for (std::uint64_t page = (own.contents.valid_bytes / wal_page_size + 1) * wal_page_size;
+         !own.contents.complete && !own.has_hole && page + wal_page_size < own.written_bytes;
+         page += wal_page_size) {
+        const postgres::segment_header header = file.header(page);
+        own.has_hole = header.address != start.value + page ||
+                       header.continued_bytes + page_header_bytes < wal_page_size;
+    }
     return own;
 }
 

@@ -25,6 +25,7 @@ using postgres::fetch_record;
 constexpr int delivered = 0;
 constexpr int declined = 1;
 constexpr int not_runnable = 127;  // ends a recovery with an error, not early
+constexpr int attempts_max = 3;    // for a file that is known to be archived
 constexpr duration retry_interval = std::chrono::seconds(1);
 
 constexpr const char* usage =
@@ -92,18 +93,25 @@ private:
     }
 
     int segment(postgres::wal_segment wanted) {
-        if (!postgres::may_fetch_segment(facts_, wanted)) return declined;
+        const fetch_record last = fetch_.record();
+        if (!postgres::may_fetch_segment(facts_, wanted) ||
+            postgres::awaits_history(facts_,
+                                     postgres::read_fetch_record(".", fetch_kind::history)) ||
+            (fetch_.matches(last) && postgres::is_settled(facts_, last)))
+            return declined;
         const postgres::local_segment own = gate::inspect_local(facts_, wanted);
         is_needed_ = [&] { return postgres::needs_segment(facts_, wanted, own); };
         is_awaited_ = [&] { return postgres::is_awaited(facts_, wanted); };
-        const fetch_record last = fetch_.record();
         const std::string previous =
             postgres::segment_name({wanted.timeline, wanted.number - 1}, facts_.segment_size);
         const bool follows = last.outcome == fetch_outcome::delivered && last.name == previous;
-        while (auto record = await_fetch(follows)) {
+        const bool is_reported =
+            postgres::segment_start(wanted.number, facts_.segment_size) < facts_.state.reported;
+        for (int attempt = 1; auto record = await_fetch(follows); ++attempt) {
             if (deliver(wanted, *record)) return delivered;
-            // An earlier fetch may have met a copy in progress.
-            if (has_started_ || !is_awaited_()) break;
+            // A fetch may have met a copy in progress, or a broken connection.
+            const bool may_improve = !has_started_ || (is_reported && attempt < attempts_max);
+            if (!may_improve || !is_awaited_()) break;
         }
         return declined;
     }
@@ -113,13 +121,12 @@ private:
         const postgres::fetched_segment found = gate::inspect_fetched(facts_, wanted, file);
         const postgres::gate_verdict verdict = postgres::judge_segment(facts_, wanted, found);
         record.outcome = verdict.is;
-        if (verdict.is == fetch_outcome::rejected) {
-            record.problem = "returned a file that " + verdict.why;
-            record.output.clear();
+        if (verdict.is == fetch_outcome::rejected)
             fmt::print(stderr, "repld-gate: ignoring the archive's \"{}\": it {}\n", wanted_.name,
                        verdict.why);
-        }
         if (verdict.is != fetch_outcome::delivered) {
+            record.problem = "returned a file that " + verdict.why;
+            record.output.clear();
             fetch_.save(record);
             fs::remove(file);
             return false;
@@ -147,10 +154,12 @@ private:
             const fetch_record record = fetch_.record();
             const bool matches = fetch_.matches(record);
             if (is_busy) {
-                if (!matches) fetch_.cancel(record);
-                has_joined_ = has_joined_ || matches;
-                const fetch_record waited =
-                    matches || record.name.empty() ? record : fetch_.record();
+                // It may hang on a connection from before the failover.
+                const bool joins =
+                    matches && !(is_awaited_() && record.started < facts_.state.wait_from);
+                if (!joins) fetch_.cancel(record);
+                has_joined_ = has_joined_ || joins;
+                const fetch_record waited = joins || record.name.empty() ? record : fetch_.record();
                 if (facts_.now >= postgres::wait_until(facts_, waited, is_awaited_(), follows))
                     break;
                 fetch_.pause();

@@ -38,7 +38,7 @@ std::string why_unprotected(postgres::gate_obstacle obstacle, const std::string&
 
 void archive_gate::start() {
     started_ = process::start_ticks(::getpid()).value_or(0);
-    led_at_ = platform::boot_now();
+    led_at_ = gated_at_ = platform::boot_now();
     held_until_ = led_at_ + hold_after_start;
     promised_ = context_.cluster.durable().promise.to;
     context_.host.spawn(keep_state());
@@ -163,10 +163,14 @@ task<void> archive_gate::keep_setting() {
     }
 }
 
-void archive_gate::describe(postgres::observation& seen) const {
+void archive_gate::describe(postgres::observation& seen) {
+    const bool lacks_gate = !seen.restore_command.empty() && !seen.gated && seen.in_recovery;
+    if (!lacks_gate) gated_at_ = platform::boot_now();
     const bool restarted = obstacle_ == postgres::gate_obstacle::needs_restart && seen.gated;
     if (seen.restore_command.empty() || restarted) return;
     seen.unprotected = why_unprotected(obstacle_, server_.settings().gate_program.string());
+    if (seen.unprotected.empty() && platform::boot_now() > gated_at_ + health_monitor::grace)
+        seen.unprotected = "PostgreSQL has not loaded the restore_command with the archive gate";
     const cluster_state* const state = context_.cluster.state();
     if (obstacle_ == postgres::gate_obstacle::needs_restart && seen.core.streaming &&
         state != nullptr && state->tainted >= seen.timeline && state->tainted != 0)

@@ -23,7 +23,7 @@ public:
     // Before a task: the gate then knows all that the core knew when it chose the task.
     task<void> prepare(const server_task& what);
     // Sets `unprotected`, and core.start_again if only a restart can keep foreign WAL out.
-    void describe(postgres::observation& seen) const;
+    void describe(postgres::observation& seen);
     [[nodiscard]] bool needs_restart() const {
         return obstacle_ == postgres::gate_obstacle::needs_restart && !last_.gated;
     }
@@ -52,6 +52,7 @@ private:
     ballot promised_{};
     boot_time led_at_{};  // when a leader was last known
     boot_time held_until_{};
+    boot_time gated_at_{};  // when recovery last had the gate, or did not need it
     std::weak_ptr<postgres::gate_state> promotion_{};
     postgres::gate_obstacle obstacle_ = postgres::gate_obstacle::none;
 };

@@ -74,9 +74,10 @@ private:
             recheck_at_ = platform::boot_now() + pause_;
         }
         is_broken_ = record.outcome == fetch_outcome::failed;
-        const bool is_failure =
-            is_broken_ || record.outcome == fetch_outcome::rejected ||
-            (record.outcome == fetch_outcome::absent && is_archived(record.name));
+        const bool is_useless =
+            record.outcome == fetch_outcome::absent || record.outcome == fetch_outcome::unneeded;
+        const bool is_failure = is_broken_ || record.outcome == fetch_outcome::rejected ||
+                                (is_useless && is_archived(record.name));
         failure_ = is_failure ? record : fetch_record();
     }
 
@@ -102,10 +103,8 @@ private:
     }
 
     [[nodiscard]] host_trouble trouble() const {
-        std::string text =
-            fmt::format("restore_command {} for \"{}\"", failure_.problem, failure_.name);
-        if (failure_.outcome == fetch_outcome::rejected)
-            text = fmt::format("for \"{}\", restore_command {}", failure_.name, failure_.problem);
+        std::string text = fmt::format("could not restore \"{}\": restore_command {}",
+                                       failure_.name, failure_.problem);
         if (!failure_.output.empty()) text += ": " + logging::redact(failure_.output);
         return {std::move(text),
                 "Repair the archive or restore_command. Streaming and failovers do not need it, "

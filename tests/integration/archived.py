@@ -158,6 +158,11 @@ def register_has(host, key):
     return json.dumps(key) in pathlib.Path(host.dir, "state", "register.json").read_text(encoding="utf-8")
 
 
+def unprotected(lab):
+    findings = lab.primary().replctl("doctor", form="json", check=False).json["findings"]
+    return {each["node"] for each in findings if each["check"] == "archive gate"}
+
+
 def unsafe(lab, name, host=None):
     """The warnings of `cluster show` that this file of the archive endangers a restore."""
     return [each for each in lab.show(host)["warnings"]

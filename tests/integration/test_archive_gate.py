@@ -1,5 +1,6 @@
 """The archive can add WAL to a member, and do nothing else to it (R26)."""
 import os
+import pathlib
 import signal
 import time
 
@@ -7,7 +8,7 @@ import pytest
 
 import archived
 from archived import Archive, break_stream, history_is_archived, standby_of
-from conftest import Shelf, needs_product
+from conftest import Shelf, needs_postgres, needs_product
 from hosts import events, others
 from lab import bad_archive, processes
 from lab.lab import PATIENCE, holds_for, wait_for
@@ -165,15 +166,15 @@ def test_an_asynchronous_failover_uses_wal_that_only_the_archive_has(trio, behav
     trio.start_daemon(old)
 
 
-@pytest.mark.parametrize("first", ["daemon", "server"])
-def test_a_standby_that_missed_a_failover_does_not_replay_the_discarded_wal(new_lab, first):
+@pytest.mark.parametrize("first, behaviour", [("daemon", ""), ("server", ""), ("server", "slow=1")])
+def test_a_standby_that_missed_a_failover_does_not_replay_the_discarded_wal(new_lab, first, behaviour):
     """The old primary's last segment reaches the archive after the failover. `first` starts first on the standby's host."""
     lab = new_lab()
-    archived.build(lab, data=4)
+    archived.build(lab, data=4, wrap=commands_of(lab).install().wrap)
     archive, old, away = Archive(lab), lab["n1"], lab["n4"]
-    archive.add_row()
-    lab.wait_replicated(old)
     away.power_off()
+    archive.add_row()
+    wait_for(lambda: all(lab[name].sql("select n from kept") for name in ("n2", "n3")), 30, "the row is replicated")
     archive.stop()
     for pid in old.walsenders():
         processes.send(pid, signal.SIGSTOP)
@@ -187,12 +188,49 @@ def test_a_standby_that_missed_a_failover_does_not_replay_the_discarded_wal(new_
     history_is_archived(lab)
     archive.stop()
     old.run("cp", os.path.join(old.data, "pg_wal", segment), archive.path)
+    commands_of(lab).behave(behaviour)
     if first == "server":
         away.start_server()
+        wait_for(lambda: away.sql("select n from kept"), 60, "it has restored the row")
+        holds_for(5, lambda: away.sql("select n from kept") == [(1,)], "it replays no discarded row")
     lab.start_daemon(away)
     lab.wait_healthy(60, members=[host for host in lab.hosts.values() if host is not old])
     assert away.sql("select n from kept") == [(1,)] and not events(lab.primary(), "node_rejoin")
     assert f'"{segment}" from archive' not in away.server_log_text()
+
+
+def test_a_promotion_survives_one_bad_copy_of_a_segment_that_was_reported(new_lab):
+    lab, spoiled = new_lab(), "$PWD/../spoiled"
+    once = f'case %p in *RECOVERY*) test -e {spoiled}.armed || exit 1; mkdir {spoiled} && truncate -s 1M %p;; esac; true'
+    archived.build(lab, data=2, wrap=lambda command: f"{command} && {{ {once}; }}")
+    old, new = lab.data_hosts()
+    old.replctl("cluster", "settings", "max_lag", "1GB")
+    processes.send(old.walsenders()[0], signal.SIGSTOP)
+    row, segment = Archive(lab).add_row()
+    wait_for(lambda: archived.register_has(new, segment), 60, "the standby has heard of it")
+    old.power_off()
+    wait_for(lambda: "promoting PostgreSQL" in new.log_text(), 60, "the promotion")
+    new.run("touch", "spoiled.armed")
+    wait_for(lambda: lab.primaries([new]), 60, "a new primary")
+    assert os.path.exists(os.path.join(new.dir, "spoiled")) and new.value("select max(n) from kept") == row
+
+
+@needs_postgres(14)
+def test_a_standby_that_has_not_loaded_the_gate_is_named(trio):
+    """A syntax error keeps PostgreSQL from applying any change."""
+    standby = standby_of(trio)
+    configuration = pathlib.Path(standby.data, "postgresql.conf")
+    sound = configuration.read_text(encoding="utf-8")
+    standby.stop_daemon()
+    standby.sql("alter system reset restore_command")
+    standby.sql("select pg_reload_conf()")
+    wait_for(lambda: "repld-gate" not in standby.value("show restore_command"), 30, "the gate is gone")
+    configuration.write_text(sound + "no_such_parameter = 1\n", encoding="utf-8")
+    trio.start_daemon(standby)
+    wait_for(lambda: archived.unprotected(trio) == {standby.name}, 30, "doctor names it")
+    configuration.write_text(sound, encoding="utf-8")
+    standby.sql("select pg_reload_conf()")
+    wait_for(lambda: not archived.unprotected(trio), 30, "it is protected")
 
 
 def test_an_idle_synchronous_cluster_does_not_poll_the_archive(new_lab):

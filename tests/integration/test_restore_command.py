@@ -5,7 +5,7 @@ import pathlib
 import pytest
 
 import archived
-from archived import Archive, standby_of
+from archived import Archive, standby_of, unprotected
 from conftest import needs_postgres
 from lab.lab import wait_for
 
@@ -104,11 +104,6 @@ def test_dissolve_leaves_the_users_command(lab):
     query = "select setting from pg_file_settings where name = 'restore_command' order by seqno desc limit 1"
     assert lab["n1"].value(query) == f"cp {Archive(lab).path}/%f %p"
     assert lab["n2"].value(query) == marking(lab, "own")
-
-
-def unprotected(lab):
-    findings = lab["n1"].replctl("doctor", form="json", check=False).json["findings"]
-    return {each["node"] for each in findings if each["check"] == "archive gate"}
 
 
 def test_a_member_without_the_gate_is_named(lab):

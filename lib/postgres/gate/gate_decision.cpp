@@ -50,9 +50,28 @@ gate_state without_daemon(gate_state state) {
 
 std::vector<wal_position> known_forks(const gate_facts& facts) {
     std::vector<wal_position> forks = facts.state.forks;
+    if (is_off_branch(facts.state, facts.target)) return forks;
+    // The register lists a fork before the promotion, which may move it.
+    if (!facts.state.is_current && facts.target >= facts.state.timeline)
+        std::erase_if(forks, [&](const wal_position& fork) {
+            return std::ranges::count(facts.target_forks, fork.timeline, &wal_position::timeline) >
+                   0;
+        });
     forks.insert(forks.end(), facts.target_forks.begin(), facts.target_forks.end());
     std::ranges::sort(forks);
     return forks;
+}
+
+bool awaits_history(const gate_facts& facts, const fetch_record& history) {
+    if (facts.state.is_current || parse_history_name(history.name).value_or(0) <= facts.target)
+        return false;
+    return history.outcome == fetch_outcome::fetched ||
+           (history.outcome == fetch_outcome::running && history.is_first);
+}
+
+bool is_settled(const gate_facts& facts, const fetch_record& fetch) {
+    return facts.state.wait_until != boot_time{} && fetch.started >= facts.state.wait_from &&
+           (fetch.outcome == fetch_outcome::unneeded || fetch.outcome == fetch_outcome::rejected);
 }
 
 bool is_awaited(const gate_facts& facts, wal_segment segment) {
@@ -75,9 +94,8 @@ bool may_fetch_segment(const gate_facts& facts, wal_segment segment) {
 bool needs_segment(const gate_facts& facts, wal_segment segment, const local_segment& own) {
     if (own.contents.complete || !may_fetch_segment(facts, segment)) return false;
     const lsn start = segment_start(segment.number, facts.segment_size);
-    const bool has_hole = own.written_bytes > own.contents.valid_bytes + wal_page_size;
     return !is_limited(facts) || start.value + own.contents.valid_bytes < facts.state.limit.value ||
-           (has_hole && is_awaited(facts, segment));
+           (own.has_hole && is_awaited(facts, segment));
 }
 
 // A number that the cluster has skipped is fetched too, because recovery counts up from its own.
@@ -108,7 +126,8 @@ gate_state during_promotion(const promotion_facts& facts, boot_time now, duratio
     gate_state state;
     state.limit_until = boot_time::max();
     state.wait_until = now + std::max(primary_wait, promotion_wait);
-    state.archived = reported_end(facts);
+    state.wait_from = now;
+    state.archived = state.reported = reported_end(facts);
     // The archive can only repair WAL that has yet to be replayed.
     if (facts.complete > facts.replayed) state.limit = facts.complete;
     const bool may_lack_commits = !facts.has_all_wal && !facts.has_all_commits;
@@ -141,7 +160,7 @@ gate_verdict judge_segment(const gate_facts& facts, wal_segment segment,
         return reject_file("lacks or changes WAL that this server has");
     if (file.contents.complete) return {};
     if (file.contents.valid_bytes <= file.own.contents.valid_bytes)
-        return {fetch_outcome::unneeded};
+        return {fetch_outcome::unneeded, "has no further valid record"};
     if (file.own.written_bytes > file.contents.valid_bytes + wal_page_size)
         return reject_file("ends before this server's copy does");
     return {};

@@ -36,6 +36,7 @@ struct local_segment {
     segment_contents contents{};
     // The end of its last page with this segment's address. It may lie beyond damage.
     std::uint64_t written_bytes = 0;
+    bool has_hole = false;  // records follow the first invalid one
 };
 
 // False: declined whatever pg_wal has, which saves reading that.
@@ -44,6 +45,10 @@ struct local_segment {
                                  const local_segment& own);
 [[nodiscard]] bool may_fetch_history(const gate_facts& facts, timeline_id timeline);
 
+// Without the daemon's word, a history file that is on its way may name a fork.
+[[nodiscard]] bool awaits_history(const gate_facts& facts, const fetch_record& history);
+// The outcome of that fetch holds for the rest of the promotion.
+[[nodiscard]] bool is_settled(const gate_facts& facts, const fetch_record& fetch);
 // A promotion knows that the archive has it, so a failure is retried.
 [[nodiscard]] bool is_awaited(const gate_facts& facts, wal_segment segment);
 // When recovery goes on without a fetch that has not ended. `follows`: the previous segment was
@@ -83,7 +88,7 @@ struct fetched_segment {
 
 struct gate_verdict {
     fetch_outcome is = fetch_outcome::delivered;  // or unneeded, or rejected
-    std::string why{};                            // of a rejection: "... a file that <why>"
+    std::string why{};                            // otherwise: "... a file that <why>"
 };
 [[nodiscard]] gate_verdict judge_segment(const gate_facts& facts, wal_segment segment,
                                          const fetched_segment& file);

@@ -68,8 +68,10 @@ void state_fields(auto& field, auto& state) {
     field("is_current", state.is_current);
     field("limit_until", state.limit_until);
     field("limit", state.limit.value);
+    field("wait_from", state.wait_from);
     field("wait_until", state.wait_until);
     field("archived", state.archived.value);
+    field("reported", state.reported.value);
 }
 
 void record_fields(auto& field, auto& record) {
@@ -81,6 +83,7 @@ void record_fields(auto& field, auto& record) {
     field("started", record.started);
     field("slowest", record.slowest);
     field("timeouts", record.timeouts);
+    field("is_first", record.is_first);
 }
 
 // Readers see the old file or the new one.

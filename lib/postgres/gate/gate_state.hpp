@@ -30,9 +30,11 @@ struct gate_state {
     // Until then the archive supplies no history file, and only WAL below `limit`.
     boot_time limit_until{};
     lsn limit{};
-    // During a promotion: until when it may wait, and the end of the WAL that it waits for.
+    // During a promotion: since and until when it waits, and the end of the WAL that it waits for.
+    boot_time wait_from{};
     boot_time wait_until{};
     lsn archived{};
+    lsn reported{};  // the part of that which the last primary has vouched for
     bool operator==(const gate_state&) const = default;
 };
 
@@ -65,6 +67,7 @@ struct fetch_record {
     boot_time started{};
     duration slowest{};     // among the deliveries since the last miss
     unsigned timeouts = 0;  // in a row
+    bool is_first = true;   // of its kind in this recovery
     bool operator==(const fetch_record&) const = default;
 };
 

@@ -14,15 +14,16 @@ std::optional<gate_paths> gate_of(const server_base& server) {
 }
 
 task<result<void>> change_gate(server_base& server, running_settings& running,
-                               std::optional<gate_paths> gate, boot_time deadline) {
+                               std::optional<gate_paths> gate, boot_time deadline, bool reloads) {
     const std::filesystem::path data = server.settings.data_directory;
     const std::filesystem::path config_file = server.config_file;
     auto changes = co_await server.looking.run(
         async::job(gate_changes, data, config_file, std::move(gate)), until(deadline));
     if (!changes) co_return changes.error();
-    if (changes->empty()) co_return result<void>{};
-    if (auto stored = co_await running.store(std::move(*changes), deadline); !stored)
-        co_return stored;
+    if (changes->empty() && !reloads) co_return result<void>{};
+    if (!changes->empty())
+        if (auto stored = co_await running.store(std::move(*changes), deadline); !stored)
+            co_return stored;
     // After an error in a file, the next reload or start applies it.
     const auto reloaded = co_await running.reload_unedited(deadline);
     if (!reloaded && reloaded.error().code != errc::configuration) co_return reloaded;
@@ -44,7 +45,9 @@ task<result<gate_obstacle>> server_controller::keep_gate(bool wanted, observatio
     // A change would only show as a pending restart. What an earlier release has disabled is
     // restored in any case.
     if (reloads || !gate || seen.restore_command == "false") {
-        const auto changed = co_await change_gate(*held, held->running, gate, deadline);
+        const bool is_missing = gate && !seen.gated && !seen.restore_command.empty();
+        const auto changed =
+            co_await change_gate(*held, held->running, gate, deadline, reloads && is_missing);
         if (!changed) co_return changed.error();
     }
     if (!gate || seen.restore_command.empty()) co_return gate_obstacle::none;

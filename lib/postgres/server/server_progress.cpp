@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "async/disk_worker.hpp"
+#include "postgres/gate/gate_state.hpp"
 #include "postgres/server/server_reload.hpp"
 #include "process/proc_table.hpp"
 
@@ -64,7 +65,16 @@ task<void> progress_deadline::poll() {
     const auto sample = co_await sample_activity(server_);
     if (!sample) co_return;
     const bool advanced = meter_.advanced(work_, *sample);
-    if (advanced || waits_for_gate(*sample)) extend();
+    if (advanced || waits_for_gate(*sample)) {
+        extend();
+    } else if (work_ == server_work::recovery) {
+        const auto fetch = co_await server_.looking.run(
+            async::job(read_fetch_record, server_.settings.data_directory, fetch_kind::segment),
+            activity_limit);
+        if (fetch && fetch->outcome == fetch_outcome::running &&
+            (fetch->is_first || fetch->slowest != duration::zero()))
+            extend();
+    }
     co_await examine(*sample, advanced);
 }
 

@@ -7,6 +7,7 @@
 
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/wal_scan.hpp"
+#include "postgres/gate/gate_state.hpp"
 #include "postgres/server/replay_conflicts.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_limits.hpp"
@@ -27,9 +28,11 @@ constexpr duration closed_check_interval = 500ms;
 constexpr int closed_confirmations = 2;
 constexpr duration closed_check_limit = 300ms;
 
-// The startup process. 0 if it has help: a walreceiver brings WAL, or a child of its own runs
-// restore_command.
-pid_t lonely_startup(pid_t postmaster) {
+// The startup process. 0 if it has help: a walreceiver brings WAL, a child of its own runs
+// restore_command, or the gate is fetching from an archive that has delivered before.
+pid_t lonely_startup(pid_t postmaster, const std::filesystem::path& data) {
+    const fetch_record fetch = read_fetch_record(data, fetch_kind::segment);
+    if (fetch.outcome == fetch_outcome::running && fetch.slowest != duration::zero()) return 0;
     const auto children = server_children(postmaster);
     if (!children) return 0;
     pid_t startup = 0;
@@ -71,8 +74,8 @@ std::string last_header_error(const server_settings& settings, const log_positio
 
 // A rewound server is consistent only with the WAL that its source wrote meanwhile.
 task<bool> halted_recovery::waits_for_upstream(process_life postmaster, duration limit) {
-    const auto startup =
-        co_await server_.looking.run(async::job(lonely_startup, postmaster.pid), limit);
+    const auto startup = co_await server_.looking.run(
+        async::job(lonely_startup, postmaster.pid, server_.settings.data_directory), limit);
     const auto rest = startup && *startup != 0 ? rest_of(*startup) : std::nullopt;
     if (!rest || rest->state != 'S') {
         asleep_ = {};

@@ -139,8 +139,9 @@ task<void> local_server::state::count_restored_wal(observation& seen, boot_time 
                                                   size = segment_size]() -> result<wal_position> {
         const fetch_record last = read_fetch_record(data, fetch_kind::segment);
         const auto segment = parse_segment_name(last.name, size);
+        // The last record of a segment usually ends in the next one.
         if (last.outcome != fetch_outcome::delivered || !segment ||
-            *segment != segment_of(known.timeline, known.end, size))
+            segment->timeline != known.timeline || segment->number - known.end.value / size > 1)
             return known;
         if (std::error_code failed; std::filesystem::exists(data / "pg_wal/RECOVERYXLOG", failed))
             return error{errc::unreachable, "recovery has yet to rename the segment"};

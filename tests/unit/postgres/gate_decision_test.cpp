@@ -69,6 +69,15 @@ TEST_CASE("R26 the archive supplies no segment off the cluster's history") {
     CHECK(may_fetch_segment(facts, {4, 9}));
 }
 
+TEST_CASE("R26 a history file in pg_wal counts unless the cluster has gone another way") {
+    gate_facts facts = after_a_failover();
+    facts.target = 4;
+    facts.target_forks = {{1, in_segment(6, 40)}, {3, in_segment(7)}};
+    CHECK((may_fetch_segment(facts, {3, 8}) && !may_fetch_segment(facts, {1, 5})));
+    facts.state.is_current = false;
+    CHECK((!may_fetch_segment(facts, {3, 8}) && may_fetch_segment(facts, {1, 5})));
+}
+
 TEST_CASE("R26 a tainted timeline is read only to make a backup consistent") {
     gate_facts facts = after_a_failover();
     facts.state.tainted = 3;
@@ -143,6 +152,9 @@ TEST_CASE("R26 a promotion waits for the archive only for WAL that is known to b
         const gate_facts facts = promoting(winner);
         CHECK((needs_segment(facts, {1, 4}, own) && is_awaited(facts, {1, 4})));
         CHECK((needs_segment(facts, {1, 5}, {}) && !is_awaited(facts, {1, 5})));
+        CHECK(is_settled(facts, {.outcome = fetch_outcome::unneeded, .started = gate_now}));
+        CHECK_FALSE(
+            is_settled(facts, {.outcome = fetch_outcome::unneeded, .started = gate_now - 1s}));
         CHECK(wait_until(facts, {.started = gate_now}, false, false) == gate_now + 2s);
         CHECK(wait_until(facts, {.started = gate_now, .slowest = 1min}, false, true) ==
               gate_now + 60s);
@@ -153,7 +165,10 @@ TEST_CASE("R26 a promotion waits for the archive only for WAL that is known to b
         CHECK(is_awaited(promoting(winner), {1, 5}));
         CHECK(wait_until(promoting(winner), {}, true, false) == gate_now + 60s);
         winner.has_all_commits = true;
-        CHECK_FALSE(needs_segment(promoting(winner), {1, 4}, own));
+        local_segment torn = valid_up_to(800, 90000);
+        CHECK_FALSE(needs_segment(promoting(winner), {1, 4}, torn));
+        torn.has_hole = true;
+        CHECK(needs_segment(promoting(winner), {1, 4}, torn));
     }
     SECTION("a switchover, or synchronous mode") {
         (GENERATE(false, true) ? winner.has_all_wal : winner.has_all_commits) = true;
