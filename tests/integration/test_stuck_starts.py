@@ -10,7 +10,7 @@ import pytest
 import hints
 import paired
 from conftest import PATIENT, Shelf, needs_postgres, needs_product
-from lab import consumers, http, settings
+from lab import consumers, http, processes, settings
 from lab.lab import wait_for
 from lab.loss import SETTINGS, Loss, forget_reports
 
@@ -171,11 +171,6 @@ def test_an_operator_interrupts_a_start_that_hangs(lab, command, starter):
     """`boot`: a former primary that has missed the failover, and whose server is started before its daemon."""
     primary, standby = roles(lab)
     stuck = primary if starter == "boot" else standby
-    reached = os.path.join(stuck.dir, "reached")
-    startup = "$(pgrep -P $(head -1 postmaster.pid) -f startup)"
-    hang_once = f"case %p in *RECOVERY*) test ! -e {reached} && kill -STOP {startup} && touch {reached};; esac; false"
-    with contextlib.suppress(FileNotFoundError):
-        os.unlink(reached)
     if starter == "boot":
         primary.power_off()
         wait_for(lambda: lab.primaries([standby]), 30, "the standby is promoted")
@@ -183,17 +178,21 @@ def test_an_operator_interrupts_a_start_that_hangs(lab, command, starter):
     else:
         standby.stop_daemon()
         standby.stop_server()
-    with open(os.path.join(stuck.data, "postgresql.auto.conf"), "a", encoding="utf-8") as file:
-        file.write(f"restore_command = '{hang_once}'\n")
+    origins = os.path.join(stuck.data, "pg_logical", "replorigin_checkpoint")
+    os.rename(origins, origins + ".away")
+    stuck.run("mkfifo", origins)   # the startup process blocks on it
     if starter == "boot":
         stuck.pg("pg_ctl", "start", "-D", stuck.data, "-W", "-s", "-l", os.path.join(stuck.dir, "log", "start.log"))
-        wait_for(lambda: os.path.exists(reached), 30, "the startup process hangs")
-    lab.start_daemon(stuck)
-    wait_for(lambda: os.path.exists(reached), 30, "the startup process hangs")
+    else:
+        lab.start_daemon(stuck)
+    startup, = wait_for(lambda: [pid for pid in stuck.backends() if ": startup" in "".join(processes.arguments(pid))], 30, "it starts")
+    os.kill(startup, signal.SIGSTOP)
+    os.rename(origins + ".away", origins)
+    if starter == "boot":
+        lab.start_daemon(stuck)
     stuck.replctl(*command.split(), limit=50)
     lab.wait_healthy(60)
     assert_same_orders(lab)
-    stuck.sql("alter system reset restore_command")
 
 
 def test_a_slot_copy_that_the_configuration_rejects_is_removed_but_not_the_original(lab):
