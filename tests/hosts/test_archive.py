@@ -23,7 +23,9 @@ def lost_host(cluster):
 
 
 def switchover(cluster):
-    cluster.standby().run("replctl standby switchover")
+    target = cluster.standby()
+    wait_for(lambda: target.run("replctl standby switchover --dry-run", check=False).returncode == 0, "a switchover is possible")
+    target.run("replctl standby switchover")
 
 
 def cold_start(cluster):

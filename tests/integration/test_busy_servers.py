@@ -81,9 +81,9 @@ def behind_the_archive(lab, megabytes):
     settings.write_postgres(copy)
     copy.run("touch", os.path.join(copy.data, "standby.signal"))
     write_wal(primary, megabytes)
-    wait_for(lambda: not primary.sql("select from pg_ls_archive_statusdir() where name like '%.ready'"), 60, "the WAL is archived")
     primary.sql("checkpoint", deadline=60)
     for name, in primary.sql("select name from pg_ls_waldir(), pg_control_checkpoint() where name ~ '^[0-9A-F]{24}$' and name < redo_wal_file"):
+        wait_for(lambda name=name: not pathlib.Path(primary.data, "pg_wal", "archive_status", name + ".ready").exists(), 60, "it is archived")
         pathlib.Path(primary.data, "pg_wal", name).unlink(missing_ok=True)   # or the copy would stream instead
     lab.start_daemon(copy)
     return primary, copy
