@@ -233,6 +233,23 @@ def test_a_standby_that_has_not_loaded_the_gate_is_named(trio):
     wait_for(lambda: not archived.unprotected(trio), 30, "it is protected")
 
 
+def test_a_start_waits_for_a_slow_file_that_the_server_needs(new_lab):
+    lab = new_lab()
+    archived.build(lab, data=2, wrap=commands_of(lab).install().wrap)
+    primary, standby = lab.data_hosts()
+    (_, _), (row, segment) = Archive(lab).add_row(), Archive(lab).add_row()
+    wait_for(lambda: standby.value("select max(n) from kept") == row, 30, "it is replayed")
+    standby.stop_daemon()
+    standby.stop_server()
+    os.unlink(os.path.join(standby.data, "pg_wal", segment))
+    lab.network.cut_port(standby.name, primary.name, primary.port)
+    commands_of(lab).behave("slow=75")
+    lab.start_daemon(standby)
+    first = wait_for(standby.postmaster, 30, "it starts")
+    wait_for(lambda: standby.value("select max(n) from kept") == row, 120, "it is consistent")
+    assert standby.postmaster() == first
+
+
 def test_an_idle_synchronous_cluster_does_not_poll_the_archive(new_lab):
     lab = new_lab()
     calls = os.path.join(lab.dir, "calls")

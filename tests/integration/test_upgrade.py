@@ -7,8 +7,10 @@ import signal
 
 import pytest
 
+from archived import break_stream
 from conftest import needs_product
 from guarded import wait_writes
+from hosts import folder, others
 from lab import sandbox
 from lab.lab import Lab, find_program, holds_for, wait_for
 
@@ -212,3 +214,31 @@ def test_a_downgrade_by_the_manual_leaves_no_slot_behind(lab):
     assert fail_over(lab)[0].programs
     upgrade_under_writers(lab, last, programs=released)
     fail_over(lab)
+
+
+def test_restore_command_works_after_a_downgrade_and_the_next_upgrade(lab):
+    for host in in_order(lab):
+        upgrade(lab, host)
+        lab.wait_healthy(60)
+    archive = folder(lab, "archive")
+    for host in lab.data_hosts():
+        with open(os.path.join(host.data, "postgresql.conf"), "a", encoding="utf-8") as file:
+            file.write(f"restore_command = 'cp {archive}/%f %p'\n")
+        host.sql("select pg_reload_conf()")
+        wait_for(lambda host=host: "repld-gate" in host.value("show restore_command"), 30, "the gate is installed")
+    for programs in (released_programs(), None):
+        os.chmod(lab.binary("repld-gate"), 0o644 if programs else 0o755)
+        for host in in_order(lab):
+            upgrade(lab, host, programs)
+            lab.wait_healthy(60)
+        primary, _ = fail_over(lab)
+        standby = others(lab, primary)[0]
+        lab.network.cut_port(standby.name, primary.name, primary.port)
+        break_stream(standby)
+        primary.sql("select pg_logical_emit_message(true, 'lab', '')")
+        end, segment = primary.sql("select at, pg_walfile_name(at) from pg_switch_wal() at")[0]
+        primary.run("sh", "-c", f"cp pgdata/pg_wal/{segment} {archive}/part && mv {archive}/part {archive}/{segment}")
+        wait_for(lambda standby=standby, end=end: standby.value("select pg_last_wal_replay_lsn() >= %s", [end]), 90, "it reads the archive")
+        lab.network.heal()
+        lab.wait_healthy(90)
+    assert ": repld" not in primary.replctl("cluster", "parameter", "restore_command", check=False).out
