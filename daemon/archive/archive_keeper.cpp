@@ -67,6 +67,7 @@ SELECT coalesce((SELECT setting FROM pg_catalog.pg_file_settings
 // The archiver itself knows no limit. A command that is killed may leave half a file.
 constexpr duration archive_command_limit = 30s;
 constexpr unsigned leftover_refusals = 3;
+constexpr int leftover_renewals = 3;
 constexpr duration archive_retry_pause = 1s;  // as the archiver's
 
 // A shell's exit code for a command that a signal has ended: 128 plus the signal.
@@ -202,7 +203,7 @@ task<void> archive_keeper::loop() {
             pause = co_await serve_primary();
         } else if (!busy_ && is_idle() && state == server_state::standby) {
             const turn mine(*this);
-            pause = co_await archive_leftovers(boot_time::max());
+            pause = co_await archive_leftovers(boot_time::max(), {});
         }
         // A node that gains or loses the lead does not wait for the end of the pause.
         if (!stopped_ && serves_writes() == led_) co_await host_.beat.next(wake_, pause);
@@ -474,19 +475,15 @@ task<result<bool>> archive_keeper::keep_if_half(std::string name, archived_copy 
 // and removes WAL whether it was archived or not.
 
 task<std::string> archive_keeper::finish(duration limit) {
-    constexpr int periods_max = 4;
-    boot_time deadline = platform::boot_now() + limit;
+    const boot_time begun = platform::boot_now();
     while (busy_ && !stopped_) {
         asio::steady_timer pause(executor_, 20ms);
         co_await pause.async_wait(as_result);
     }
     const turn mine(*this);
-    for (int period = 0; period < periods_max; ++period) {
-        const duration pause = co_await archive_leftovers(deadline);
-        const bool advances = pause == soon;
-        if (!advances || !is_over(deadline)) break;
-        deadline += limit;
-    }
+    // The command that was running does not use up the time, unless the archive hangs.
+    const boot_time now = platform::boot_now();
+    co_await archive_leftovers(now < begun + limit ? now + limit : now, limit);
     co_await store_.advance_own();
     const auto left = co_await server_.read_disk(
         async::job(postgres::waiting_for_archiver, server_.settings().data_directory), look_limit);
@@ -506,7 +503,8 @@ bool archive_keeper::is_over(boot_time deadline) const {
 }
 
 // A standby with archive_mode = on has no archiver, and removes WAL whether it was archived or not.
-task<duration> archive_keeper::archive_leftovers(boot_time deadline) {
+task<duration> archive_keeper::archive_leftovers(boot_time deadline, duration renewal) {
+    const boot_time latest = deadline + leftover_renewals * renewal;
     co_await give_marks_back();
     auto waiting = co_await server_.read_disk(
         async::job(postgres::waiting_for_archiver, server_.settings().data_directory), look_limit);
@@ -531,6 +529,8 @@ task<duration> archive_keeper::archive_leftovers(boot_time deadline) {
         if (skipped) continue;
         const archive_answer answer = co_await archive_one(*name);
         round.answered(*name, answer);
+        if (answer == archive_answer::taken)
+            deadline = std::clamp(platform::boot_now() + renewal, deadline, latest);
     }
     if (round.taken().empty()) {
         if (!round.trial().empty()) trials_.refused(round.trial(), platform::boot_now());

@@ -50,9 +50,9 @@ public:
     void learn(timeline_id known);
 
     // Before pg_wal is changed: archives the WAL that a former primary has not archived yet, and
-    // reports files that it could not archive. Returns by the limit plus that of one
-    // archive_command, and none runs then. An archive that keeps taking files gets up to four times
-    // the limit. The result names those files; empty: there are none.
+    // reports files that it could not archive. Each file that the archive takes renews the limit,
+    // up to four times in all. Returns by then plus the limit of one archive_command, and none runs
+    // then. The result names those files; empty: there are none.
     task<std::string> finish(duration limit);
 
     // The server's settings and statistics of archiving.
