@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "postgres/rewind/rewind_slot.hpp"
 #include "postgres/server/server_controller.hpp"
 #include "postgres/server/server_files.hpp"
 #include "services/limits.hpp"
@@ -361,43 +360,43 @@ task<void> slot_promotion::complete_copies(slot_session& session, server_slots l
     }
 }
 
-// With archiving, a promotion renames the last segment of the old timeline to .partial. A walsender
-// reads the end of the timeline before that from the same file (WalSndSegmentOpen() in
+// Until the fork's segment is archived, a restore ends on the old timeline, perhaps in discarded
+// WAL. Also, with archiving a promotion renames the last segment of the old timeline to .partial. A
+// walsender reads the end of the timeline before that from the same file (WalSndSegmentOpen() in
 // walsender.c), so a client that has missed two promotions in one segment could not resume.
 task<void> slot_promotion::leave_fork_segment() {
-    constexpr duration time_to_reconnect = 2s;
+    constexpr duration failover_ends_within = 2s;
     const postgres::observation& seen = server_->last();
     const cluster_state& state = *cluster_.state();
     if (state.timelines.size() < 2 || !has_archiving(seen)) co_return;
     const lsn fork = state.timelines.back().fork;
     if (!is_same_segment(fork, seen.wal_end, seen)) co_return;
     const duration leading_for = cluster_.view().leading_for;
-    // A standby that is stuck at a torn record crashes if the primary passes that, so it gets time
-    // to be repaired. The former primary may have such a record too.
+    if (leading_for < failover_ends_within) co_return;
+    // Standbys get time to follow: the rest of the segment counts against max_lag, and one that is
+    // stuck at a torn record crashes if the primary passes that. A rewind or a clone may need the
+    // segment in the archive.
     const bool is_patient = leading_for < 1min;
-    slot_names expected{postgres::rewind_slot};
     const timeline_entry& previous = *(state.timelines.end() - 2);
     for (const member& m : state.members) {
         const node_status* const status = peers_.is_linked(m.id) ? peers_.status(m.id) : nullptr;
+        if (!is_patient || status == nullptr || m.role != node_role::data || m.id == cluster_.id())
+            continue;
         // It has missed both promotions, and needs this segment in the archive. WAL beyond the
         // earlier fork may be a torn record.
-        if (status != nullptr && status->timeline != 0 && status->timeline < previous.timeline &&
-            unserved_before(state, seen).valid() &&
-            (!is_patient || (status->receive.valid() && status->receive <= previous.fork)))
+        if (status->timeline != 0 && status->timeline < previous.timeline &&
+            unserved_before(state, seen).valid() && status->receive.valid() &&
+            status->receive <= previous.fork)
             continue;
-        if (is_patient && status != nullptr && m.role == node_role::data && m.id != cluster_.id() &&
-            status->replay <= fork)
-            co_return;
-        if (status != nullptr || (is_patient && m.id == previous.by.node))
-            expected.insert(postgres::slot_name(m.id));
+        const bool runs =
+            status->state == node_status::running || status->state == node_status::starting;
+        if (runs && status->replay <= fork) co_return;
     }
-    const bool somebody_is_away = std::ranges::any_of(seen.slots, [&](const auto& slot) {
-        return slot.physical && !slot.active && !expected.contains(slot.name) &&
-               slot.restart.valid() && slot.restart <= fork;
-    });
-    if (!somebody_is_away || leading_for < time_to_reconnect) co_return;
+    // The observation may be older than the switch.
+    const lsn end{(fork.value / seen.wal_segment_size + 1) * seen.wal_segment_size};
+    const std::string sql = fmt::format(
+        "SELECT pg_switch_wal() WHERE pg_current_wal_insert_lsn() < '{}'", to_string(end));
     slot_session session(host_);
-    const std::string sql = "SELECT pg_switch_wal()";
     const std::string any_database;
     // If it fails, the next round tries again.
     static_cast<void>(co_await session.query(sql, any_database, look_limit));

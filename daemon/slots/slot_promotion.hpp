@@ -25,7 +25,7 @@ public:
     task<result<void>> prepare_promotion(postgres::server_controller& server);
     // On a primary: reports what became of each slot, once.
     task<void> finish_promotion();
-    // On a primary that archives: keeps the WAL of the last fork servable through the next one.
+    // On a primary that archives: switches to a new segment, once after its promotion.
     task<void> leave_fork_segment();
 
 private:

@@ -169,16 +169,24 @@ def reports_archiving(host):
     return any(each["check"] == "archiving" for each in warnings(host))
 
 
-def fail_over_in_an_outage(lab):
+def fail_over_in_an_outage(lab, switches=False):
+    """A slow standby can delay the new primary's segment switch. Here the switch fails instead."""
+    if not switches:
+        lab["n1"].sql("alter function pg_switch_wal() rename to switch_by_hand")
     hook(lab["n2"], "exit 1")
     primary = lose_primary(lab)
-    wait_for(lambda: not primary.sql("select name from pg_ls_archive_statusdir() where name ~ 'ready'"), 90, "every file is withdrawn")
+    waiting = "select name from pg_ls_archive_statusdir() where name ~ 'ready'"
+    if switches:
+        wait_for(lambda: primary.sql(waiting + " and name ~ '^00000002[0-9A-F]'"), 30, "the first segment waits")
+    else:
+        wait_for(lambda: not primary.sql(waiting), 90, "every file is withdrawn")
     wait_for(lambda: reports_archiving(primary), 30, "the outage is reported")
     return primary
 
 
-def test_an_outage_at_a_failover_is_reported_until_it_ends_in_a_quiet_cluster(new_lab):
-    primary = fail_over_in_an_outage(build(new_lab()))
+@pytest.mark.parametrize("switches", [False, True])
+def test_an_outage_at_a_failover_is_reported_until_it_ends_in_a_quiet_cluster(new_lab, switches):
+    primary = fail_over_in_an_outage(build(new_lab()), switches)
     holds_for(6, lambda: reports_archiving(primary), "the outage stays reported")
     hook(primary, "")
     await_verdict(primary, "yes", 120)
@@ -190,7 +198,7 @@ def test_withdrawn_files_are_no_failure_while_the_archiver_works_on_another(new_
     gate = pathlib.Path(primary.dir, "gate")
     hook(primary, f"until test -e {gate}; do sleep 0.1; done")
     primary.sql("insert into kept values (0)")
-    primary.sql("select pg_switch_wal()")
+    primary.sql("select switch_by_hand()")
     wait_for(lambda: not reports_archiving(primary), 15, "the warning ends while the segment is being archived")
     gate.touch()
     await_verdict(primary, "yes", 120)
