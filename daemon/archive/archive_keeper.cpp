@@ -68,6 +68,7 @@ SELECT coalesce((SELECT setting FROM pg_catalog.pg_file_settings
 constexpr duration archive_command_limit = 30s;
 constexpr unsigned leftover_refusals = 3;
 constexpr int leftover_renewals = 3;
+constexpr duration fork_probe_limit = 1s;
 constexpr duration archive_retry_pause = 1s;  // as the archiver's
 
 // A shell's exit code for a command that a signal has ended: 128 plus the signal.
@@ -214,6 +215,7 @@ task<void> archive_keeper::loop() {
 task<bool> archive_keeper::ask() {
     const auto answered = co_await server_.query_value(archiver_question, shared_link_limit);
     if (!answered) co_return false;
+    if (local_.last().wal_segment_size != 0) segment_size_ = local_.last().wal_segment_size;
     const auto told = nlohmann::json::parse(*answered, nullptr, false);
     if (!told.is_object()) co_return false;
     const auto text = [&](const char* key) {
@@ -485,8 +487,9 @@ task<std::string> archive_keeper::finish(duration limit) {
     const boot_time now = platform::boot_now();
     co_await archive_leftovers(now < begun + limit ? now + limit : now, limit);
     co_await store_.advance_own();
-    const auto left = co_await server_.read_disk(
+    auto left = co_await server_.read_disk(
         async::job(postgres::waiting_for_archiver, server_.settings().data_directory), look_limit);
+    if (left) std::erase_if(*left, [this](const auto& name) { return withheld_.contains(name); });
     if (!left || left->empty() || facts_.mode.empty() || facts_.mode == "off") co_return "";
     say(severity::warning, "not_archived",
         fmt::format("could not archive {} before changing the data directory; after a rewind, "
@@ -517,10 +520,11 @@ task<duration> archive_keeper::archive_leftovers(boot_time deadline, duration re
         co_return seldom;
     }
     co_await leave_out_foreign(*waiting);
+    const bool last_chance = deadline != boot_time::max();
+    co_await withhold_discarded(*waiting, last_chance);
     if (waiting->empty()) co_return seldom;
-    // With a deadline this is the last chance.
     std::optional<archive_trials> trials;
-    if (deadline != boot_time::max() || trials_.due(platform::boot_now())) trials = trials_;
+    if (last_chance || trials_.due(platform::boot_now())) trials = trials_;
     archive_round round(std::move(*waiting), std::move(trials));
     while (!is_over(deadline)) {
         const auto name = round.next();
@@ -544,6 +548,30 @@ task<duration> archive_keeper::archive_leftovers(boot_time deadline, duration re
                     in_list(round.taken())));
     co_await settle_refused(round.passed_over(), deadline);
     co_return soon;
+}
+
+task<void> archive_keeper::withhold_discarded(std::vector<std::string>& waiting, bool last_chance) {
+    withheld_.clear();
+    const cluster_state* const state = cluster_.state();
+    const std::uint64_t size = segment_size_;
+    if (state == nullptr || size == 0) co_return;
+    std::string awaited;
+    for (const std::string& name : waiting) {
+        const auto own = postgres::parse_segment_name(name, size);
+        const auto fork =
+            own ? awaited_segment(*state, store_.now().ledger, known_, *own, size) : std::nullopt;
+        if (!fork) continue;
+        withheld_.insert(name);
+        awaited = postgres::segment_name(*fork, size);
+    }
+    // The ledger may be some seconds old.
+    if (last_chance && !awaited.empty()) {
+        std::string command = co_await restore_command();
+        const auto there = co_await archive_has(server_, std::move(command), std::move(awaited),
+                                                host_.config.paths.state, fork_probe_limit);
+        if (there.value_or(false)) withheld_.clear();
+    }
+    std::erase_if(waiting, [this](const std::string& name) { return withheld_.contains(name); });
 }
 
 // A person has promoted this server without repld. A restore would follow that timeline if it were

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -106,7 +107,8 @@ private:
     duration patience_for(const postgres::archive_step& step);
     void forget_other_data();
     task<void> carry_out(postgres::archive_step step, timeline_id living);
-    task<duration> archive_leftovers(boot_time deadline);
+    task<duration> archive_leftovers(boot_time deadline, duration renewal);
+    task<void> withhold_discarded(std::vector<std::string>& waiting, bool last_chance);
     task<void> leave_out_foreign(std::vector<std::string>& waiting);
     task<archive_answer> archive_one(std::string name);
     task<void> settle_refused(std::vector<std::string> refused, boot_time deadline);
@@ -133,6 +135,7 @@ private:
     archive_store store_;
     archive_trials trials_{};
     archiver_facts facts_{};
+    std::uint64_t segment_size_ = 0;  // like facts_, kept while the server is stopped
     postgres::archive_order order_{};
     timeline_id reign_ = 0;  // the timeline that the order is for
     timeline_id known_ = 0;
@@ -146,7 +149,8 @@ private:
     std::string unfetched_{};  // the newest archived file at the last attempt
     duration patience_ = at_once;
     std::string offered_{};
-    bool led_ = false;  // before the present pause
+    std::set<std::string> withheld_{};  // by the last archive_leftovers()
+    bool led_ = false;                  // before the present pause
     bool busy_ = false;
     bool stopped_ = false;
 };

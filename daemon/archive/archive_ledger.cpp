@@ -124,6 +124,26 @@ api::archive_ledger continue_ledger(api::archive_ledger ledger, const recovery_p
     return ledger;
 }
 
+std::optional<postgres::wal_segment> awaited_segment(const cluster_state& state,
+                                                     const api::archive_ledger& ledger,
+                                                     timeline_id archived_history,
+                                                     postgres::wal_segment own,
+                                                     std::uint64_t size) {
+    const lineage place = locate(state, {own.timeline, lsn{(own.number + 1) * size}});
+    // A primary that keeps no ledger would never release it.
+    if (place.is != lineage::relation::diverged || ledger.waiting.begin == 0) return std::nullopt;
+    for (const timeline_entry& entry : living_branch(state)) {
+        const postgres::wal_segment fork{entry.timeline, place.counts.end.value / size};
+        if (entry.fork.value / size > fork.number) continue;
+        const bool archived =
+            ledger.waiting.timeline == state.last_timeline() && archived_history >= fork.timeline &&
+            ledger.waiting.begin > fork.number && !has_segment(ledger.unverified, fork);
+        if (!archived) return fork;
+        break;
+    }
+    return std::nullopt;
+}
+
 void archiver_progress::see(bool waiting, const std::string& archived, boot_time now) {
     const bool advanced = std::exchange(archived_, archived) != archived;
     if (since_ && (advanced || !waiting)) previous_ = now - *since_;

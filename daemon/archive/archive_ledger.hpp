@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "api/archive.hpp"
+#include "core/cluster_state.hpp"
 #include "core/time.hpp"
 #include "postgres/format/wal_file.hpp"
 
@@ -40,6 +41,12 @@ private:
 // The ledger of a new primary, from the last one that it has seen.
 [[nodiscard]] api::archive_ledger continue_ledger(api::archive_ledger ledger,
                                                   const recovery_path& path);
+
+// For a former primary's segment with discarded WAL: the cluster's segment at that fork, unless the
+// ledger shows it as archived. Until then a restore would take the discarded one instead.
+[[nodiscard]] std::optional<postgres::wal_segment> awaited_segment(
+    const cluster_state& state, const api::archive_ledger& ledger, timeline_id archived_history,
+    postgres::wal_segment own, std::uint64_t size);
 
 // pg_stat_archiver counts no failure for a command that is missing, killed or hanging.
 class archiver_progress {

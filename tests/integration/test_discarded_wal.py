@@ -1,9 +1,11 @@
 """WAL that a failover has discarded misleads no restore."""
+import os
 import pathlib
 import signal
 
 import archived
 from archived import Archive, has_segment
+from hosts import events
 from lab import processes, sandbox
 from lab.lab import wait_for
 
@@ -43,3 +45,12 @@ def test_a_restore_ends_on_the_new_timeline_of_a_quiet_cluster(new_lab):
     assert lab["n2"].value("select pg_walfile_name(pg_current_wal_insert_lsn())") == f"00000002{int(discarded[8:], 16) + 1:016X}"
 
 
+def test_a_former_primary_withholds_discarded_wal_and_rejoins(new_lab):
+    lab = new_lab()
+    archived.build(lab, data=2)
+    archive_with(lab["n2"], "false")
+    archive, discarded = Archive(lab), lose_row_2(lab)
+    lab.start_daemon(lab["n1"])
+    wait_for(lambda: lab.streaming(lab["n1"], lab["n2"]), 90, "the former primary has rejoined")
+    assert archive.restored_rows() == [1] and not os.path.exists(os.path.join(archive.path, discarded))
+    assert not events(lab["n1"], "not_archived")

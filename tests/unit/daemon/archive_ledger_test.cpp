@@ -41,6 +41,26 @@ TEST_CASE("the ledger of an abandoned timeline keeps only what is on the path") 
           decltype(ledger.suspects){{"00000002.history", 7}, {"000000020000000000000017", 0}});
 }
 
+TEST_CASE("discarded segments wait for the cluster's segment at the fork") {
+    constexpr std::uint64_t size = 1U << 20U;
+    cluster_state state;
+    state.timelines = {{1}, {2, 1, lsn{20 * size + 512}}};
+    const auto awaited = [&](postgres::segment_number own, api::segment_range waiting,
+                             timeline_id history) {
+        return awaited_segment(state, {waiting}, history, {1, own}, size);
+    };
+    CHECK_FALSE(awaited(19, {2, 20, 20}, 2));
+    CHECK(awaited(20, {2, 20, 21}, 2) == postgres::wal_segment{2, 20});
+    CHECK(awaited(25, {1, 25, 26}, 2) == postgres::wal_segment{2, 20});  // its own, old ledger
+    CHECK(awaited(20, {2, 21, 21}, 1));
+    CHECK_FALSE(awaited(20, {2, 21, 21}, 2));
+    CHECK_FALSE(awaited(20, {1, 0, 21}, 2));  // the primary keeps no ledger
+    state.timelines.push_back({3, 2, lsn{20 * size + 1024}});
+    CHECK(awaited(20, {3, 20, 20}, 3) == postgres::wal_segment{3, 20});
+    state.timelines = {{1}};
+    CHECK_FALSE(awaited(20, {1, 20, 21}, 1));
+}
+
 TEST_CASE("segment ranges split and merge within their timeline") {
     const api::segment_set whole{{1, 5, 10}, {2, 5, 10}};
     api::segment_set set = whole;
