@@ -10,6 +10,7 @@ namespace {
 // Beyond this a report is so old that a search costs less than verifying each segment.
 constexpr postgres::segment_number unreported_segments_max = 256;
 constexpr std::size_t filled_ranges_max = 16;
+constexpr std::size_t searched_forks_max = 8;
 constexpr duration archiver_patience = std::chrono::seconds(40);
 constexpr duration archiver_patience_max = std::chrono::minutes(5);
 
@@ -105,7 +106,9 @@ api::archive_ledger continue_ledger(api::archive_ledger ledger, const recovery_p
                 ledger.suspects.emplace(postgres::history_name(each.timeline), 0);
     } else if (own.begin != 0) {
         ledger.unreported.insert(own.begin);
+        ledger.verified_from = 0;  // it may have missed several primaries
     }
+    if (path.leg_of(ledger.verified_from) == nullptr) ledger.verified_from = 0;
     ledger.behind = false;
     ledger.newest.clear();
     ledger.unverified = within(ledger.unverified, path);
@@ -122,6 +125,14 @@ api::archive_ledger continue_ledger(api::archive_ledger ledger, const recovery_p
                                    path.segment_size()),
             0);
     return ledger;
+}
+
+void list_forks(api::archive_ledger& ledger, const recovery_path& path) {
+    const auto& legs = path.legs();
+    const std::size_t oldest = legs.size() - 1 - std::min(legs.size() - 1, searched_forks_max);
+    ledger.verified_from = legs[oldest].timeline;
+    for (std::size_t i = oldest + 1; i < legs.size(); ++i)
+        if (legs[i].begin != 0) ledger.unreported.insert(legs[i].begin);
 }
 
 std::optional<postgres::wal_segment> awaited_segment(const cluster_state& state,

@@ -42,6 +42,9 @@ private:
 [[nodiscard]] api::archive_ledger continue_ledger(api::archive_ledger ledger,
                                                   const recovery_path& path);
 
+// Lists the latest forks for a search, when nothing is known about them.
+void list_forks(api::archive_ledger& ledger, const recovery_path& path);
+
 // For a former primary's segment with discarded WAL: the cluster's segment at that fork, unless the
 // ledger shows it as archived. Until then a restore would take the discarded one instead.
 [[nodiscard]] std::optional<postgres::wal_segment> awaited_segment(

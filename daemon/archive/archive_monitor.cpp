@@ -143,7 +143,8 @@ std::optional<archive_verdict> archive_monitor::verdict() const {
         return unknown(node_.server->last().restore_command.empty()
                            ? "restore_command is not set"
                            : "restore_command has not fetched an archived file yet");
-    const timeline_id since = node_.cluster.state()->settings.gap_acknowledged;
+    const timeline_id since = std::max(node_.cluster.state()->settings.gap_acknowledged,
+                                       store_.now().ledger.verified_from);
     return archive_verdict{archive_verdict::yes,
                            fmt::format("no change of primary{} has left a gap in the archive",
                                        since > 1 ? fmt::format(" since timeline {}", since) : "")};
@@ -267,7 +268,8 @@ void archive_monitor::note_waiting(const std::vector<std::string>& files,
         postgres::timeline_of_file(archived) == own.timeline)
         ledger.newest = archived;
     if (!keeper_.is_readable()) ledger.newest.clear();
-    if (!why_no_backup().empty() && !ledger.broken) ledger = {own};
+    if (!why_no_backup().empty() && !ledger.broken)
+        ledger = {.waiting = own, .verified_from = own.timeline};
 }
 
 // The ledger keeps the audit's findings for the next primary.

@@ -22,6 +22,9 @@ using postgres::archive_state;
 constexpr duration gap_step_limit = 10s;
 constexpr duration gap_pause_min = 2s;
 constexpr duration gap_pause_max = 30s;
+// A gap may stay until it expires, and each check of it downloads segments.
+constexpr duration old_gap_after = 1h;
+constexpr duration old_gap_pause = 5min;
 // A backup server may serve a file only after its next cron run.
 constexpr duration visible_within = 90s;
 constexpr duration fill_poll_interval = 50ms;
@@ -65,6 +68,7 @@ bool gap_check::is_current() const {
 bool gap_check::has_work() const {
     const auto& suspects = ledger().suspects;
     return !ledger().unverified.empty() || !ledger().unreported.empty() ||
+           (ledger().verified_from == 0 && keeper_.is_readable()) ||
            (!suspects.empty() && postgres::timeline_of_file(suspects.begin()->first) < timeline());
 }
 
@@ -206,7 +210,10 @@ task<void> gap_check::run() {
     }
     if (!is_current()) co_return;
     if (command_.empty() || !keeper_.is_readable()) co_return rely_on_reports();
-    if (platform::boot_now() < due_) co_return;
+    if (ledger().verified_from == 0) list_forks(ledger(), path_);
+    const bool is_accepted =
+        found_.broken && is_acknowledged(postgres::timeline_of_file(found_.broken->file));
+    if (platform::boot_now() < due_ && !is_accepted) co_return;
     blind_ = found_.unanswered;
     found_ = {};
     const api::archive_ledger listed = ledger();
@@ -216,6 +223,7 @@ task<void> gap_check::run() {
     const api::segment_set ranges = ledger().unverified;
     for (const api::segment_range& range : ranges) co_await check_range(range);
     pause_ = std::clamp(2 * pause_, gap_pause_min, gap_pause_max);
+    if (found_.broken && platform::boot_now() >= active_at_ + old_gap_after) pause_ = old_gap_pause;
     due_ = platform::boot_now() + pause_;
     if (!is_current()) co_return;
     blind_ = found_.unanswered;
@@ -230,6 +238,30 @@ task<bool> gap_check::answers() {
     const auto there = co_await archive_has(server_, command_, postgres::history_name(timeline()),
                                             node_.host.config.paths.state, gap_step_limit);
     co_return there.value_or(false);
+}
+
+// The archive gives out a later segment: it takes files, and this one is not just slow to appear.
+task<bool> gap_check::is_overtaken(postgres::segment_number number) {
+    const postgres::segment_number waits = ledger().waiting.begin;
+    if (fetchable_ <= number && waits > number + 1) {
+        const auto there = co_await archive_has(server_, command_, path_.name(waits - 1),
+                                                node_.host.config.paths.state, gap_step_limit);
+        if (there.value_or(false)) fetchable_ = waits - 1;
+    }
+    co_return fetchable_ > number;
+}
+
+// WAL expires from its beginning, so once the segment before a gap is gone, no backup from before
+// the gap is left to restore.
+task<gap_check::outcome> gap_check::report_missing(postgres::wal_segment segment,
+                                                   const char* evidence) {
+    const postgres::segment_number before = segment.number - 1;
+    if (!has_segment(ledger().unverified, path_.segment(before)) &&
+        !ledger().suspects.contains(path_.name(before))) {
+        const examined_copy copy = co_await fetch(path_.name(before));
+        if (copy.absent) co_return outcome::archived;
+    }
+    co_return report(missing(path_.name(segment.number), evidence));
 }
 
 // A file is absent only if it fails twice, each time followed by a file that works.
@@ -248,8 +280,19 @@ task<examined_copy> gap_check::fetch(std::string name) {
     co_return copy;
 }
 
-// Segments are archived in order. If none is found, the archive begins after this fork.
+// Segments are archived in order. If none is found, or the fork's own segment has expired, the
+// archive begins after this fork; older backups may keep a few segments for their consistency.
 task<void> gap_check::search_before(postgres::segment_number fork) {
+    if (fork < ledger().waiting.begin && !has_segment(ledger().unverified, path_.segment(fork))) {
+        const examined_copy first = co_await fetch(path_.name(fork));
+        if (found_.unanswered) co_return;
+        bool expired = first.absent;
+        if (expired && fork == path_.legs().back().begin) expired = co_await is_overtaken(fork);
+        if (expired) {
+            ledger().unreported.erase(fork);
+            co_return;
+        }
+    }
     postgres::segment_number present = 0;
     postgres::segment_number absent = fork;
     while (absent > present + 1 && (present != 0 || fork - absent < search_depth)) {
@@ -378,7 +421,7 @@ task<gap_check::outcome> gap_check::fill(postgres::wal_segment segment) {
     if (!own || !is_current()) co_return outcome::pending;
     if (!own->complete ||
         own->start != postgres::segment_start(segment.number, path_.segment_size()))
-        co_return report(missing(name, "is missing, and the primary has no valid copy"));
+        co_return co_await report_missing(segment, "is missing, and the primary has no valid copy");
     add_segments(ledger().filled, {segment.timeline, segment.number, segment.number + 1});
     const auto saved = co_await keeper_.store().save();
     if (!saved || !is_current()) co_return outcome::pending;

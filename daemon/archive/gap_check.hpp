@@ -23,7 +23,7 @@ public:
     [[nodiscard]] bool needs_wal() const;
 
 private:
-    enum class outcome { archived, pending, broken };
+    enum class outcome { archived, pending, broken };  // archived: or expired
     struct findings {
         std::optional<api::archive_verdict> broken{};
         bool pending = false;
@@ -45,6 +45,8 @@ private:
     outcome report(api::archive_verdict broken);
 
     task<bool> answers();
+    task<bool> is_overtaken(postgres::segment_number number);
+    task<outcome> report_missing(postgres::wal_segment segment, const char* evidence);
     task<examined_copy> fetch(std::string name);
     task<void> search_before(postgres::segment_number fork);
     task<outcome> judge_present(std::string name, examined_copy copy);
@@ -67,6 +69,7 @@ private:
     api::segment_set reported_{};  // as archived, by the former primaries
     boot_time begun_;
     boot_time active_at_;  // when a segment was last said to be archived
+    postgres::segment_number fetchable_ = 0;  // the newest that is_overtaken() has found
     boot_time due_{};
     duration pause_{};
 };

@@ -54,12 +54,14 @@ struct archive_ledger {
     // Other files to verify, each with the checksum of a copy that is known to be wrong, or 0.
     std::map<std::string, std::uint32_t> suspects{};
     std::optional<archive_verdict> broken{};  // until a check finds otherwise
+    // Every later change of primary is verified or listed above. 0: unknown, as up to 0.5.
+    timeline_id verified_from = 0;
     bool operator==(const archive_ledger&) const = default;
 
     void fields(auto& field) {
         API_FIELDS(waiting);
-        API_FIELDS_IF_SET(behind, newest, unverified, overdue, filled, unreported, suspects,
-                          broken);
+        API_FIELDS_IF_SET(behind, newest, unverified, overdue, filled, unreported, suspects, broken,
+                          verified_from);
     }
 };
 

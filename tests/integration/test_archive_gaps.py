@@ -1,6 +1,7 @@
 """The verdict on the archive agrees with a restore, and a new primary fills what its predecessor left unarchived."""
 import os
 import pathlib
+import shutil
 import signal
 
 import pytest
@@ -20,10 +21,25 @@ def build(lab, data=2, **server):
         "min_wal_size": "2MB", **server}})
     primary = lab["n1"]
     primary.sql("create table kept (n int)")
-    primary.pg("pg_basebackup", "-d", primary.local_dsn, "-D", os.path.join(lab.dir, "backup"), "-c", "fast")
+    back_up(primary)
     if not server:
         await_verdict(primary, "yes")
     return lab
+
+
+def back_up(primary):
+    """Replaces the base backup. Returns the first segment that it needs."""
+    backup = pathlib.Path(primary.lab.dir, "backup")
+    shutil.rmtree(backup, ignore_errors=True)
+    primary.pg("pg_basebackup", "-d", primary.local_dsn, "-D", str(backup), "-c", "fast")
+    return (backup / "backup_label").read_text(encoding="utf-8").split("(file ")[1][:24]
+
+
+def back_up_and_expire(primary, spared=()):
+    first = back_up(primary)
+    for file in pathlib.Path(Archive(primary.lab).path).glob("?" * 24):
+        if file.name[8:] < first[8:] and file.name not in spared:
+            file.unlink()
 
 
 def hook(host, text):
@@ -113,6 +129,45 @@ def test_a_gap_is_reported_across_restarts_and_promotions(new_lab, way_out):
         lab.primary().replctl(*warning["hint"].split('"')[1].split()[1:])
     await_verdict(lab.primary(), "yes")
     assert restores_everything(lab.primary()) == (way_out == "repair")
+
+
+def forget_the_ledger(lab, hosts):
+    """As for a server that repld adopts, or after an upgrade from 0.4. Returns the primary."""
+    lab.each(lambda host: host.stop_daemon(), hosts)
+    for host in hosts:
+        os.unlink(os.path.join(host.dir, "state", "archive.json"))
+    lab.each(lab.start_daemon, hosts)
+    return lab.wait_healthy(90, members=[*hosts, lab["w"]])
+
+
+def test_an_empty_ledger_finds_the_gap_of_an_earlier_failover_until_it_expires(new_lab):
+    lab = build(new_lab(), data=3)
+    lost = backlog(lab, 2)[-1]
+    damage_standbys_copies(lab, lost)
+    new = lose_primary(lab)
+    await_verdict(new, "no")
+    assert not restores_everything(new)
+    other = next(host for host in lab.data_hosts()[1:] if host is not new)
+    other.replctl("standby", "switchover", "--force", limit=90)
+    other.sql("checkpoint", deadline=30)   # a crash recovery would need the damaged segment
+    primary = forget_the_ledger(lab, [new, other])
+    assert await_verdict(primary, "no")["file"] == lost and not restores_everything(primary)
+    back_up_and_expire(primary)
+    await_verdict(primary, "yes", 90)
+    assert restores_everything(primary)
+
+
+def test_an_empty_ledger_takes_expired_wal_for_no_gap(new_lab):
+    """One old segment stays, as pgBackRest keeps those that make an older backup consistent."""
+    lab = build(new_lab())
+    spared = [Archive(lab).add_row(wait=False)[1] for _ in range(3)][:1]
+    for target in ("n2", "n1"):
+        switch_over(lab, lab[target])
+    await_verdict(lab["n1"], "yes")
+    back_up_and_expire(lab["n1"], spared)
+    primary = forget_the_ledger(lab, lab.data_hosts())
+    assert wait_for(lambda: {verdict(primary).get("answer")} & {"yes", "no"}, 60, "a verdict") == {"yes"}
+    assert restores_everything(primary)
 
 
 def test_a_truncated_segment_is_replaced_only_after_its_removal(new_lab):

@@ -41,6 +41,20 @@ TEST_CASE("the ledger of an abandoned timeline keeps only what is on the path") 
           decltype(ledger.suspects){{"00000002.history", 7}, {"000000020000000000000017", 0}});
 }
 
+TEST_CASE("a ledger without a report searches the last eight forks, and says from when it holds") {
+    constexpr std::uint64_t size = 1U << 20U;
+    std::vector<postgres::timeline_switch> history;
+    for (timeline_id left = 1; left < 12; ++left) history.push_back({left, lsn{10 * size * left}});
+    const recovery_path path(history, 12, size);
+    CHECK(continue_ledger({.waiting = {11, 105, 105}, .verified_from = 2}, path).verified_from ==
+          2);
+    auto ledger = continue_ledger({.verified_from = 2}, path);
+    CHECK(ledger.verified_from == 0);
+    list_forks(ledger, path);
+    CHECK(ledger.verified_from == 4);
+    CHECK(ledger.unreported == std::set<std::uint64_t>{40, 50, 60, 70, 80, 90, 100, 110});
+}
+
 TEST_CASE("discarded segments wait for the cluster's segment at the fork") {
     constexpr std::uint64_t size = 1U << 20U;
     cluster_state state;
