@@ -11,6 +11,8 @@ namespace {
 constexpr postgres::segment_number unreported_segments_max = 256;
 constexpr std::size_t filled_ranges_max = 16;
 constexpr std::size_t searched_forks_max = 8;
+// The observed end of WAL may be older than the archiver's statistics.
+constexpr duration doubt_lasts = std::chrono::seconds(10);
 constexpr duration archiver_patience = std::chrono::seconds(40);
 constexpr duration archiver_patience_max = std::chrono::minutes(5);
 
@@ -153,6 +155,18 @@ std::optional<postgres::wal_segment> awaited_segment(const cluster_state& state,
         break;
     }
     return std::nullopt;
+}
+
+api::segment_range archiver_doubt::see(api::segment_range before, api::segment_range waiting,
+                                       postgres::segment_number current, std::uint64_t failures,
+                                       bool stuck, boot_time now) {
+    const bool failed = std::exchange(failures_, failures) != failures && failures != 0;
+    if (failed || stuck || (until_ && waiting.end > waiting.begin + 1)) until_ = now + doubt_lasts;
+    if (!until_) return {};
+    if (now >= *until_) until_.reset();
+    const bool continues = before.timeline == waiting.timeline && before.begin != 0;
+    return {waiting.timeline, continues ? std::min(before.begin, waiting.begin) : waiting.begin,
+            current};
 }
 
 void archiver_progress::see(bool waiting, const std::string& archived, boot_time now) {

@@ -51,6 +51,22 @@ void list_forks(api::archive_ledger& ledger, const recovery_path& path);
     const cluster_state& state, const api::archive_ledger& ledger, timeline_id archived_history,
     postgres::wal_segment own, std::uint64_t size);
 
+// A command that has failed may report success for segments that it has dropped, as pgBackRest does
+// when its queue is full.
+class archiver_doubt {
+public:
+    // At each survey. Returns the segments that may have waited since a failure. `before` and
+    // `waiting`: archive_ledger::waiting at the previous survey and at this one. `current`: being
+    // written.
+    [[nodiscard]] api::segment_range see(api::segment_range before, api::segment_range waiting,
+                                         postgres::segment_number current, std::uint64_t failures,
+                                         bool stuck, boot_time now);
+
+private:
+    std::uint64_t failures_ = 0;
+    std::optional<boot_time> until_{};  // renewed until the backlog is gone
+};
+
 // pg_stat_archiver counts no failure for a command that is missing, killed or hanging.
 class archiver_progress {
 public:

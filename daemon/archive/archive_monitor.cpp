@@ -272,6 +272,15 @@ void archive_monitor::note_waiting(const std::vector<std::string>& files,
         ledger = {.waiting = own, .verified_from = own.timeline};
 }
 
+void archive_monitor::note_doubt(api::segment_range before, postgres::segment_number current) {
+    api::archive_ledger& ledger = store_.now().ledger;
+    const api::segment_range doubted =
+        doubt_.see(before, ledger.waiting, current, keeper_.facts().failures,
+                   !facts_.stuck_on.empty(), platform::boot_now());
+    const bool can_verify = !node_.server->last().restore_command.empty() || keeper_.is_readable();
+    if (can_verify && why_no_backup().empty()) add_segments(ledger.unverified, doubted);
+}
+
 // The ledger keeps the audit's findings for the next primary.
 task<void> archive_monitor::note_audit() {
     const timeline_id timeline = audited_.timeline;
@@ -281,7 +290,9 @@ task<void> archive_monitor::note_audit() {
     const bool history_was_wrong = suspects.contains(history);
     if (node_.cluster.state()->tainted != timeline)
         std::erase_if(suspects, [&](const auto& each) {
-            return postgres::timeline_of_file(each.first) == timeline;
+            const auto segment = postgres::parse_segment_name(each.first, gaps_->segment_size());
+            return postgres::timeline_of_file(each.first) == timeline &&
+                   !(segment && has_segment(store_.now().ledger.unverified, *segment));
         });
     for (const auto& [name, checksum] : audited_.wrong) suspects[name] = checksum;
     // It may have been removed without a replacement. The keeper queues it again.
@@ -297,6 +308,7 @@ task<archiving_facts> archive_monitor::survey() {
         (seen.archive_mode == "always" || (seen.archive_mode == "on" && !seen.in_recovery));
     if (!archives) facts_ = {};
     if (loaded_ && size != 0 && (seen.archive_mode == "on" || seen.archive_mode == "always")) {
+        const api::segment_range before = store_.now().ledger.waiting;
         if (!keeps_ledger()) co_await store_.advance_own();
         if (!keeps_ledger() && keeper_.serves_writes()) co_await take_over();
         const auto current = postgres::segment_of(seen.timeline, seen.wal_end, size);
@@ -307,7 +319,8 @@ task<archiving_facts> archive_monitor::survey() {
         const auto files = co_await server.read_disk(
             async::job(unarchived_files, server.settings().data_directory, last_complete),
             look_limit);
-        if (files && archives && !files->empty()) co_await keeper_.ask();
+        if (files && archives && (!files->empty() || !last_complete.empty()))
+            co_await keeper_.ask();
         if (!files || node_.server->last().wal_segment_size != size) co_return facts_;
         note_waiting(*files, current);
         progress_.see(!files->empty(),
@@ -321,6 +334,8 @@ task<archiving_facts> archive_monitor::survey() {
             facts_.stuck_on = keeper_.facts().failed_on;
         else if (archives && progress_.is_stalled())
             facts_.stuck_on = files->front();
+        if (keeps_ledger() && current.timeline == gaps_->timeline())
+            note_doubt(before, current.number);
     }
     co_await report_health();
     facts_.verdict = verdict();

@@ -41,6 +41,7 @@ private:
     task<void> save();
     task<void> take_over();
     void note_waiting(const std::vector<std::string>& files, postgres::wal_segment current);
+    void note_doubt(api::segment_range before, postgres::segment_number current);
     task<void> note_audit();
     task<void> report_health();
     task<void> check_gaps();
@@ -52,6 +53,7 @@ private:
     std::shared_ptr<gap_check> gaps_{};
     audit_verdict audited_{};
     archiver_progress progress_{};
+    archiver_doubt doubt_{};
     archiving_facts facts_{};
     bool loaded_ = false;
 };

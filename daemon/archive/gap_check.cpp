@@ -101,7 +101,15 @@ std::optional<api::archive_status> gap_check::status_of_writer(timeline_id of) c
     return std::nullopt;
 }
 
-std::string gap_check::remedy(std::string_view repair) const {
+// gap_acknowledged covers earlier timelines only, or it would hide the gaps that are still to come.
+std::string gap_check::remedy(std::string_view repair, const std::string& file) const {
+    if (postgres::timeline_of_file(file) == timeline())
+        return fmt::format(
+            "{} Otherwise take a new base backup: the warning ends when the older WAL expires. To "
+            "end it sooner, run \"replctl standby switchover\" (without a standby, \"replctl node "
+            "service --action restart --failover\"), take the backup, and then run \"replctl "
+            "cluster settings gap_acknowledged {}\".",
+            repair, timeline() + 1);
     return fmt::format(
         "{} Otherwise take a new base backup, and then run \"replctl cluster settings "
         "gap_acknowledged {}\".",
@@ -109,10 +117,13 @@ std::string gap_check::remedy(std::string_view repair) const {
 }
 
 archive_verdict gap_check::missing(const std::string& name, const char* evidence) const {
+    const char* const repair =
+        postgres::timeline_of_file(name) == timeline()
+            ? "Once archive_command works, repld archives the file if it is still in pg_wal."
+            : "If the former primary can return, start it: it archives the rest of its WAL.";
     return {archive_verdict::no,
             fmt::format(R"(a restore would stop at a gap in the archive: "{}" {})", name, evidence),
-            remedy("If the former primary can return, start it: it archives the rest of its WAL."),
-            name};
+            remedy(repair, name), name};
 }
 
 std::optional<archive_verdict> gap_check::verdict() const {
@@ -131,7 +142,14 @@ std::optional<archive_verdict> gap_check::verdict() const {
         open.file = path_.name(first);
         const bool is_late = platform::boot_now() >= active_at_ + silent_for;
         const auto writer = status_of_writer(range.timeline);
-        if (!blind_ || (writer && writer->advancing)) {
+        if (range.timeline == timeline()) {
+            open.text = fmt::format(
+                R"(the WAL from "{}" on is not verified yet: it waited while archive_command )"
+                "was failing",
+                open.file);
+            if (is_late && blind_ && first < sent_)
+                open.hint = "Make sure that restore_command can read the archive on the primary.";
+        } else if (!blind_ || (writer && writer->advancing)) {
             open.text = fmt::format(
                 R"(a former primary's WAL is still being archived, from "{}" on; until then a )"
                 "restore may stop there",
@@ -143,7 +161,8 @@ std::optional<archive_verdict> gap_check::verdict() const {
                 R"(the archive may have a gap at "{}", which the former primary has not reported )"
                 "as archived; restore_command {}",
                 open.file, command_.empty() ? "is not set" : "cannot read the archive");
-            if (is_late) open.hint = remedy("Set a working restore_command, or start that node.");
+            if (is_late)
+                open.hint = remedy("Set a working restore_command, or start that node.", open.file);
         }
         break;
     }
@@ -179,7 +198,8 @@ void gap_check::rely_on_reports() {
     if (!command_.empty() && (ledger().broken || needs_wal())) return;
     for (const api::segment_range& range : reported_) settle(range);
     if (command_.empty()) {
-        ledger().unreported.clear();
+        settle(path_.legs().back());
+        if (!std::exchange(ledger().unreported, {}).empty()) ledger().verified_from = 0;
         std::erase_if(ledger().suspects, [](const auto& each) { return each.second == 0; });
     }
     forget_repaired();
@@ -209,6 +229,13 @@ task<void> gap_check::run() {
         pause_ = {};
     }
     if (!is_current()) co_return;
+    for (const api::segment_range& range : ledger().unverified) {
+        const auto sent = std::min(range.end, ledger().waiting.begin);
+        if (range.timeline != timeline() || sent <= std::max(sent_, range.begin)) continue;
+        sent_ = sent;
+        due_ = active_at_ = platform::boot_now();
+        pause_ = {};
+    }
     if (command_.empty() || !keeper_.is_readable()) co_return rely_on_reports();
     if (ledger().verified_from == 0) list_forks(ledger(), path_);
     const bool is_accepted =
@@ -233,10 +260,14 @@ task<void> gap_check::run() {
 }
 
 // restore_command fails alike for a missing file and for an outage. This timeline's history file
-// was archived after the files in question.
+// was archived after the earlier timelines' files. The first timeline has none.
 task<bool> gap_check::answers() {
-    const auto there = co_await archive_has(server_, command_, postgres::history_name(timeline()),
-                                            node_.host.config.paths.state, gap_step_limit);
+    std::vector<std::string> known{postgres::history_name(timeline())};
+    if (timeline() == 1 && !ledger().unverified.empty())
+        known = {path_.name(ledger().waiting.begin - 1),
+                 path_.name(ledger().unverified.front().begin - 1)};
+    const auto there = co_await archive_answers(server_, command_, std::move(known),
+                                                node_.host.config.paths.state, gap_step_limit);
     co_return there.value_or(false);
 }
 
@@ -332,7 +363,8 @@ task<gap_check::outcome> gap_check::judge_present(std::string name, examined_cop
              R"(a restore is unsafe: "{}" in the archive {})", name,
              copy.is == archived_copy::half ? "is truncated" : "is damaged or another server's"),
          remedy("Move it out of the archive; repld then archives the cluster's copy if it is still "
-                "in pg_wal."),
+                "in pg_wal.",
+                name),
          name});
 }
 
@@ -355,7 +387,7 @@ task<void> gap_check::check_suspect(std::string name, std::uint32_t wrong) {
         pause_ = {};
     } else if (segment || platform::boot_now() >= active_at_ + visible_within) {
         archive_verdict gone = missing(name, "was archived, but restore_command does not find it");
-        gone.hint = remedy("If the nodes use different archives, merge them into one.");
+        gone.hint = remedy("If the nodes use different archives, merge them into one.", name);
         report(std::move(gone));
     }
 }
@@ -389,8 +421,10 @@ task<bool> gap_check::is_queued(std::string name) {
 
 task<gap_check::outcome> gap_check::check_one(postgres::wal_segment segment) {
     const std::string name = path_.name(segment.number);
+    const bool is_own = segment.timeline == timeline();
     const auto writer = status_of_writer(segment.timeline);
-    if (writer && writer->advancing && segment.number >= writer->own.begin)
+    if (is_own ? segment.number >= sent_
+               : writer && writer->advancing && segment.number >= writer->own.begin)
         co_return outcome::pending;
     const bool queued = co_await is_queued(name);
     if (queued && keeper_.facts().failed_on != name) co_return outcome::pending;
@@ -404,11 +438,19 @@ task<gap_check::outcome> gap_check::check_one(postgres::wal_segment segment) {
     }
     const bool was_removed = ledger().suspects.erase(name) != 0;
     if (was_removed) queued_.erase(name);
+    const bool is_known_gap = was_removed || (ledger().broken && ledger().broken->file == name);
     const bool was_sent =
-        queued_.contains(name) || (has_segment(reported_, segment) && !was_removed);
+        queued_.contains(name) || (has_segment(reported_, segment) && !is_known_gap);
     if (queued || (was_sent && platform::boot_now() < active_at_ + visible_within))
         co_return outcome::pending;
-    if (queued_.contains(name)) co_return report(missing(name, "was not accepted"));
+    if (is_own && !was_removed) {
+        // While the outage lasts, the segment would only be dropped again.
+        const bool overtaken = co_await is_overtaken(segment.number);
+        if (!overtaken && platform::boot_now() >= active_at_ + visible_within)
+            report(missing(name, "was dropped by archive_command"));
+        if (!overtaken) co_return outcome::pending;
+    }
+    if (queued_.contains(name)) co_return co_await report_missing(segment, "was not accepted");
     co_return co_await fill(segment);
 }
 
@@ -431,7 +473,9 @@ task<gap_check::outcome> gap_check::fill(postgres::wal_segment segment) {
     if (queued_.empty())
         node_.events.record(
             {severity::notice, "archived",
-             fmt::format(R"(archiving WAL that a former primary left unarchived, from "{}" on)",
+             fmt::format(R"(archiving WAL that {}, from "{}" on)",
+                         segment.timeline == timeline() ? "archive_command has dropped"
+                                                        : "a former primary left unarchived",
                          name)});
     queued_.insert(name);
     pause_ = {};

@@ -16,9 +16,10 @@ public:
 
     // Asks the archive nothing once the ledger is clear.
     task<void> run();
-    // For the earlier timelines. Nothing: there is no doubt.
+    // Nothing: there is no doubt.
     [[nodiscard]] std::optional<api::archive_verdict> verdict() const;
     [[nodiscard]] timeline_id timeline() const { return path_.legs().back().timeline; }
+    [[nodiscard]] std::uint64_t segment_size() const { return path_.segment_size(); }
     // It may still queue segments from pg_wal.
     [[nodiscard]] bool needs_wal() const;
 
@@ -36,7 +37,7 @@ private:
     [[nodiscard]] bool is_acknowledged(timeline_id of) const;
     [[nodiscard]] std::filesystem::path in_wal(const std::string& name) const;
     [[nodiscard]] std::optional<api::archive_status> status_of_writer(timeline_id of) const;
-    [[nodiscard]] std::string remedy(std::string_view repair) const;
+    [[nodiscard]] std::string remedy(std::string_view repair, const std::string& file) const;
     [[nodiscard]] api::archive_verdict missing(const std::string& name, const char* evidence) const;
     void settle(api::segment_range range);
     void drop_acknowledged();
@@ -69,6 +70,8 @@ private:
     api::segment_set reported_{};  // as archived, by the former primaries
     boot_time begun_;
     boot_time active_at_;  // when a segment was last said to be archived
+    // This timeline's unverified segments below this number count as archived.
+    postgres::segment_number sent_ = 0;
     postgres::segment_number fetchable_ = 0;  // the newest that is_overtaken() has found
     boot_time due_{};
     duration pause_{};

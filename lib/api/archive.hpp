@@ -46,7 +46,7 @@ struct archive_ledger {
     bool behind = false;   // they did not just become ready
     std::string newest{};  // a segment that it has archived, and could fetch
 
-    segment_set unverified{};  // of earlier primaries
+    segment_set unverified{};  // of earlier primaries, or waiting while the archiver failed
     segment_set overdue{};     // those of them that were last reported as a backlog
     segment_set filled{};      // queued by a later primary
     // The first segments of timelines whose predecessor left no report.

@@ -119,6 +119,7 @@ archive:
   - test_archive.py::test_half_a_file_does_not_count_as_archived
 archive_gaps:
   - test_archive_gaps.py::test_the_new_primary_fills_the_gap_and_nothing_is_archived_twice
+  - test_archive_gaps.py::test_segments_that_were_dropped_in_an_outage_are_archived_afterwards
 discarded_wal:
   - test_discarded_wal.py::test_a_restore_ends_on_the_new_timeline_of_a_quiet_cluster
 restore:

@@ -1,4 +1,5 @@
 """The verdict on the archive agrees with a restore, and a new primary fills what its predecessor left unarchived."""
+import json
 import os
 import pathlib
 import shutil
@@ -167,6 +168,50 @@ def test_an_empty_ledger_takes_expired_wal_for_no_gap(new_lab):
     back_up_and_expire(lab["n1"], spared)
     primary = forget_the_ledger(lab, lab.data_hosts())
     assert wait_for(lambda: {verdict(primary).get("answer")} & {"yes", "no"}, 60, "a verdict") == {"yes"}
+    assert restores_everything(primary)
+
+
+def drop_in_an_outage(lab):
+    """As pgBackRest does when its queue is full. Returns the segments; the archive works again."""
+    primary, dropped = lab["n1"], backlog(lab, 3)
+    wait_for(lambda: reports_archiving(primary), 30, "the outage is reported")
+    hook(primary, "exit 0")
+    dropped.append(Archive(lab).add_row(wait=False)[1])
+    wait_for(lambda: primary.value("select last_archived_wal from pg_stat_archiver") == dropped[-1], 90, "the queue is dropped")
+    hook(primary, "")
+    return dropped
+
+
+def test_segments_that_were_dropped_in_an_outage_are_archived_afterwards(new_lab):
+    lab = build(new_lab(), data=1)
+    drop_in_an_outage(lab)
+    Archive(lab).add_row(wait=False)
+    await_verdict(lab["n1"], "yes")
+    assert restores_everything(lab["n1"]) and not archived_twice(lab)
+
+
+@pytest.mark.parametrize("way_out", ["expire", "acknowledge"])
+def test_a_segment_that_was_dropped_for_good_is_a_gap_until_the_next_backup(new_lab, way_out):
+    lab = build(new_lab())
+    primary, lost = lab["n1"], drop_in_an_outage(lab)[1]
+    damage_standbys_copies(lab, lost)
+    os.unlink(os.path.join(primary.data, "pg_wal", lost))
+    Archive(lab).add_row(wait=False)
+    found = await_verdict(primary, "no")
+    assert found["file"] == lost and not restores_everything(primary)
+    record = pathlib.Path(primary.dir, "state", "archive.json")
+    wait_for(lambda: [each["end"] - each["begin"] for each in json.loads(record.read_bytes())["ledger"]["unverified"]] == [1],
+             60, "the other segments are verified")
+    if way_out == "expire":
+        back_up_and_expire(primary)
+    else:
+        switchover, _, acknowledge = (command.split()[1:] for command in found["hint"].split('"')[1::2])
+        lab["n2"].replctl(*switchover, limit=90)
+        primary = lab.wait_healthy(60)
+        assert await_verdict(primary, "no")["file"] == lost
+        back_up(primary)
+        primary.replctl(*acknowledge)
+    await_verdict(primary, "yes", 90)
     assert restores_everything(primary)
 
 

@@ -1,5 +1,7 @@
 #include "archive/archive_ledger.hpp"
 
+#include <utility>
+
 #include "catch.hpp"
 #include "postgres/archive/archive_command.hpp"
 
@@ -73,6 +75,23 @@ TEST_CASE("discarded segments wait for the cluster's segment at the fork") {
     CHECK(awaited(20, {3, 20, 20}, 3) == postgres::wal_segment{3, 20});
     state.timelines = {{1}};
     CHECK_FALSE(awaited(20, {1, 20, 21}, 1));
+}
+
+TEST_CASE("segments are in doubt from a failure until the backlog is gone") {
+    archiver_doubt doubt;
+    using range = api::segment_range;
+    range before{1, 5, 5};
+    const auto doubted = [&](duration at, range waiting, std::uint64_t failures, bool stuck) {
+        return doubt.see(std::exchange(before, waiting), waiting, waiting.end, failures, stuck,
+                         boot_time{} + at);
+    };
+    CHECK(doubted(0s, {1, 6, 9}, 0, false) == range{});
+    CHECK(doubted(2s, {1, 8, 12}, 3, false) == range{1, 6, 12});
+    CHECK(doubted(60s, {1, 10, 13}, 3, false) == range{1, 8, 13});
+    CHECK(doubted(62s, {1, 13, 13}, 3, false) == range{1, 10, 13});
+    CHECK(doubted(80s, {1, 14, 14}, 3, false) == range{1, 13, 14});
+    CHECK(doubted(82s, {1, 15, 15}, 3, false) == range{});
+    CHECK(doubted(130s, {1, 15, 16}, 3, true) == range{1, 15, 16});  // it hangs
 }
 
 TEST_CASE("segment ranges split and merge within their timeline") {
