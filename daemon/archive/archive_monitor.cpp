@@ -22,6 +22,8 @@ using api::archive_verdict;
 
 constexpr duration archiver_interval = std::chrono::seconds(2);
 constexpr duration last_command_patience = std::chrono::seconds(8);
+// After a file was withdrawn, the archiver finishes its pause first.
+constexpr duration next_file_within = std::chrono::seconds(4);
 constexpr duration backlog_patience = std::chrono::seconds(5);
 constexpr duration backlog_poll_interval = std::chrono::milliseconds(200);
 
@@ -327,10 +329,11 @@ task<archiving_facts> archive_monitor::survey() {
                       fmt::format("{} {}", store_.now().own.begin, keeper_.facts().archived),
                       platform::boot_now());
         facts_ = {files->size()};
-        const bool fails = files->empty()
-                               ? keeper_.suspects_outage()
-                               : std::ranges::count(*files, keeper_.facts().failed_on) > 0;
-        if (archives && fails)
+        const bool waits = std::ranges::count(*files, keeper_.facts().failed_on) > 0;
+        if (waits) failed_at_ = platform::boot_now();
+        const bool tries_no_other =
+            files->empty() || platform::boot_now() < failed_at_ + next_file_within;
+        if (archives && (waits || (tries_no_other && keeper_.suspects_outage())))
             facts_.stuck_on = keeper_.facts().failed_on;
         else if (archives && progress_.is_stalled())
             facts_.stuck_on = files->front();

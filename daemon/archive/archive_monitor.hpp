@@ -55,6 +55,7 @@ private:
     archiver_progress progress_{};
     archiver_doubt doubt_{};
     archiving_facts facts_{};
+    boot_time failed_at_{};  // when a waiting file was last seen to fail
     bool loaded_ = false;
 };
 
