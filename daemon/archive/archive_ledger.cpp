@@ -10,6 +10,9 @@ namespace {
 // Beyond this a report is so old that a search costs less than verifying each segment.
 constexpr postgres::segment_number unreported_segments_max = 256;
 constexpr std::size_t filled_ranges_max = 16;
+constexpr std::size_t searched_forks_max = 8;
+// The observed end of WAL may be older than the archiver's statistics.
+constexpr duration doubt_lasts = std::chrono::seconds(10);
 constexpr duration archiver_patience = std::chrono::seconds(40);
 constexpr duration archiver_patience_max = std::chrono::minutes(5);
 
@@ -105,7 +108,9 @@ api::archive_ledger continue_ledger(api::archive_ledger ledger, const recovery_p
                 ledger.suspects.emplace(postgres::history_name(each.timeline), 0);
     } else if (own.begin != 0) {
         ledger.unreported.insert(own.begin);
+        ledger.verified_from = 0;  // it may have missed several primaries
     }
+    if (path.leg_of(ledger.verified_from) == nullptr) ledger.verified_from = 0;
     ledger.behind = false;
     ledger.newest.clear();
     ledger.unverified = within(ledger.unverified, path);
@@ -122,6 +127,46 @@ api::archive_ledger continue_ledger(api::archive_ledger ledger, const recovery_p
                                    path.segment_size()),
             0);
     return ledger;
+}
+
+void list_forks(api::archive_ledger& ledger, const recovery_path& path) {
+    const auto& legs = path.legs();
+    const std::size_t oldest = legs.size() - 1 - std::min(legs.size() - 1, searched_forks_max);
+    ledger.verified_from = legs[oldest].timeline;
+    for (std::size_t i = oldest + 1; i < legs.size(); ++i)
+        if (legs[i].begin != 0) ledger.unreported.insert(legs[i].begin);
+}
+
+std::optional<postgres::wal_segment> awaited_segment(const cluster_state& state,
+                                                     const api::archive_ledger& ledger,
+                                                     timeline_id archived_history,
+                                                     postgres::wal_segment own,
+                                                     std::uint64_t size) {
+    const lineage place = locate(state, {own.timeline, lsn{(own.number + 1) * size}});
+    // A primary that keeps no ledger would never release it.
+    if (place.is != lineage::relation::diverged || ledger.waiting.begin == 0) return std::nullopt;
+    for (const timeline_entry& entry : living_branch(state)) {
+        const postgres::wal_segment fork{entry.timeline, place.counts.end.value / size};
+        if (entry.fork.value / size > fork.number) continue;
+        const bool archived =
+            ledger.waiting.timeline == state.last_timeline() && archived_history >= fork.timeline &&
+            ledger.waiting.begin > fork.number && !has_segment(ledger.unverified, fork);
+        if (!archived) return fork;
+        break;
+    }
+    return std::nullopt;
+}
+
+api::segment_range archiver_doubt::see(api::segment_range before, api::segment_range waiting,
+                                       postgres::segment_number current, std::uint64_t failures,
+                                       bool stuck, boot_time now) {
+    const bool failed = std::exchange(failures_, failures) != failures && failures != 0;
+    if (failed || stuck || (until_ && waiting.end > waiting.begin + 1)) until_ = now + doubt_lasts;
+    if (!until_) return {};
+    if (now >= *until_) until_.reset();
+    const bool continues = before.timeline == waiting.timeline && before.begin != 0;
+    return {waiting.timeline, continues ? std::min(before.begin, waiting.begin) : waiting.begin,
+            current};
 }
 
 void archiver_progress::see(bool waiting, const std::string& archived, boot_time now) {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "api/archive.hpp"
+#include "core/cluster_state.hpp"
 #include "core/time.hpp"
 #include "postgres/format/wal_file.hpp"
 
@@ -40,6 +41,31 @@ private:
 // The ledger of a new primary, from the last one that it has seen.
 [[nodiscard]] api::archive_ledger continue_ledger(api::archive_ledger ledger,
                                                   const recovery_path& path);
+
+// Lists the latest forks for a search, when nothing is known about them.
+void list_forks(api::archive_ledger& ledger, const recovery_path& path);
+
+// For a former primary's segment with discarded WAL: the cluster's segment at that fork, unless the
+// ledger shows it as archived. Until then a restore would take the discarded one instead.
+[[nodiscard]] std::optional<postgres::wal_segment> awaited_segment(
+    const cluster_state& state, const api::archive_ledger& ledger, timeline_id archived_history,
+    postgres::wal_segment own, std::uint64_t size);
+
+// A command that has failed may report success for segments that it has dropped, as pgBackRest does
+// when its queue is full.
+class archiver_doubt {
+public:
+    // At each survey. Returns the segments that may have waited since a failure. `before` and
+    // `waiting`: archive_ledger::waiting at the previous survey and at this one. `current`: being
+    // written.
+    [[nodiscard]] api::segment_range see(api::segment_range before, api::segment_range waiting,
+                                         postgres::segment_number current, std::uint64_t failures,
+                                         bool stuck, boot_time now);
+
+private:
+    std::uint64_t failures_ = 0;
+    std::optional<boot_time> until_{};  // renewed until the backlog is gone
+};
 
 // pg_stat_archiver counts no failure for a command that is missing, killed or hanging.
 class archiver_progress {

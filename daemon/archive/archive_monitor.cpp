@@ -23,6 +23,8 @@ using api::archive_verdict;
 
 constexpr duration archiver_interval = std::chrono::seconds(2);
 constexpr duration last_command_patience = std::chrono::seconds(8);
+// After a file was withdrawn, the archiver finishes its pause first.
+constexpr duration next_file_within = std::chrono::seconds(4);
 constexpr duration backlog_patience = std::chrono::seconds(5);
 constexpr duration backlog_poll_interval = std::chrono::milliseconds(200);
 
@@ -144,7 +146,8 @@ std::optional<archive_verdict> archive_monitor::verdict() const {
         return unknown(node_.server->last().restore_command.empty()
                            ? "restore_command is not set"
                            : "restore_command has not fetched an archived file yet");
-    const timeline_id since = node_.cluster.state()->settings.gap_acknowledged;
+    const timeline_id since = std::max(node_.cluster.state()->settings.gap_acknowledged,
+                                       store_.now().ledger.verified_from);
     return archive_verdict{archive_verdict::yes,
                            fmt::format("no change of primary{} has left a gap in the archive",
                                        since > 1 ? fmt::format(" since timeline {}", since) : "")};
@@ -268,7 +271,17 @@ void archive_monitor::note_waiting(const std::vector<std::string>& files,
         postgres::timeline_of_file(archived) == own.timeline)
         ledger.newest = archived;
     if (!keeper_.is_readable()) ledger.newest.clear();
-    if (!why_no_backup().empty() && !ledger.broken) ledger = {own};
+    if (!why_no_backup().empty() && !ledger.broken)
+        ledger = {.waiting = own, .verified_from = own.timeline};
+}
+
+void archive_monitor::note_doubt(api::segment_range before, postgres::segment_number current) {
+    api::archive_ledger& ledger = store_.now().ledger;
+    const api::segment_range doubted =
+        doubt_.see(before, ledger.waiting, current, keeper_.facts().failures,
+                   !facts_.stuck_on.empty(), platform::boot_now());
+    const bool can_verify = !node_.server->last().restore_command.empty() || keeper_.is_readable();
+    if (can_verify && why_no_backup().empty()) add_segments(ledger.unverified, doubted);
 }
 
 // The ledger keeps the audit's findings for the next primary.
@@ -280,7 +293,9 @@ task<void> archive_monitor::note_audit() {
     const bool history_was_wrong = suspects.contains(history);
     if (node_.cluster.state()->tainted != timeline)
         std::erase_if(suspects, [&](const auto& each) {
-            return postgres::timeline_of_file(each.first) == timeline;
+            const auto segment = postgres::parse_segment_name(each.first, gaps_->segment_size());
+            return postgres::timeline_of_file(each.first) == timeline &&
+                   !(segment && has_segment(store_.now().ledger.unverified, *segment));
         });
     for (const auto& [name, checksum] : audited_.wrong) suspects[name] = checksum;
     // It may have been removed without a replacement. The keeper queues it again.
@@ -296,6 +311,7 @@ task<archiving_facts> archive_monitor::survey() {
         (seen.archive_mode == "always" || (seen.archive_mode == "on" && !seen.in_recovery));
     if (!archives) facts_ = {};
     if (loaded_ && size != 0 && (seen.archive_mode == "on" || seen.archive_mode == "always")) {
+        const api::segment_range before = store_.now().ledger.waiting;
         if (!keeps_ledger()) co_await store_.advance_own();
         if (!keeps_ledger() && keeper_.serves_writes()) co_await take_over();
         const auto current = postgres::segment_of(seen.timeline, seen.wal_end, size);
@@ -306,20 +322,24 @@ task<archiving_facts> archive_monitor::survey() {
         const auto files = co_await server.read_disk(
             async::job(unarchived_files, server.settings().data_directory, last_complete),
             look_limit);
-        if (files && archives && !files->empty()) co_await keeper_.ask();
+        if (files && archives && (!files->empty() || !last_complete.empty()))
+            co_await keeper_.ask();
         if (!files || node_.server->last().wal_segment_size != size) co_return facts_;
         note_waiting(*files, current);
         progress_.see(!files->empty(),
                       fmt::format("{} {}", store_.now().own.begin, keeper_.facts().archived),
                       platform::boot_now());
         facts_ = {files->size()};
-        const bool fails = files->empty()
-                               ? keeper_.suspects_outage()
-                               : std::ranges::count(*files, keeper_.facts().failed_on) > 0;
-        if (archives && fails)
+        const bool waits = std::ranges::count(*files, keeper_.facts().failed_on) > 0;
+        if (waits) failed_at_ = platform::boot_now();
+        const bool tries_no_other =
+            files->empty() || platform::boot_now() < failed_at_ + next_file_within;
+        if (archives && (waits || (tries_no_other && keeper_.suspects_outage())))
             facts_.stuck_on = keeper_.facts().failed_on;
         else if (archives && progress_.is_stalled())
             facts_.stuck_on = files->front();
+        if (keeps_ledger() && current.timeline == gaps_->timeline())
+            note_doubt(before, current.number);
     }
     co_await report_health();
     facts_.verdict = verdict();

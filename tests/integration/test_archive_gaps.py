@@ -1,6 +1,8 @@
 """The verdict on the archive agrees with a restore, and a new primary fills what its predecessor left unarchived."""
+import json
 import os
 import pathlib
+import shutil
 import signal
 
 import pytest
@@ -20,10 +22,25 @@ def build(lab, data=2, **server):
         "min_wal_size": "2MB", **server}})
     primary = lab["n1"]
     primary.sql("create table kept (n int)")
-    primary.pg("pg_basebackup", "-d", primary.local_dsn, "-D", os.path.join(lab.dir, "backup"), "-c", "fast")
+    back_up(primary)
     if not server:
         await_verdict(primary, "yes")
     return lab
+
+
+def back_up(primary):
+    """Replaces the base backup. Returns the first segment that it needs."""
+    backup = pathlib.Path(primary.lab.dir, "backup")
+    shutil.rmtree(backup, ignore_errors=True)
+    primary.pg("pg_basebackup", "-d", primary.local_dsn, "-D", str(backup), "-c", "fast")
+    return (backup / "backup_label").read_text(encoding="utf-8").split("(file ")[1][:24]
+
+
+def back_up_and_expire(primary, spared=()):
+    first = back_up(primary)
+    for file in pathlib.Path(Archive(primary.lab).path).glob("?" * 24):
+        if file.name[8:] < first[8:] and file.name not in spared:
+            file.unlink()
 
 
 def hook(host, text):
@@ -115,6 +132,89 @@ def test_a_gap_is_reported_across_restarts_and_promotions(new_lab, way_out):
     assert restores_everything(lab.primary()) == (way_out == "repair")
 
 
+def forget_the_ledger(lab, hosts):
+    """As for a server that repld adopts, or after an upgrade from 0.4. Returns the primary."""
+    lab.each(lambda host: host.stop_daemon(), hosts)
+    for host in hosts:
+        os.unlink(os.path.join(host.dir, "state", "archive.json"))
+    lab.each(lab.start_daemon, hosts)
+    return lab.wait_healthy(90, members=[*hosts, lab["w"]])
+
+
+def test_an_empty_ledger_finds_the_gap_of_an_earlier_failover_until_it_expires(new_lab):
+    lab = build(new_lab(), data=3)
+    lost = backlog(lab, 2)[-1]
+    damage_standbys_copies(lab, lost)
+    new = lose_primary(lab)
+    await_verdict(new, "no")
+    assert not restores_everything(new)
+    other = next(host for host in lab.data_hosts()[1:] if host is not new)
+    other.replctl("standby", "switchover", "--force", limit=90)
+    other.sql("checkpoint", deadline=30)   # a crash recovery would need the damaged segment
+    primary = forget_the_ledger(lab, [new, other])
+    assert await_verdict(primary, "no")["file"] == lost and not restores_everything(primary)
+    back_up_and_expire(primary)
+    await_verdict(primary, "yes", 90)
+    assert restores_everything(primary)
+
+
+def test_an_empty_ledger_takes_expired_wal_for_no_gap(new_lab):
+    """One old segment stays, as pgBackRest keeps those that make an older backup consistent."""
+    lab = build(new_lab())
+    spared = [Archive(lab).add_row(wait=False)[1] for _ in range(3)][:1]
+    for target in ("n2", "n1"):
+        switch_over(lab, lab[target])
+    await_verdict(lab["n1"], "yes")
+    back_up_and_expire(lab["n1"], spared)
+    primary = forget_the_ledger(lab, lab.data_hosts())
+    assert wait_for(lambda: {verdict(primary).get("answer")} & {"yes", "no"}, 60, "a verdict") == {"yes"}
+    assert restores_everything(primary)
+
+
+def drop_in_an_outage(lab):
+    """As pgBackRest does when its queue is full. Returns the segments; the archive works again."""
+    primary, dropped = lab["n1"], backlog(lab, 3)
+    wait_for(lambda: reports_archiving(primary), 30, "the outage is reported")
+    hook(primary, "exit 0")
+    dropped.append(Archive(lab).add_row(wait=False)[1])
+    wait_for(lambda: primary.value("select last_archived_wal from pg_stat_archiver") == dropped[-1], 90, "the queue is dropped")
+    hook(primary, "")
+    return dropped
+
+
+def test_segments_that_were_dropped_in_an_outage_are_archived_afterwards(new_lab):
+    lab = build(new_lab(), data=1)
+    drop_in_an_outage(lab)
+    Archive(lab).add_row(wait=False)
+    await_verdict(lab["n1"], "yes")
+    assert restores_everything(lab["n1"]) and not archived_twice(lab)
+
+
+@pytest.mark.parametrize("way_out", ["expire", "acknowledge"])
+def test_a_segment_that_was_dropped_for_good_is_a_gap_until_the_next_backup(new_lab, way_out):
+    lab = build(new_lab())
+    primary, lost = lab["n1"], drop_in_an_outage(lab)[1]
+    damage_standbys_copies(lab, lost)
+    os.unlink(os.path.join(primary.data, "pg_wal", lost))
+    Archive(lab).add_row(wait=False)
+    found = await_verdict(primary, "no")
+    assert found["file"] == lost and not restores_everything(primary)
+    record = pathlib.Path(primary.dir, "state", "archive.json")
+    wait_for(lambda: [each["end"] - each["begin"] for each in json.loads(record.read_bytes())["ledger"]["unverified"]] == [1],
+             60, "the other segments are verified")
+    if way_out == "expire":
+        back_up_and_expire(primary)
+    else:
+        switchover, _, acknowledge = (command.split()[1:] for command in found["hint"].split('"')[1::2])
+        lab["n2"].replctl(*switchover, limit=90)
+        primary = lab.wait_healthy(60)
+        assert await_verdict(primary, "no")["file"] == lost
+        back_up(primary)
+        primary.replctl(*acknowledge)
+    await_verdict(primary, "yes", 90)
+    assert restores_everything(primary)
+
+
 def test_a_truncated_segment_is_replaced_only_after_its_removal(new_lab):
     lab = build(new_lab())
     half = pathlib.Path(Archive(lab).path, backlog(lab, 3)[0])
@@ -169,16 +269,24 @@ def reports_archiving(host):
     return any(each["check"] == "archiving" for each in warnings(host))
 
 
-def fail_over_in_an_outage(lab):
+def fail_over_in_an_outage(lab, switches=False):
+    """A slow standby can delay the new primary's segment switch. Here the switch fails instead."""
+    if not switches:
+        lab["n1"].sql("alter function pg_switch_wal() rename to switch_by_hand")
     hook(lab["n2"], "exit 1")
     primary = lose_primary(lab)
-    wait_for(lambda: not primary.sql("select name from pg_ls_archive_statusdir() where name ~ 'ready'"), 90, "every file is withdrawn")
+    waiting = "select name from pg_ls_archive_statusdir() where name ~ 'ready'"
+    if switches:
+        wait_for(lambda: primary.sql(waiting + " and name ~ '^00000002[0-9A-F]'"), 30, "the first segment waits")
+    else:
+        wait_for(lambda: not primary.sql(waiting), 90, "every file is withdrawn")
     wait_for(lambda: reports_archiving(primary), 30, "the outage is reported")
     return primary
 
 
-def test_an_outage_at_a_failover_is_reported_until_it_ends_in_a_quiet_cluster(new_lab):
-    primary = fail_over_in_an_outage(build(new_lab()))
+@pytest.mark.parametrize("switches", [False, True])
+def test_an_outage_at_a_failover_is_reported_until_it_ends_in_a_quiet_cluster(new_lab, switches):
+    primary = fail_over_in_an_outage(build(new_lab()), switches)
     holds_for(6, lambda: reports_archiving(primary), "the outage stays reported")
     hook(primary, "")
     await_verdict(primary, "yes", 120)
@@ -190,7 +298,7 @@ def test_withdrawn_files_are_no_failure_while_the_archiver_works_on_another(new_
     gate = pathlib.Path(primary.dir, "gate")
     hook(primary, f"until test -e {gate}; do sleep 0.1; done")
     primary.sql("insert into kept values (0)")
-    primary.sql("select pg_switch_wal()")
+    primary.sql("select switch_by_hand()")
     wait_for(lambda: not reports_archiving(primary), 15, "the warning ends while the segment is being archived")
     gate.touch()
     await_verdict(primary, "yes", 120)

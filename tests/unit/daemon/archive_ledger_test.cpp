@@ -1,5 +1,7 @@
 #include "archive/archive_ledger.hpp"
 
+#include <utility>
+
 #include "catch.hpp"
 #include "postgres/archive/archive_command.hpp"
 
@@ -39,6 +41,57 @@ TEST_CASE("the ledger of an abandoned timeline keeps only what is on the path") 
     CHECK(ledger.unreported == std::set<std::uint64_t>{23});
     CHECK(ledger.suspects ==
           decltype(ledger.suspects){{"00000002.history", 7}, {"000000020000000000000017", 0}});
+}
+
+TEST_CASE("a ledger without a report searches the last eight forks, and says from when it holds") {
+    constexpr std::uint64_t size = 1U << 20U;
+    std::vector<postgres::timeline_switch> history;
+    for (timeline_id left = 1; left < 12; ++left) history.push_back({left, lsn{10 * size * left}});
+    const recovery_path path(history, 12, size);
+    CHECK(continue_ledger({.waiting = {11, 105, 105}, .verified_from = 2}, path).verified_from ==
+          2);
+    auto ledger = continue_ledger({.verified_from = 2}, path);
+    CHECK(ledger.verified_from == 0);
+    list_forks(ledger, path);
+    CHECK(ledger.verified_from == 4);
+    CHECK(ledger.unreported == std::set<std::uint64_t>{40, 50, 60, 70, 80, 90, 100, 110});
+}
+
+TEST_CASE("discarded segments wait for the cluster's segment at the fork") {
+    constexpr std::uint64_t size = 1U << 20U;
+    cluster_state state;
+    state.timelines = {{1}, {2, 1, lsn{20 * size + 512}}};
+    const auto awaited = [&](postgres::segment_number own, api::segment_range waiting,
+                             timeline_id history) {
+        return awaited_segment(state, {waiting}, history, {1, own}, size);
+    };
+    CHECK_FALSE(awaited(19, {2, 20, 20}, 2));
+    CHECK(awaited(20, {2, 20, 21}, 2) == postgres::wal_segment{2, 20});
+    CHECK(awaited(25, {1, 25, 26}, 2) == postgres::wal_segment{2, 20});  // its own, old ledger
+    CHECK(awaited(20, {2, 21, 21}, 1));
+    CHECK_FALSE(awaited(20, {2, 21, 21}, 2));
+    CHECK_FALSE(awaited(20, {1, 0, 21}, 2));  // the primary keeps no ledger
+    state.timelines.push_back({3, 2, lsn{20 * size + 1024}});
+    CHECK(awaited(20, {3, 20, 20}, 3) == postgres::wal_segment{3, 20});
+    state.timelines = {{1}};
+    CHECK_FALSE(awaited(20, {1, 20, 21}, 1));
+}
+
+TEST_CASE("segments are in doubt from a failure until the backlog is gone") {
+    archiver_doubt doubt;
+    using range = api::segment_range;
+    range before{1, 5, 5};
+    const auto doubted = [&](duration at, range waiting, std::uint64_t failures, bool stuck) {
+        return doubt.see(std::exchange(before, waiting), waiting, waiting.end, failures, stuck,
+                         boot_time{} + at);
+    };
+    CHECK(doubted(0s, {1, 6, 9}, 0, false) == range{});
+    CHECK(doubted(2s, {1, 8, 12}, 3, false) == range{1, 6, 12});
+    CHECK(doubted(60s, {1, 10, 13}, 3, false) == range{1, 8, 13});
+    CHECK(doubted(62s, {1, 13, 13}, 3, false) == range{1, 10, 13});
+    CHECK(doubted(80s, {1, 14, 14}, 3, false) == range{1, 13, 14});
+    CHECK(doubted(82s, {1, 15, 15}, 3, false) == range{});
+    CHECK(doubted(130s, {1, 15, 16}, 3, true) == range{1, 15, 16});  // it hangs
 }
 
 TEST_CASE("segment ranges split and merge within their timeline") {
