@@ -15,6 +15,7 @@
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
 #include "postgres/archive/archive_status.hpp"
+#include "postgres/format/segment_check.hpp"
 #include "postgres/format/wal_file.hpp"
 
 namespace repld {
@@ -52,7 +53,8 @@ result<std::vector<std::string>> kept_files(const fs::path& folder, timeline_id 
 result<archived_copy> judge_unfinished(const fs::path& own, const fs::path& got) {
     std::ifstream ours(own, std::ios::binary);
     std::ifstream theirs(got, std::ios::binary);
-    if (!ours || !theirs) return archived_copy::unknown;
+    if (!ours || !theirs || !postgres::is_wal_file(got, own.filename().native()))
+        return archived_copy::unknown;
     using bytes = std::istreambuf_iterator<char>;
     const auto ends =
         std::mismatch(bytes(theirs), bytes(), bytes(ours), bytes(),

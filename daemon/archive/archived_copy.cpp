@@ -83,12 +83,12 @@ struct archive_probe {
 
 task<void> run_probe(postgres::local_server& server, std::string restore_command, std::string name,
                      fs::path got, std::shared_ptr<archive_probe> probe) {
-    const auto given = co_await postgres::fetch_archived(std::move(restore_command),
-                                                         server.settings().data_directory,
-                                                         std::move(name), got, fetch_limit);
-    std::function<result<bool>()> remove = [got] {
+    const auto given = co_await postgres::fetch_archived(
+        std::move(restore_command), server.settings().data_directory, name, got, fetch_limit);
+    std::function<result<bool>()> remove = [got, name] {
+        const bool is_wal = postgres::is_wal_file(got, name);
         std::error_code failed;
-        return result<bool>(fs::remove(got, failed));
+        return result<bool>(fs::remove(got, failed) && is_wal);
     };
     const auto there = co_await server.read_disk(std::move(remove), compare_limit);
     if (given && there) probe->there = given.value() && there.value();
@@ -174,7 +174,6 @@ task<examined_copy> examine_archived(postgres::local_server& server, std::string
 // finish: a killed barman-wal-restore leaves truncated files in its spool.
 task<std::optional<bool>> archive_has(postgres::local_server& server, std::string restore_command,
                                       std::string name, fs::path scratch, duration limit) {
-    constexpr std::uintmax_t more_than_an_error_page = 65536;
     constexpr unsigned scratch_files = 64;
     static unsigned calls = 0;
     const fs::path got = scratch / fmt::format("asked-for-{}", calls++ % scratch_files);
@@ -184,14 +183,14 @@ task<std::optional<bool>> archive_has(postgres::local_server& server, std::strin
     const boot_time deadline = platform::boot_now() + limit;
     const auto executor = co_await asio::this_coro::executor;
     const auto probe = std::make_shared<archive_probe>(archive_probe{asio::steady_timer(executor)});
-    async::spawn(executor,
-                 run_probe(server, std::move(restore_command), std::move(name), got, probe));
+    async::spawn(executor, run_probe(server, std::move(restore_command), name, got, probe));
     while (!probe->ended && platform::boot_now() < deadline) {
         probe->wake.expires_after(std::chrono::milliseconds(5));
         co_await probe->wake.async_wait(as_result);
         if (probe->ended) break;
-        const auto size = co_await server.read_disk(async::job(size_of_file, got), limit);
-        if (size.value_or(0) >= more_than_an_error_page) co_return true;
+        const auto begun =
+            co_await server.read_disk(async::job(postgres::is_wal_file, got, name), limit);
+        if (begun.value_or(false)) co_return true;
     }
     co_return probe->there;
 }

@@ -19,7 +19,6 @@ constexpr duration look_interval = std::chrono::minutes(2);
 constexpr duration no_answer_pause = std::chrono::seconds(10);
 constexpr duration primary_ask_limit = std::chrono::seconds(10);
 constexpr duration promotion_ask_limit = std::chrono::seconds(2);
-constexpr timeline_id foreign_timelines_max = 16;
 
 }  // namespace
 

@@ -16,6 +16,8 @@
 
 namespace repld {
 
+inline constexpr timeline_id foreign_timelines_max = 16;  // that are searched in a row
+
 class foreign_timeline {
 public:
     // From time to time. Precondition for look(): the archive has every history file up to

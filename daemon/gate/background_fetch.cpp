@@ -19,6 +19,7 @@
 #include "platform/files.hpp"
 #include "platform/parse_number.hpp"
 #include "postgres/archive/archive_order.hpp"
+#include "postgres/format/segment_check.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/format/wal_scan.hpp"
 #include "process/proc_table.hpp"
@@ -158,8 +159,12 @@ private:
         const std::optional<int> status = wait_for(command, timeout);
         record_.timeouts = status ? 0 : record_.timeouts + 1;
         std::error_code failed;
-        if (status == 0) fs::rename(data_ / path, spool_ / name, failed);
-        if (status == 0 && !failed) return fetch_outcome::fetched;
+        // The gate rejects and reports a bad segment.
+        if (status == 0 &&
+            (kind_ == fetch_kind::segment || postgres::is_wal_file(data_ / path, name))) {
+            fs::rename(data_ / path, spool_ / name, failed);
+            if (!failed) return fetch_outcome::fetched;
+        }
         if (!status) end_descendants(command);
         fs::remove(data_ / path, failed);
         if (!status) return fail(fmt::format("did not finish within {} s", timeout / 1s));

@@ -104,7 +104,8 @@ private:
         is_awaited_ = [&] { return postgres::is_awaited(facts_, wanted); };
         const std::string previous =
             postgres::segment_name({wanted.timeline, wanted.number - 1}, facts_.segment_size);
-        const bool follows = last.outcome == fetch_outcome::delivered && last.name == previous;
+        const bool follows = last.outcome == fetch_outcome::delivered && last.name == previous &&
+                             own.written_bytes == 0;
         const bool is_reported =
             postgres::segment_start(wanted.number, facts_.segment_size) < facts_.state.reported;
         for (int attempt = 1; auto record = await_fetch(follows); ++attempt) {

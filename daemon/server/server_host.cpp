@@ -516,7 +516,12 @@ task<server_task_done> server_host::one(promote_server t) {
     // The start that follows installs the gate.
     if (number.hangs && archive_gate_.needs_restart())
         co_return failed(error{errc::timed_out, "restore_command hangs"});
-    if (number.skip) co_return std::move(*number.skip);
+    if (number.skip) {
+        // A command may return the same file whatever it is asked for.
+        number.skip->untouched &= ++skipped_ < foreign_timelines_max;
+        co_return std::move(*number.skip);
+    }
+    skipped_ = 0;
     const timeline_id parent = own.end.timeline;
     // The start that follows drops that target. If it cannot, somebody has to be promoted anyway.
     auto find_target = async::job(foreign_target, server_.settings().data_directory,

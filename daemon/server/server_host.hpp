@@ -139,6 +139,7 @@ private:
     boot_time quick_until_{};
     node_id wal_gone_at_ = 0;
     timeline_id refused_target_ = 0;
+    timeline_id skipped_ = 0;        // numbers in a row, before a promotion
     timeline_id wrote_on_ = 0;       // when it last led
     bool called_ = false;            // for a look, since the last one began
     bool archive_has_more_ = false;  // a promotion that has skipped a number does not ask again

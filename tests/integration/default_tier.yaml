@@ -105,6 +105,7 @@ archive_gate:
   - test_archive_gate.py::test_no_failover_depends_on_the_archive[exit_255-switchover-sync]
   - test_archive_gate.py::test_no_failover_depends_on_the_archive[damaged-crash-sync]
   - test_archive_gate.py::test_no_failover_depends_on_the_archive[unfinished-cold_start-sync]
+  - test_archive_gate.py::test_no_failover_depends_on_the_archive[error_page-crash-async]
   - test_archive_gate.py::test_no_failover_depends_on_the_archive[hang-lost_host-async]
   - test_archive_gate.py::test_an_asynchronous_failover_uses_wal_that_only_the_archive_has[healthy]
 restore_command:

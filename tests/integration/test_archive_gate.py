@@ -70,7 +70,7 @@ def test_no_failover_depends_on_the_archive(trio, behave, behaviour, event, mode
     set_mode(trio, int(mode == "sync"))
     Archive(trio).add_row()
     old = trio.primary()
-    term = trio.show(old)["term"]
+    term, timeline = trio.show(old)["term"], archived.timeline_of(old)
     old.sql("insert into padding select md5(n::text) from generate_series(1, 3000) n")
     rows = old.value("select count(*) from padding")
     trio.wait_replicated(old)
@@ -86,6 +86,7 @@ def test_no_failover_depends_on_the_archive(trio, behave, behaviour, event, mode
     new.sql("insert into padding values ('after')", deadline=30)
     # The benchmark bad_archive measures the delay. One call of the slowest command would exceed this.
     assert time.monotonic() - begun < 20 * PATIENCE
+    assert archived.timeline_of(new) <= timeline + 2 * (trio.show(new)["term"] - term), "an election skips one number at most"
     if event is lost_host:
         trio.start_daemon(old)
     trio.wait_healthy(90)

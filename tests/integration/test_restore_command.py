@@ -79,7 +79,7 @@ def test_a_base_backup_restores_elsewhere(lab, source, program):
     """With the command that it brings along. An outage of the archive fails the recovery instead of ending it early."""
     host, target, down = lab["n2"], pathlib.Path(lab.dir, "restored"), pathlib.Path(lab.dir, "outage")
     with open(os.path.join(host.data, source), "a", encoding="utf-8") as file:
-        file.write(f"restore_command = 'test -e {down} && exit 255; cp {Archive(lab).path}/%f \"%p\" # 100%%'\n")
+        file.write(f"restore_command = 'test -e {down} && exit 255; test $(printf %%fx 1 | wc -c) = 9 && cp {Archive(lab).path}/%f \"%p\" # a'\n")
     host.replctl("node", "service", "--action", "restart")
     assert is_gated(host)
     host.pg("pg_basebackup", "-d", host.local_dsn, "-D", str(target), "-c", "fast")

@@ -1,7 +1,7 @@
 """A restore_command that misbehaves in a chosen way. The tests of the archive gate and the random tester share it."""
 import os
 
-COMMANDS = ("exit_255", "not_installed", "signal", "hang", "slow_failure")
+COMMANDS = ("exit_255", "not_installed", "signal", "hang", "slow_failure", "error_page", "noise")
 FILES = ("short", "damaged", "unfinished", "foreign")
 BEHAVIOURS = COMMANDS + FILES
 MESSAGE = "ssh: connect to host backup port 22: Connection refused"
@@ -18,6 +18,8 @@ not_installed) exec /nonexistent/wal-fetch ;;
 signal) kill -TERM $$ ;;
 hang) while [ "$(cat "$behaviour" 2>/dev/null)" = hang ]; do sleep 1; done ;;
 slow_failure) sleep 20; exit 1 ;;
+error_page) "$@" || echo "404 Not Found" > "$path"; exit ;;
+noise) exec head -c 16777216 /dev/urandom > "$path" ;;
 slow=*) sleep "${{now#slow=}}" ;;
 ?*)
     if [ ${{#name}} = 24 ] && [ -e standby.signal ] && cp "pg_wal/$name" "$path" 2>/dev/null; then

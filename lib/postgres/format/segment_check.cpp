@@ -1,8 +1,10 @@
 #include "postgres/format/segment_check.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cstring>
 #include <fstream>
+#include <iomanip>
 #include <limits>
 
 #include "postgres/format/wal_file.hpp"
@@ -35,6 +37,22 @@ std::uint64_t continuation_end(const wal_pages& pages, const segment_header& fir
 }
 
 }  // namespace
+
+bool is_wal_file(const std::filesystem::path& file, std::string_view name) {
+    std::ifstream in(file, std::ios::binary);
+    if (name.ends_with(".history")) {
+        std::string line;
+        while (in >> std::ws && in.peek() == '#') std::getline(in, line);
+        timeline_id parent = 0;
+        return in >> parent >> std::setw(32) >> line && parse_lsn(line).has_value();
+    }
+    segment_header header{};
+    std::array<char, sizeof header> bytes{};
+    in.read(bytes.data(), bytes.size());
+    std::memcpy(static_cast<void*>(&header), bytes.data(), sizeof header);
+    return in && (name.ends_with(".backup") ||
+                  (valid_segment_size(header.segment_size) && header.page_size == wal_page_size));
+}
 
 segment_contents check_segment(const std::filesystem::path& file,
                                const std::filesystem::path& following) {

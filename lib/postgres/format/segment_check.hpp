@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <string_view>
 
 #include "core/types.hpp"
 
@@ -25,6 +26,10 @@ struct segment_contents {
     std::uint64_t valid_bytes = 0;  // recovery reads nothing after them
     bool complete = false;          // recovery would go on to the next segment
 };
+
+// Whether it begins like a history file or a segment, as `name` says it should. A command such as
+// curl succeeds with an error page.
+[[nodiscard]] bool is_wal_file(const std::filesystem::path& file, std::string_view name);
 
 // A record that continues in the next segment is checksummed only if `following` is that file. An
 // unreadable file, or one of another kind, has no valid bytes.

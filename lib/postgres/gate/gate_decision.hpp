@@ -52,7 +52,7 @@ struct local_segment {
 // A promotion knows that the archive has it, so a failure is retried.
 [[nodiscard]] bool is_awaited(const gate_facts& facts, wal_segment segment);
 // When recovery goes on without a fetch that has not ended. `follows`: the previous segment was
-// just delivered.
+// just delivered, and pg_wal has nothing of this one.
 [[nodiscard]] boot_time wait_until(const gate_facts& facts, const fetch_record& fetch, bool awaited,
                                    bool follows);
 

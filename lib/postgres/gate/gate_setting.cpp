@@ -72,8 +72,8 @@ std::string gated_command(const gate_paths& gate, const std::string& command, bo
     // program does not read postgresql.auto.conf.
     const std::string lookup = fmt::format(
         R"sh(c=$(exec 2>&-; eval "$(cat postmaster.opts)" -D. -Crestore_command )sh"
-        R"sh(--data_directory=/ | sed "s,%%f,%f,g;s,%%p,%p,g;s,%%r,{},g;s,%%%%,%%,g"); )sh"
-        R"sh(test "$c" && exec sh -c "$c")sh",
+        R"sh(--data_directory=/ | sed "s,%%%%,\x01,g;s,%%f,%f,g;s,%%p,%p,g;s,%%r,{},g;)sh"
+        R"sh(s,\x01,%%,g"); test "$c" && exec sh -c "$c")sh",
         oldest != nullptr ? oldest : oldest_segment_name);
     std::string copy = command;
     std::ranges::replace(copy, '\n', ';');  // postgresql.auto.conf cannot have it
