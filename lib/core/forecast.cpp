@@ -22,6 +22,8 @@ ballot_answer yes_if(bool condition) {
     return condition ? ballot_answer::yes : ballot_answer::no;
 }
 
+enum class given_up { none, lost, all };
+
 class forecaster {
 public:
     forecaster(const forecast_input& input, const node_set& lost, const readiness& primary,
@@ -45,7 +47,7 @@ private:
     [[nodiscard]] bool holds_every_commit() const;
     [[nodiscard]] bool can_confirm(node_id id, node_id primary) const;
     [[nodiscard]] loss_obstacle obstacle_to(const remedy& needed) const;
-    [[nodiscard]] sync_target target_of(node_id primary, bool after_delay) const;
+    [[nodiscard]] sync_target target_of(node_id primary, given_up which) const;
     [[nodiscard]] duration round_trip(node_id from, node_id to) const;
     [[nodiscard]] duration until_majority(const auto& time_of) const;
     [[nodiscard]] duration election_time(node_id candidate) const;
@@ -342,15 +344,16 @@ bool forecaster::can_confirm(node_id id, node_id primary) const {
     return ready->streams_from == primary || !ready->cannot_follow.contains(primary);
 }
 
-// The set that `primary` would aim for, before or after it has given up the absent standbys.
-sync_target forecaster::target_of(node_id primary, bool after_delay) const {
+// The set that `primary` would aim for when it has given up those of the absent standbys.
+sync_target forecaster::target_of(node_id primary, given_up which) const {
     const cluster_settings& settings = state_.settings;
     const member* own = state_.find(primary);
     std::vector<standby_choice> standbys;
     for (const member& m : state_.members) {
         if (m.id == primary || !m.may_be_synchronous()) continue;
         standby_choice c{m.id, m.priority, can_confirm(m.id, primary)};
-        c.gone = after_delay && !c.streaming;
+        c.gone = which == given_up::all ? !c.streaming
+                                        : which == given_up::lost && survivor(m.id) == nullptr;
         c.cascades = wished_upstream(state_, m.id) != 0 && m.upstream != primary;
         c.remote = settings.survive == failure_domain::location && own != nullptr &&
                    m.location != own->location;
@@ -372,14 +375,19 @@ void forecaster::predict_commits(node_id primary, bool has_majority, forecast& r
     };
     const commit_rule in_effect =
         matching_rule(*state_.sync, primary, settings.strict ? settings.synchronous : 0);
-    const sync_target at_first = target_of(primary, false);
-    const sync_target at_last = target_of(primary, true);
+    const sync_target at_first = target_of(primary, given_up::none);
+    const sync_target at_last = target_of(primary, given_up::all);
     if (has_majority) result.degrades = at_last.needed < settings.synchronous;
     if (confirms(in_effect.standbys, in_effect.needed) &&
         (!has_majority || confirms(at_first.members, at_first.needed)))
         return;
     if (has_majority && confirms(at_last.members, at_last.needed)) {
-        result.downtime = result.downtime.value_or(duration::zero()) + settings.degrade_delay;
+        // For a lost node the delay runs during the failover, for any other only after it.
+        const sync_target without_lost = target_of(primary, given_up::lost);
+        const duration failover = result.downtime.value_or(duration::zero());
+        result.downtime = !settings.strict && confirms(without_lost.members, without_lost.needed)
+                              ? std::max(failover, settings.degrade_delay)
+                              : failover + settings.degrade_delay;
         return;
     }
     result.verdict = loss_verdict::blocked;

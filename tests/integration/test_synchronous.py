@@ -6,7 +6,7 @@ import time
 import psycopg2
 import pytest
 
-from conftest import LEASE, SETTINGS
+from conftest import LEASE, PATIENT, PATIENT_LEASE, SETTINGS
 from hosts import others
 from lab.lab import holds_for, wait_for, writes_continue
 
@@ -240,3 +240,24 @@ def test_a_spread_checkpoint_delays_neither_a_failover_nor_a_new_list(new_lab):
     wait_for(lambda: synchronous(lab, 1), 30, "commits wait for the standby again")
     assert goes_on()
     assert events(new, "synchronous_change_failed") == []
+
+
+def test_degrade_delay_runs_during_a_failover(new_lab):
+    delay = 8
+    lab = new_lab().build(data=2, settings_={**PATIENT, "synchronous": "1", "degrade_delay": f"{delay}s"})
+    old = lab.primary()
+    new, = others(lab, old)
+
+    def predicted():
+        return new.replctl("cluster", "whatif", "--lose", old.name, form="json").json["rows"][0]
+    wait_for(lambda: predicted()["data_loss"] == "none", 30, "commits wait for the standby")
+    downtime = predicted()["downtime_seconds"]
+    with lab.writers() as record:
+        wait_for(lambda: record.acknowledged(old.name), 20, "writes")
+        old.power_off()
+        wait_for(lambda: record.acknowledged(new.name), 60, "writes resume")
+    # The delay counts from the last heartbeat.
+    assert delay - 1.5 < record.longest_gap().seconds < delay + PATIENT_LEASE / 2
+    assert delay <= downtime < delay + PATIENT_LEASE / 2
+    assert record.lost(new) == []
+    wait_for(lambda: events(new, "synchronous_degraded"), 20, "the event")

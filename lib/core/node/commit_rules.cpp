@@ -30,13 +30,14 @@ commit_rule asynchronous_rule(bool hold) {
 }  // namespace
 
 commit_rules::commit_rules(const node_config& config, outbox& out, own_server& postgres,
-                           rounds& rounds, reign& reign)
+                           const others& heard, rounds& rounds, reign& reign)
     : config_(config),
       out_(out),
       now_(out.now()),
       durable_(out.durable()),
       postgres_(postgres),
       server_(postgres.seen()),
+      others_(heard),
       rounds_(rounds),
       reign_(reign) {}
 
@@ -49,17 +50,23 @@ void commit_rules::begin(bool uncertain) {
     commit_due_ = {};
     since_ = {};
     away_since_.clear();
+    inherited_.clear();
     progress_.clear();
     not_before_ = {};
     listed_.clear();
     listing_.clear();
 }
 
+void commit_rules::take_over_delays() {
+    const std::optional<synchronous_set>& set = rounds_.sent_value().sync;
+    if (!set || !in_force(rule::delay_spans_failover)) return;
+    for (const node_id id : set->members) inherited_[id] = others_.primary_heard_at();
+}
+
 void commit_rules::wake(alarm& next) const {
     next.at(not_before_);
     next.at(commit_due_);
-    for (const auto& [id, since] : away_since_)
-        next.at(since + rounds_.sent_value().settings.degrade_delay);
+    for (const auto& [id, since] : away_since_) next.at(gone_at(id, since));
     if (rounds_.sent_value().sync)
         for (const auto& [id, progress] : progress_)
             if (progress.is_stalled())
@@ -222,6 +229,7 @@ std::vector<standby_choice> commit_rules::standby_choices() {
         const bool silent = c.streaming && progress != progress_.end() &&
                             progress->second.silent_for(agreed.settings.degrade_delay);
         const bool blocks = lags_.contains(m.id) && lags_.at(m.id).blocks;
+        if (c.streaming) inherited_.erase(m.id);
         if (silent || blocks || server_.shutting_down.contains(m.id)) {
             c.streaming = false;
             c.gone = true;
@@ -233,7 +241,7 @@ std::vector<standby_choice> commit_rules::standby_choices() {
             away_since_[m.id] = now_;  // R20: that is no reason to weaken the rule
         } else {
             const auto [it, first] = away_since_.emplace(m.id, absent_since(m.id));
-            c.gone = now_ - it->second >= agreed.settings.degrade_delay;
+            c.gone = now_ >= gone_at(m.id, it->second);
         }
         others.push_back(c);
     }
@@ -256,6 +264,17 @@ boot_time commit_rules::absent_since(node_id standby) const {
         return *progress->second.owes_since();
     return now_ -
            std::min(server_.longest_commit_wait, rounds_.committed()->settings.heartbeat_interval);
+}
+
+// Nor does a failover restart it, unless the node's daemon answers and may bring the server back.
+boot_time commit_rules::gone_at(node_id standby, boot_time away_since) const {
+    const cluster_settings& settings = rounds_.sent_value().settings;
+    const auto inherited = inherited_.find(standby);
+    if (inherited == inherited_.end() || settings.strict || rounds_.answered_lately(standby))
+        return away_since + settings.degrade_delay;
+    boot_time heard = inherited->second;
+    if (const auto silent = others_.silent_for(standby)) heard = std::max(heard, now_ - *silent);
+    return std::min(away_since, heard) + settings.degrade_delay;
 }
 
 // How far the standbys are, by this look.

@@ -6,6 +6,7 @@
 #include <optional>
 #include <vector>
 
+#include "core/node/others.hpp"
 #include "core/node/reign.hpp"
 #include "core/sync_set.hpp"
 
@@ -13,11 +14,13 @@ namespace repld {
 
 class commit_rules {
 public:
-    commit_rules(const node_config& config, outbox& out, own_server& postgres, rounds& rounds,
-                 reign& reign);
+    commit_rules(const node_config& config, outbox& out, own_server& postgres, const others& heard,
+                 rounds& rounds, reign& reign);
 
     // A lead begins. `uncertain`: the previous daemon may have left a change half-done.
     void begin(bool uncertain);
+    // After begin(), if the lead was won in an election.
+    void take_over_delays();
     // The server was started again: the rule is read anew.
     void forget() { in_effect_.reset(); }
     // After each look at the server: how far the standbys are.
@@ -59,6 +62,7 @@ private:
     [[nodiscard]] std::vector<standby_choice> standby_choices();
     void look_at(boot_time due);
     [[nodiscard]] boot_time absent_since(node_id standby) const;
+    [[nodiscard]] boot_time gone_at(node_id standby, boot_time away_since) const;
     [[nodiscard]] bool target_has_flushed(const sync_target& target) const;
     void take_step(const sync_step& step, const sync_target& target);
 
@@ -68,6 +72,7 @@ private:
     const durable_state& durable_;
     own_server& postgres_;
     const server_observation& server_;
+    const others& others_;
     rounds& rounds_;
     reign& reign_;
 
@@ -76,6 +81,9 @@ private:
     bool seen_since_ = false;  // PostgreSQL was looked at after it came into effect
     lsn since_{};              // WAL end, read after it came into effect (L0)
     std::map<node_id, boot_time> away_since_;  // data nodes that do not stream
+    // Members of S that have not streamed since the election, and until when they may have
+    // confirmed the previous primary's commits.
+    std::map<node_id, boot_time> inherited_;
     std::map<node_id, flush_progress> progress_;
     struct lags {
         lag_watch flush, replay;

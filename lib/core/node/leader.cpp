@@ -22,8 +22,8 @@ constexpr int confirm_waits = 3;
 }  // namespace
 
 leader::leader(const node_config& config, outbox& out, standing& role, own_server& postgres,
-               guard_watch& guard, voter& votes, const identity& identity, pause_record& pause,
-               rounds& rounds, reign& reign, leaving& leaving)
+               const others& heard, guard_watch& guard, voter& votes, const identity& identity,
+               pause_record& pause, rounds& rounds, reign& reign, leaving& leaving)
     : config_(config),
       out_(out),
       now_(out.now()),
@@ -38,7 +38,7 @@ leader::leader(const node_config& config, outbox& out, standing& role, own_serve
       reign_(reign),
       leaving_(leaving),
       next_(config, out, postgres, guard, votes, rounds, reign, identity),
-      rules_(config, out, postgres, rounds, reign),
+      rules_(config, out, postgres, heard, rounds, reign),
       switchover_(config, out, postgres, rounds, reign, rules_),
       changes_(config, out, postgres, rounds, reign, rules_),
       loans_(config, out, postgres, rounds),
@@ -59,6 +59,7 @@ void leader::begin(reign::phase at, const ballot& under, nonce attempt, cluster_
 
 void leader::be_elected(const ballot& under, nonce attempt, cluster_state first_value) {
     begin(reign::phase::electing, under, attempt, std::move(first_value));
+    rules_.take_over_delays();
     rounds_.send_round_to_all();
 }
 

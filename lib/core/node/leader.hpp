@@ -17,8 +17,8 @@ namespace repld {
 class leader {
 public:
     leader(const node_config& config, outbox& out, standing& role, own_server& postgres,
-           guard_watch& guard, voter& votes, const identity& identity, pause_record& pause,
-           rounds& rounds, reign& reign, leaving& leaving);
+           const others& heard, guard_watch& guard, voter& votes, const identity& identity,
+           pause_record& pause, rounds& rounds, reign& reign, leaving& leaving);
 
     // --- its beginning
     void be_elected(const ballot& under, nonce attempt, cluster_state first_value);

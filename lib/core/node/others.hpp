@@ -39,6 +39,10 @@ public:
     bool follow(const contact& now);
     // The last contact with a leader whose server was writable.
     [[nodiscard]] const std::optional<contact>& last_primary() const { return last_primary_; }
+    // The time of that contact; the start, if there was none.
+    [[nodiscard]] boot_time primary_heard_at() const {
+        return last_primary_ ? last_primary_->at : started_;
+    }
     void forget_leader() { contact_.reset(); }
     // Since the last message of any leader, this node included, or the start.
     [[nodiscard]] duration without_leader() const { return out_.now() - led_at_; }
@@ -110,6 +114,7 @@ private:
     std::map<node_id, boot_time> heard_;
     std::optional<contact> contact_;
     std::optional<contact> last_primary_;
+    boot_time started_ = out_.now();
     boot_time led_at_ = out_.now();
     bool expects_primary_ = true;
     boot_time later_era_at_ = out_.now();

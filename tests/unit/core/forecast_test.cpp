@@ -84,6 +84,21 @@ TEST_CASE("forecast: WAL in flight does not change the successor, a stall or a b
     CHECK(forecast_loss(input, {1}).downtime == w.value(1).settings.lease_duration + 30s);
 }
 
+TEST_CASE("forecast: degrade_delay runs during the failover, but only for a lost node") {
+    script w({.data = 3, .witnesses = 2});
+    w.create_and_join_all();
+    REQUIRE(w.set("synchronous", "2"));
+    REQUIRE(w.run_until([&] { return w.value(1).sync && w.value(1).sync->slack() == 2; }));
+    w.run_for(1s);
+    forecast_input input = readiness_of_all(w);
+    CHECK(forecast_loss(input, {1}).downtime == 10s);
+    input.current.value.settings.degrade_delay = 3s;
+    CHECK(forecast_loss(input, {1}).downtime == 6s);
+    input.nodes[2].cannot_follow = {3};
+    input.nodes[3].cannot_follow = {2};
+    CHECK(forecast_loss(input, {1}).downtime == 9s);
+}
+
 TEST_CASE("forecast: a drained standby that is stopped still has its data") {
     script w({.data = 3});
     w.create_and_join_all();

@@ -35,6 +35,13 @@ bool always_found(unsigned s, unsigned q, unsigned standbys, unsigned needed) {
     return true;
 }
 
+void begin_synchronous(script& w, unsigned standbys) {
+    w.create_and_join_all();
+    REQUIRE(w.set("synchronous", std::to_string(standbys)));
+    REQUIRE(w.run_until([&] { return w.value(2).sync && w.value(2).sync->slack() == standbys; }));
+    w.run_for(2s);
+}
+
 }  // namespace
 
 TEST_CASE("R20: q + k' >= |S u S'| says what counting all subsets says") {
@@ -198,6 +205,61 @@ TEST_CASE("R21 the end of a silent standby's walsender does not restart degrade_
     w.run_for(std::chrono::milliseconds(9500));
     CHECK(members().size() == 2);
     CHECK(w.run_until([&] { return members().size() == 1; }, std::chrono::seconds(3)));
+    CHECK_SAFE(w);
+}
+
+TEST_CASE("R21 a failover does not restart degrade_delay for a lost host") {
+    for (const duration delay : {10s, 6s}) {
+        CHECK(holds_and_is_needed(rule::delay_spans_failover, [&] {
+            script w({.data = 2, .witnesses = 1, .settings = {.degrade_delay = delay}});
+            begin_synchronous(w, 1);
+            w.power_off(1);
+            w.run_for(delay - 1100ms);  // the last heartbeat was up to a second before
+            CHECK(w.count_said("synchronous_degraded", 2) == 0);
+            w.run_for(1600ms);
+            CHECK_SAFE(w);
+            return w.value(2).sync->members != node_set{2};
+        }));
+    }
+}
+
+TEST_CASE("R21 after a failover, a node that is not known to be lost has the whole delay") {
+    SECTION("the former primary's daemon answers, also if it does so late") {
+        const bool reboots = GENERATE(false, true);
+        script w({.data = 2, .witnesses = 1});
+        begin_synchronous(w, 1);
+        w.at(1).arranged.fails_to_start = true;
+        reboots ? w.power_off(1) : w.crash_postmaster(1);
+        REQUIRE(w.run_until([&] { return w.leader() == 2; }));
+        if (reboots) w.power_on(1);
+        w.run_for(9s);
+        CHECK(w.count_said("synchronous_degraded", 2) == 0);
+        CHECK(w.run_until([&] { return w.count_said("synchronous_degraded", 2) == 1; }, 2s));
+    }
+    SECTION("it has streamed from the new primary, and only its daemon has long been silent") {
+        script w({.data = 2, .witnesses = 1});
+        begin_synchronous(w, 1);
+        w.crash_postmaster(1);
+        REQUIRE(w.run_until([&] { return w.leader() == 2 && w.all_stream(); }));
+        w.run_for(2s);
+        w.stop_daemon(1);
+        w.run_for(20s);
+        w.power_off(1);
+        w.run_for(8s);
+        CHECK(w.count_said("synchronous_degraded", 2) == 0);
+    }
+}
+
+TEST_CASE("R21 a standby that is lost with the primary is not dated by the last election") {
+    script w({.data = 3, .witnesses = 2});
+    begin_synchronous(w, 2);
+    w.run_for(30s);
+    w.power_off(1);
+    w.power_off(3);
+    w.run_for(8900ms);
+    REQUIRE(w.leader() == 2);
+    CHECK(w.count_said("synchronous_degraded", 2) == 0);
+    CHECK(w.run_until([&] { return w.value(2).sync->members == node_set{2}; }, 2s));
     CHECK_SAFE(w);
 }
 
