@@ -31,17 +31,17 @@ expect lost 0
    8.876s  n2    promoting PostgreSQL to timeline 2
    8.959s  n2    PostgreSQL accepts writes on 0/30D5A07 on timeline 2
    8.961s  n2    this node is now the primary on timeline 2, which begins at 0/30D59B7
+   8.962s  n2    failover needs both n1 and n2 to respond
+   8.964s  n2    no synchronous standby is available; commits are asynchronous and automatic failover is disabled until one returns
+   8.964s  n2    commits wait for no standby
    8.969s  n2    archives 00000002.history
    9.392s  n1    not promoting this node yet: no majority (1 of 3 voters agree)
-   9.462s  n2    failover needs both n1 and n2 to respond
-   9.465s  n2    no synchronous standby is available; commits are asynchronous and automatic failover is disabled until one returns
-   9.465s  n2    commits wait for no standby
-  12.223s  n1    rejoining this node: its WAL (0/30E06C4 on timeline 1) has diverged from the cluster at 0/30D59B7 on timeline 1
-  12.481s  n1    throws away its WAL from 0/30E06C4 on timeline 1, is now at 0/312EF06 on timeline 2
-  12.524s  n1    was rewound
-  12.725s  n2    failover needs both n1 and n2 to respond
-  12.728s  n2    commits wait for n1
-  12.969s  n2    synchronous replication is active: commits wait for n1
+  12.226s  n1    rejoining this node: its WAL (0/30E06C4 on timeline 1) has diverged from the cluster at 0/30D59B7 on timeline 1
+  12.484s  n1    throws away its WAL from 0/30E06C4 on timeline 1, is now at 0/3130CCD on timeline 2
+  12.527s  n1    was rewound
+  12.813s  n2    failover needs both n1 and n2 to respond
+  12.816s  n2    commits wait for n1
   13.000s  world all faults end
+  13.166s  n2    synchronous replication is active: commits wait for n1
   14.700s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 0
