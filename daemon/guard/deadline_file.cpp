@@ -5,7 +5,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
+#include <charconv>
 
 #include "guard/names.hpp"
 
@@ -50,6 +52,15 @@ bool deadline_file::open_file() noexcept {
     const int failed = ::posix_fallocate(fd_.get(), 0, file_bytes);
     errno = failed;
     return failed == 0;
+}
+
+duration deadline_file::load_margin() const noexcept {
+    const platform::unique_fd fd(::openat(run_, margin_name, O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    std::array<char, 24> text{};
+    if (!fd.valid() || ::read(fd.get(), text.data(), text.size()) <= 0) return {};
+    duration::rep count = 0;
+    std::from_chars(text.data(), text.data() + text.size(), count);
+    return duration(std::max<duration::rep>(count, 0));
 }
 
 bool deadline_file::removed() const noexcept {

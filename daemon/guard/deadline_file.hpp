@@ -27,6 +27,9 @@ public:
     // and a crash of the kernel ends it.
     [[nodiscard]] bool store(deadline_record record) noexcept;
 
+    // From the daemon's file beside this one. 0: there is none, as with an earlier release.
+    [[nodiscard]] duration load_margin() const noexcept;
+
     [[nodiscard]] const short_text<boot_id_bytes_max>& boot_id() const noexcept { return boot_id_; }
 
     // Somebody has removed the file. The next store() creates it again.

@@ -159,17 +159,37 @@ void guard::loop() noexcept {
         if (!fire_.under_way() && armed() && now_ >= *record_.armed_until) begin_fire();
         if (fire_.under_way()) advance_fire();
         if (now_ >= next_tick_) tick();
+        if (now_ >= shutdown_time()) begin_shutdown();
         send_answer();
     }
+}
+
+boot_time guard::shutdown_time() const noexcept {
+    const bool due =
+        armed() && margin_ > duration::zero() && !shutdown_begun_ && !fire_.under_way();
+    return due ? *record_.armed_until - margin_ : boot_time::max();
+}
+
+// In place of the daemon (R29), so that the standbys get all WAL. Nothing waits for the result.
+void guard::begin_shutdown() noexcept {
+    shutdown_begun_ = true;
+    disk_.ask(disk_job::put_signal);
+    const pid_t postmaster = server_.postmaster(record_.folder);
+    if (postmaster == 0) return;
+    say("repld is not running, shutting down %s", record_.data_directory.c_str());
+    server_.noted.note_listed(postmaster);
+    request_fast_shutdown(postmaster);
 }
 
 void guard::begin_fire() noexcept {
     if (successor_) cancel_succession();
     say("the deadline has passed, fencing %s", record_.data_directory.c_str());
-    fire_.begin(now_, *record_.armed_until,
-                connections_.attached() != connections::nobody
-                    ? "repld did not renew the lease in time"
-                    : "the lease expired while repld was not running");
+    fire_.begin(
+        now_, *record_.armed_until,
+        connections_.attached() != connections::nobody ? "repld did not renew the lease in time"
+        : shutdown_begun_
+            ? "repld was not running, so it requested a fast shutdown before the lease expired"
+            : "the lease expired while repld was not running");
     // Exiting backends starve a guard at normal priority, so all are stopped before any is killed:
     // the known ones at once, the rest after the search. Without a folder no kill may follow.
     const bool kills = record_.folder.inode != 0;
@@ -207,7 +227,7 @@ bool guard::may_end() noexcept {
 }
 
 boot_time guard::next_wake() const noexcept {
-    boot_time wake = next_tick_;
+    boot_time wake = std::min(next_tick_, shutdown_time());
     if (newcomer_) wake = std::min(wake, now_ + newcomer_pass);
     if (successor_) wake = std::min(wake, successor_->confirm_by);
     if (fire_.under_way())
@@ -294,10 +314,13 @@ void guard::tick() noexcept {
         say("could not listen in the run directory: %s", std::strerror(errno));
     if (file_.removed()) store_record();
     if (fire_.under_way() || !armed()) return;
+    if (connections_.attached() == connections::nobody && !lives(record_.daemon))
+        margin_ = file_.load_margin();
     // A host that shuts down stops its servers; a guard that is to end need not wait for the
-    // deadline of one that is gone.
-    if (wants_to_exit() && gone_.confirm(record_.folder.inode != 0 &&
-                                         server_.life(record_.folder) == server_life::gone))
+    // deadline of one that is gone. After its own shutdown it does, and leaves the note.
+    if (wants_to_exit() && !shutdown_begun_ &&
+        gone_.confirm(record_.folder.inode != 0 &&
+                      server_.life(record_.folder) == server_life::gone))
         disarm(record_.paused);
     if (now_ < next_note_) return;
     next_note_ = now_ + between_notes;
@@ -461,6 +484,8 @@ void guard::hand_over() noexcept {
     record_.grace = newcomer_->wish.grace;
     server_.told_postmaster = newcomer_->wish.postmaster;
     newcomer_.reset();
+    margin_ = {};
+    shutdown_begun_ = false;
     answer_.begin();
     folder_unsure_ = true;
     store_record();

@@ -77,6 +77,8 @@ private:
     void follow_run_directory() noexcept;
     void on_signal() noexcept;
     void on_disk() noexcept;
+    [[nodiscard]] boot_time shutdown_time() const noexcept;
+    void begin_shutdown() noexcept;
     void begin_fire() noexcept;
     void advance_fire() noexcept;
     void store_record() noexcept;
@@ -131,6 +133,8 @@ private:
     nonce token_ = 0;         // never in a file
     seen_server server_;
     fire fire_{disk_};
+    duration margin_{};  // from the fast shutdown to the deadline; 0 while a daemon runs
+    bool shutdown_begun_ = false;
 
     std::optional<newcomer> newcomer_;
     order_answer answer_;

@@ -110,6 +110,17 @@ int kill_pass(const folder_id& folder, const noted_processes& noted) noexcept {
     return whole ? found : -1;
 }
 
+void request_fast_shutdown(pid_t postmaster) noexcept {
+    process_line parent;
+    if (!read_process(postmaster, parent)) return;
+    for_each_process([postmaster](pid_t pid) {
+        process_line line;
+        if (read_process(pid, line) && line.parent == postmaster && may_be_archiver(pid))
+            signal_process(line.name(), SIGTERM);
+    });
+    signal_process(parent.name(), SIGINT);
+}
+
 server_life look_at_server(const folder_id& folder, const noted_processes& noted) noexcept {
     bool any = false, startup = false;
     for (std::size_t i = 0; i < noted.size(); ++i) {

@@ -39,6 +39,9 @@ private:
 // list of processes could not be read to its end.
 [[nodiscard]] int kill_pass(const folder_id& folder, const noted_processes& noted) noexcept;
 
+// Begins a fast shutdown, in which the archiver starts no further command. Does not wait.
+void request_fast_shutdown(pid_t postmaster) noexcept;
+
 enum class server_life {
     gone,     // each of its processes is dead or exiting
     standby,  // a startup process is there, so it is in recovery or just leaves it

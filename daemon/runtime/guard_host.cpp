@@ -24,6 +24,8 @@ constexpr duration note_pause = 100ms;
 constexpr int note_tries = 30;
 // The note of a fence is told, however late.
 constexpr duration note_limit = 1h;
+// A write that was given up could overtake the next one.
+constexpr duration margin_write_limit = 1h;
 
 guard::client_settings client_settings_of(const guard_host_settings& s) {
     guard::client_settings c;
@@ -147,6 +149,20 @@ void guard_host::order(const guard_order& o) {
     what.token = o.token;
     what.paused = o.paused;
     client_.send(what);
+    if (o.armed_until && std::exchange(margin_, o.margin) != o.margin)
+        async::spawn(executor_, store_margin());
+}
+
+// In a file, because a guard of an earlier release rejects an order with another field.
+task<void> guard_host::store_margin() {
+    if (std::exchange(storing_margin_, true)) co_return;
+    for (duration stored{}; stored != margin_ && !stopped_;) {
+        stored = margin_;
+        const auto written = co_await listener_.disk->run(
+            async::job(guard::write_margin, settings_.run_directory, stored), margin_write_limit);
+        if (!written && !stopped_) log_.warning(text_of(written.error()));
+    }
+    storing_margin_ = false;
 }
 
 void guard_host::on_done(const guard::done& d) {
@@ -189,6 +205,7 @@ void guard_host::on_lost(const std::string& why) {
 
 void guard_host::on_back(const guard::handover& given) {
     note_handover(given);
+    async::spawn(executor_, store_margin());  // the run directory may be a new one
     if (std::exchange(moves_, false)) return;
     const std::string text = fmt::format("attached to a guard again, pid {}", given.guard);
     if (std::exchange(exit_announced_, false))

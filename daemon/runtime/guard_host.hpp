@@ -73,6 +73,7 @@ private:
 
     task<void> keep_trying(guard::attach wish);
     task<void> report_fence();
+    task<void> store_margin();
     void note_handover(const guard::handover& given);
     void on_done(const guard::done& d);
     void on_silent();
@@ -94,6 +95,8 @@ private:
     std::uint32_t fires_ = 0;
     ordered confirmed_;
     std::deque<ordered> waiting_;  // unanswered, bounded
+    duration margin_{};            // of the newest order that arms
+    bool storing_margin_ = false;
     bool silent_ = false;
     bool moves_ = false;           // attaches again because of look_after()
     bool exit_announced_ = false;  // the guard's end is planned, not a failure

@@ -59,6 +59,7 @@ struct guard_order {
     std::optional<boot_time> armed_until;
     nonce token = 0;
     bool paused = false;
+    duration margin{};  // without a daemon, it begins a fast shutdown this long before that time
 };
 
 // R33: make certain that `closed.node` writes no more. Answered by `fence_command_done`.

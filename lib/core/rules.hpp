@@ -102,6 +102,7 @@ enum class rule {
     limits_follow_pace,            // R53 Limits follow measured speed
     grants_while_writing,          // R6 Granting a lease: it does not wait for a new value
     delay_spans_failover,          // R21 Three steps: degrade_delay does not start again
+    guard_shuts_down,              // R30 Guard: a fast shutdown first, if no daemon runs
     learns_committed_only,  // R9 Wait after a start: meanwhile it takes only committed values
     count_
 };

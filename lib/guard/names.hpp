@@ -7,6 +7,7 @@ namespace repld::guard {
 inline constexpr const char* socket_name = "guard.sock";
 inline constexpr const char* record_name = "guard.deadline";
 inline constexpr const char* note_name = "guard.note";
+inline constexpr const char* margin_name = "guard.margin";  // written by the daemon
 inline constexpr const char* watchdog_name = "guard.watchdog";
 inline constexpr const char* log_name = "guard.log";  // of a guard that a daemon has started
 

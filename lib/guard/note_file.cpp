@@ -1,11 +1,16 @@
 #include "guard/note_file.hpp"
 
+#include <fcntl.h>
 #include <spdlog/fmt/fmt.h>
+#include <unistd.h>
 
+#include <cerrno>
 #include <string>
 
 #include "guard/names.hpp"
 #include "platform/files.hpp"
+#include "platform/os_error.hpp"
+#include "platform/unique_fd.hpp"
 
 namespace repld::guard {
 
@@ -35,6 +40,15 @@ std::string describe(const fire_note& note, boot_time now) {
                             note.killed, ms(note.ended - note.deadline));
     if (!note.signal_there) text += "; could not write standby.signal";
     return text;
+}
+
+result<void> write_margin(const std::filesystem::path& run, duration margin) {
+    const auto path = run / margin_name;
+    const std::string text = fmt::format("{}\n", margin.count());
+    const platform::unique_fd fd(
+        ::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
+    if (fd.valid() && ::write(fd.get(), text.data(), text.size()) >= 0) return {};
+    return platform::path_error("write file", path, errno);
 }
 
 }  // namespace repld::guard

@@ -1,4 +1,5 @@
-// The daemon's side of the note that a guard leaves when it has fenced the server.
+// The daemon's side of two files: the note that a guard leaves when it has fenced the server, and
+// the margin that the daemon leaves for the guard.
 #pragma once
 
 #include <filesystem>
@@ -16,5 +17,9 @@ namespace repld::guard {
 // One sentence for the log and the event: when, how many processes, how long it took, why.
 // `now`: of this boot.
 [[nodiscard]] std::string describe(const fire_note& note, boot_time now);
+
+// How long before its deadline a guard without a daemon begins a fast shutdown (R30). Written in
+// place and not synced: a failure leaves a shorter margin or none, never the previous one.
+[[nodiscard]] result<void> write_margin(const std::filesystem::path& run, duration margin);
 
 }  // namespace repld::guard

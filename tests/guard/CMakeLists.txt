@@ -14,7 +14,7 @@ if(NOT REPLD_PYTHON)
   message(STATUS "no /usr/bin/python3: the guard's tests with real servers are left out")
   return()
 endif()
-foreach(topic fire orders opening takeover succession client)
+foreach(topic fire shutdown orders opening takeover succession client)
   add_test(NAME guard.${topic}
            COMMAND ${REPLD_PYTHON} -B -m pytest -q -p no:cacheprovider --tb=short test_${topic}.py
            WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})

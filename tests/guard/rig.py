@@ -251,7 +251,7 @@ class Rig:
         for link, _ in self.links:
             link.close()
         self.links = []
-        for name in ("guard.note", "guard.deadline", "guard.sock"):
+        for name in ("guard.note", "guard.deadline", "guard.margin", "guard.sock"):
             path = os.path.join(self.run, name)
             if os.path.lexists(path):
                 os.unlink(path)

@@ -38,6 +38,8 @@ guard:
   - test_guard.py::test_daemon_is_stopped_and_goes_on
   - test_guard.py::test_daemon_is_stopped_and_its_guard_killed
   - test_guard.py::test_daemon_and_guard_are_killed
+  # Lost commits: repld is stopped on a busy asynchronous primary.
+  - test_guard.py::test_an_orderly_stop_loses_no_commit
 # Two writers: a server is promoted, started or restored outside repld.
 rogue:
   - test_rogue.py::test_promoted_by_hand[pg_promote]

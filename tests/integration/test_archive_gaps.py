@@ -93,6 +93,22 @@ def test_the_new_primary_fills_the_gap_and_nothing_is_archived_twice(new_lab):
     assert not archived_twice(lab) and not warnings(new)
 
 
+def test_a_shutdown_by_the_guard_leaves_its_last_segment_to_the_new_primary(new_lab):
+    """A primary without a lease archives nothing more: it cannot know whether a standby has that WAL."""
+    lab = build(new_lab())
+    old = lab["n1"]
+    Archive(lab).add_row(wait=False)
+    wait_for(lambda: not old.sql("select name from pg_ls_archive_statusdir() where name ~ 'ready'"), 60, "the archiver is idle")
+    old.replctl("cluster", "settings", "demote_margin", "50%")
+    old.sql("insert into kept values (2)")
+    hook(old, "touch ../archived")
+    old.stop_daemon()
+    new = wait_for(lambda: lab.primaries(lab.data_hosts()[1:]), 60, "a new primary")[0]
+    assert not os.path.exists(os.path.join(old.dir, "archived"))
+    await_verdict(new, "yes")
+    assert restores_everything(new)
+
+
 @pytest.mark.parametrize("way_out", ["repair", "acknowledge"])
 def test_a_gap_is_reported_across_restarts_and_promotions(new_lab, way_out):
     lab = build(new_lab(), data=3)

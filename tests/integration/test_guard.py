@@ -1,12 +1,14 @@
 """The guard beside the daemon, when the daemon does not come back in time: PostgreSQL is fenced before another primary
 acknowledges anything. Judged by acknowledgements, as everywhere."""
+import contextlib
 import os
+import pathlib
 import signal
 import time
 
 import pytest
 
-from conftest import LEASE
+from conftest import LEASE, PATIENT
 from guarded import elsewhere, grant_real_time, guard_of, no_overlap, wait_writes
 from lab import processes
 from lab.lab import wait_for, writes_continue
@@ -43,6 +45,28 @@ def test_daemon_does_not_come_back(trio, number):
     # Told once: the guard's note is gone, and the event is in the metadata schema.
     wait_for(lambda: new.value("select count(*) from repld.events where event = 'guard_fenced'",
                                database="repld") > 0, 20, "an event tells of it")
+
+
+def test_an_orderly_stop_loses_no_commit(new_lab):
+    """The walsender is held up until the server stops accepting connections, so there is always unsent WAL."""
+    lab = new_lab().build(data=2, settings_={**PATIENT, "demote_margin": "50%"})
+    old = lab.primary()
+    with lab.writers() as record:
+        wait_writes(record, old)
+        postmaster, sender = old.postmaster(), old.value("select pid from pg_stat_replication")
+        assert old.stop_daemon() == 0
+        os.kill(sender, signal.SIGSTOP)
+        wait_writes(record, old, 5)
+        wait_for(lambda: not processes.alive(postmaster) or "stopping" in pathlib.Path(old.data, "postmaster.pid").read_text("utf-8"),
+                 30, "the server stops")
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(sender, signal.SIGCONT)
+        new = lab[elsewhere(record, old)]
+        assert old.postmaster() is None and os.path.exists(os.path.join(old.data, "standby.signal"))
+        lab.start_daemon(old)
+        assert lab.wait_healthy(180) is new
+    no_overlap(record, old, new)
+    assert record.lost(new) == []
 
 
 def test_daemon_is_stopped_and_goes_on(trio):

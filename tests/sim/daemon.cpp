@@ -97,6 +97,7 @@ void world::end_daemon(host& h, bool first_write_arrives) {
         return e.kind >= happening::tick && e.kind <= happening::task_goes_on;
     });
     crash_disk(h, first_write_arrives);
+    set_alarm(h);
 }
 
 void world::feed(host& h, const event& e) {

@@ -52,6 +52,7 @@ void world::guard_reads(host& h, const guard_order& order) {
     }
     g.armed = order.armed_until;
     g.file = order.armed_until;
+    g.margin = order.margin;
     g.file_wall = h.clock.realtime(now_) - clock(h).time_since_epoch();
     g.token = order.token;
     answer_order(h, order.order, true, "");
@@ -96,6 +97,7 @@ void world::set_alarm(host& h) {
     if (!g.armed) return;
     boot_time deadline = *g.armed;
     if (g.distrust) deadline = std::min(deadline, *g.distrust);
+    if (!h.daemon.core && clock(h) < deadline - g.margin) deadline -= g.margin;
     const duration at = now_ + h.clock.until(deadline, now_);
     // An alarm that comes too early looks again; one for each order would be a waste.
     if (at >= g.alarm_at) return;
@@ -110,9 +112,15 @@ void world::guard_alarm(host& h, const entry& e) {
     if (!g.armed || g.firing) return;
     boot_time deadline = *g.armed;
     if (g.distrust) deadline = std::min(deadline, *g.distrust);
-    if (clock(h) < deadline) return set_alarm(h);
+    if (clock(h) < deadline - (h.daemon.core ? duration{} : g.margin)) return set_alarm(h);
     if (weak(weakness::guard_off) || g.cluster_paused) return;
-    if (h.pg.is == condition::stopped || h.pg.is == condition::absent) {
+    if (clock(h) < deadline) {
+        tell(h.name, "its guard begins a fast shutdown: no daemon runs");
+        h.pg.standby_signal = true;
+        begin_fast_stop(h);
+        return set_alarm(h);
+    }
+    if (h.daemon.core && (h.pg.is == condition::stopped || h.pg.is == condition::absent)) {
         g.armed.reset();
         g.file.reset();
         g.token = 0;

@@ -50,6 +50,7 @@ struct guard_room {
     bool cluster_paused = false;
     std::optional<boot_time> file;  // the deadline on disk; a reboot makes it void
     duration file_wall{};           // how far CLOCK_REALTIME was ahead of BOOTTIME at its writing
+    duration margin{};              // in a file too
     bool firing = false;
     duration alarm_at = never;
     std::uint32_t alarm_serial = 0;

@@ -42,7 +42,8 @@ std::uint64_t guard_watch::order(std::optional<boot_time> armed_until, bool paus
     if (unanswered_.size() > unanswered_max) unanswered_.pop_front();
     // Sent at once, not after a write: a delayed order could disarm the guard after a newer order
     // armed it.
-    out_.put(guard_order{order_, armed_until, token_, paused});
+    out_.put(guard_order{order_, armed_until, token_, paused,
+                         in_force(rule::guard_shuts_down) ? margin : duration{}});
     return order_;
 }
 

@@ -52,6 +52,38 @@ TEST_CASE("R31 the leader's daemon starts again: nobody notices") {
     }
 }
 
+TEST_CASE("R30 a daemon that is stopped and stays away loses no commit") {
+    const auto loses = [] {
+        bool lost = false;
+        for (std::uint64_t seed = 1; seed <= 5; ++seed) {
+            script w({.data = 2, .witnesses = 1, .seed = seed, .guard = true});
+            w.create_and_join_all();
+            w.at(2).round_trip.most = 100ms;  // so that WAL is under way
+            w.run_for(5s);
+            REQUIRE(wait_for(w, w.ask(1, step_down{"SIGTERM"})));
+            w.stop_daemon(1);
+            REQUIRE(w.run_until([&] { return w.leader() == 2; }));
+            CHECK(w.at(1).pg.standby_signal);
+            CHECK_SAFE(w);
+            lost = lost || w.fork(2) < w.position(1).end;
+        }
+        return lost;
+    };
+    CHECK(holds_and_is_needed(rule::guard_shuts_down, loses));
+}
+
+TEST_CASE("R30 a fast shutdown that does not end is killed at the deadline") {
+    script w(guarded(2, 1));
+    w.create_and_join_all();
+    w.at(1).pg.slow_stop = true;
+    w.stop_daemon(1);
+    REQUIRE(w.run_until([&] { return w.at(1).pg.is == condition::stopping; }));
+    CHECK(*w.at(1).guard.armed - w.clock(1) <= w.value(2).settings.demote_margin() / 2);
+    REQUIRE(w.run_until([&] { return w.leader() == 2; }));
+    CHECK(w.at(1).guard.fired == 1);
+    CHECK_SAFE(w);
+}
+
 TEST_CASE("R9 all daemons start again within a lease, in any order: nobody notices") {
     for (const unsigned witnesses : {1U, 0U}) {
         std::vector<node_id> order = {1, 2, 3};
