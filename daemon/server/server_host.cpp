@@ -117,6 +117,11 @@ server_task_done not_a_member(node_id node) {
     return failed({errc::refused, fmt::format("node {} is not a member", node)});
 }
 
+// R49: that server receives and writes nothing, and is stopped before any other task.
+bool reads_lost_rows(const postgres::observation& seen) {
+    return seen.core.state == server_state::starting && seen.core.borrowed && seen.postmaster == 0;
+}
+
 // The application_name of each member when it streams.
 postgres::member_names names_in(const cluster_state* state) {
     postgres::member_names names;
@@ -245,8 +250,9 @@ task<postgres::observation> server_host::look() {
     seen.core.slot_readiness = context_.slot_readiness();
     const bool operation_owns_server = context_.operation_owns_server();
     // The preparation of a promotion may restart the server, which is no crash.
-    seen.core.borrowed |=
+    const bool is_lent =
         operation_owns_server || !preparing_promotion_.expired() || !saving_.expired();
+    seen.core.borrowed |= is_lent;
     if (!fresh) co_return seen;
     if (seen.core.wants_upstream) missing_.learn_soon();
     if (seen.core.state == server_state::standby || seen.core.state == server_state::primary)
@@ -265,6 +271,10 @@ task<postgres::observation> server_host::look() {
         if (const auto told = unknown_.look(seen.core, platform::boot_now()))
             context_.events.record(*told);
     server_observation told = seen.core;
+    if (reads_lost_rows(seen) && !is_lent) {
+        told.state = server_state::stopped;
+        told.borrowed = false;
+    }
     told.shut_down_by_person = was_standby_ && seen.shut_down && !tasks_.changes_server();
     if (!stopped_) context_.feed(server_seen{std::move(told)});
     co_return seen;
@@ -425,7 +435,7 @@ task<server_task_done> server_host::carry_out(const server_task& what) {
 // The tasks that give the server its role: frozen, started, promoted, pointed at an upstream.
 
 task<server_task_done> server_host::one(freeze_server t) {
-    if (last_.core.state == server_state::stopped) {
+    if (last_.core.state == server_state::stopped || reads_lost_rows(last_)) {
         // The server does not run, so its settings file is changed for the next start.
         const std::filesystem::path directory = server_.settings().data_directory;
         std::function<result<void>()> empty = [directory]() -> result<void> {

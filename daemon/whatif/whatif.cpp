@@ -51,10 +51,13 @@ forecast_input collect_input(const cluster_service& cluster, const peer_service&
         if (const auto defect = defect_of(*status);
             defect && defect->cause != api::obstacle_cause::disk_full && ready.ineligible.empty())
             ready.ineligible = defect->text;
-        // R14: a standby has to write postgresql.auto.conf before it votes.
-        for (const host_trouble& t : status->troubles)
-            if (t.check == "disk" && !status->leads && ready.cannot_vote.empty())
-                ready.cannot_vote = t.text;
+        // R14: a standby has to write postgresql.auto.conf before its position counts.
+        for (const host_trouble& t : status->troubles) {
+            if (t.check != "disk" || status->leads) continue;
+            ready.unsure = true;
+            std::string& reason = ready.abstains ? ready.ineligible : ready.cannot_vote;
+            if (reason.empty()) reason = t.text;
+        }
         if (ready.is_primary) input.unsafe_commits = unsafe_commits_of(status);
         input.nodes.emplace(m.id, std::move(ready));
     }

@@ -115,6 +115,7 @@ node_reports forecaster::reports_after_loss(outlook_bias bias) const {
         report.cannot_vote = ready.cannot_vote;
         report.position = ready.position;
         report.holds_nothing = ready.holds_nothing;
+        report.abstains = ready.abstains;
         report.unsure = ready.unsure;
         report.why_not_candidate = ready.ineligible;
         if (!ready.position) continue;

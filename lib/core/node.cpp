@@ -410,6 +410,8 @@ node_report node::report() const {
         (seen.state == server_state::stopped || seen.state == server_state::standby);
     r.settled = postgres_.own_worth();
     r.holds_nothing = postgres_.holds_nothing();
+    r.abstains = voter_.may_abstain() && (seen.state == server_state::stopped ||
+                                          postgres_.doing<start_standby>() != nullptr);
     r.unsure = postgres_.is_unsure();
     r.origin = durable().origin;
     r.strayed = seen.strayed;

@@ -45,6 +45,7 @@ struct readiness {
     std::string ineligible{};
     bool unsure = false;         // R25
     bool holds_nothing = false;  // R25
+    bool abstains = false;       // R15: it votes even if its server is down or cannot be detached
     bool has_promotion_hook = false;
     std::uint64_t replay_ms = 0;
     unsigned slot_readiness = 0;     // as in server_observation
@@ -86,6 +87,7 @@ struct readiness {
         field.if_set("ineligible", ineligible);
         field.if_set("unsure", unsure);
         field.if_set("holds_nothing", holds_nothing);
+        field.if_set("abstains", abstains);
         field.if_set("has_promotion_hook", has_promotion_hook);
         field.if_set("replay_ms", replay_ms);
         field.if_set("slot_readiness", slot_readiness);

@@ -48,13 +48,13 @@ private:
         const member* m = value().find(id);
         const node_report& r = reports_.at(id);
         return m != nullptr && m->role == node_role::data && r.accepted && !r.position &&
-               !r.holds_nothing && !abstains(id);
+               !r.holds_nothing && !r.accepted->value.is_out_of_service(id);
     }
-    // R46: it votes, but says nothing about its WAL.
+    // R15: it votes, but says nothing about its WAL.
     [[nodiscard]] bool abstains(node_id id) const {
         const node_report* r = find(id);
-        return r != nullptr && r->accepted && r->accepted->value.is_out_of_service(id) &&
-               !r->position && !r->holds_nothing;
+        return r != nullptr && r->accepted && !r->position && !r->holds_nothing &&
+               (r->abstains || r->accepted->value.is_out_of_service(id));
     }
     [[nodiscard]] bool can_vote(node_id id) const {
         const node_report* r = find(id);
@@ -79,7 +79,8 @@ step situation::step_with_majority(node_id at) const {
     const node_report& own = reports_.at(at);
     const lineage place = locate(value(), by_history(value(), own.ancestors, *own.position));
     const auto agrees = [&](node_id id) {
-        return can_vote(id) && !lacks_position(id) && counts(reports_.at(id)) <= place.counts;
+        return can_vote(id) && (!lacks_position(id) || abstains(id)) &&
+               counts(reports_.at(id)) <= place.counts;
     };
     // It would wait for a node with more WAL, which neither can be elected nor can supply it.
     const bool outdone = std::any_of(reports_.begin(), reports_.end(), [&](const auto& other) {

@@ -32,6 +32,7 @@ struct node_report {
     std::string why_not_candidate{};  // without an operator; empty: it stands by itself
     wal_origin origin{};
     timeline_id strayed = 0;  // as in server_observation
+    bool abstains = false;    // R15: it will vote even if its server does not come up
 };
 
 using node_reports = std::map<node_id, node_report>;  // of the nodes that answer

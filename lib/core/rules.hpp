@@ -80,7 +80,8 @@ enum class rule {
     voters_by_location,            // R44 Votes by location
     standbys_by_location,          // R45 Synchronous standbys by location
     drained_stands_back,           // R46 Drained members: not elected
-    drained_votes,                 // R46 Drained members: a vote without a running server
+    votes_without_server,          // R15 Position known: a server that stays down costs no vote
+    holder_needs_position,         // R15 Position known: such a vote does not count for S
     origin_proven,                 // R26 Timelines: WAL counts only with a known origin
     shown_not_assigned,            // R26 Timelines: no number that a member has shown
     foreign_data_refused,          // R26 Timelines: another system identifier

@@ -249,6 +249,7 @@ void fields(Codec c, typename Codec::template of<node_report>& r) {
     c("ancestors", r.ancestors);
     c("holds_nothing", r.holds_nothing);
     c.if_set("strayed", r.strayed);
+    c.if_set("abstains", r.abstains);
     if (c.has("origin", r.origin != wal_origin{})) c.object("origin", r.origin, origin_fields);
     c("unsure", r.unsure);
     c("why_not_candidate", r.why_not_candidate);

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import restorable
-from conftest import PATIENT, PATIENT_LEASE, Shelf, needs_product
+from conftest import PATIENT, PATIENT_LEASE, SETTINGS, Shelf, needs_product
 from hosts import folder, others
 from lab import http, sandbox, settings
 from lab.lab import holds_for, wait_for
@@ -350,3 +350,39 @@ def test_a_backup_without_configuration_files_is_restored(outside):
     assert not os.path.exists(f"{outside.dir}/backups/only/pg_hba.conf")
     for host in outside.data_hosts():
         assert host.value("show hba_file") == f"{host.dir}/etc/pg_hba.conf"
+
+
+@pytest.mark.parametrize("synchronous", ["0", "1"])
+def test_a_standby_without_its_data_directory_votes(new_lab, trio_shelf, synchronous):
+    trio_shelf.drop()
+    lab = new_lab().build(data=3, witness=False, settings_={**SETTINGS, "synchronous": synchronous, "degrade_delay": "2s"})
+    n1, n2, n3 = lab.data_hosts()
+    n3.power_off()
+    os.rename(n3.data, n3.data + ".moved")
+    lab.start_daemon(n3)
+    wait_for(lambda: "n3" not in n1.value("show synchronous_standby_names") and n1.replctl(
+        "cluster", "whatif", "--lose", "n1", form="json").json["rows"][0]["verdict"] == "automatic", 30, "a failover is predicted")
+    n1.sql("create table kept ()")
+    wait_for(lambda: n2.value("select to_regclass('kept') is not null"), 20, "n2 has the table")
+    n1.power_off()
+    wait_for(lambda: lab.primaries([n2]), 30, "n2 is promoted")
+    n2.sql("drop table kept", deadline=30)
+
+
+@pytest.mark.parametrize("left", ["nothing", "an empty one"])
+def test_a_server_that_runs_from_a_renamed_directory_is_not_taken_for_stopped(new_lab, trio_shelf, left):
+    trio_shelf.drop()
+    lab = new_lab().build(data=3, witness=False, settings_=SETTINGS)
+    n1, n2, n3 = lab.data_hosts()
+    n3.stop_daemon()
+    n3.stop_server()
+    n3.start_server()   # the guard would kill a child of the previous daemon
+    n3.sql("select pg_promote()", deadline=60)
+    n3.sql("checkpoint", deadline=60)
+    os.rename(n3.data, n3.data + ".moved")
+    if left != "nothing":
+        n3.run("mkdir", "-m", "700", n3.data)
+    lab.start_daemon(n3)
+    n1.power_off()
+    assert lab.primaries([n3])
+    holds_for(12, lambda: not lab.primaries([n2]), "n2 is not promoted beside a writable server")

@@ -708,3 +708,27 @@ def test_a_large_logical_message_does_not_delay_the_rewind(duo):
     rejoin, = wait_for(lambda: [each for each in events(loss.new, "node_rejoin")
                                 if each not in earlier and each["node_name"] == loss.old.name], 30, "the event")
     assert re.search(r"losing [1-9]\d* transactions", rejoin["details"]), rejoin
+
+
+def test_a_node_votes_while_it_reads_its_lost_rows(new_lab, shelf):
+    shelf.drop()
+    lab = new_lab().build(data=3, witness=False, settings_={**SETTINGS, "lost_rows_timeout": "5min"})
+    old, *rest = lab.data_hosts()
+    tables = [f"slow{number}" for number in range(120)]
+    old.sql("".join(f"create table {name} (id int primary key); insert into {name} values (1);" for name in tables))
+    lab.wait_replicated(old)
+    for host in rest:
+        lab.network.cut_port(old.name, host.name, old.port)
+    old.sql("".join(f"delete from {name};" for name in tables))
+    lab.network.cut(old.name)
+    second, = wait_for(lambda: lab.primaries(rest), 60, "a failover")
+    third, = (host for host in rest if host is not second)
+    wait_for(lambda: lab.streaming(third, second), 30, "the standby follows")
+    with locked(second, tables):
+        lab.network.heal()
+        wait_for(lambda: "reading the lost rows" in json.dumps(lab.glance(old)), 60, "the rows are being read")
+        lab.network.cut(second.name)
+        wait_for(lambda: lab.primaries([third]), 15, "a second failover")
+    assert lab.wait_healthy(90, members=[old, third]) is third
+    incidents = third.replctl("cluster", "lost", form="json", check=False).json["incidents"]
+    assert ("complete", len(tables)) in [(each["status"], len(each["rows"])) for each in incidents]

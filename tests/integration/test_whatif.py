@@ -125,7 +125,7 @@ def test_explain_does_not_call_blocked_commits_writable(trio):
     primary.replctl("cluster", "settings", "synchronous", "0")
 
 
-def test_a_voter_with_a_full_data_disk_is_not_counted_on(new_lab):
+def test_a_standby_with_a_full_data_disk_votes(new_lab):
     lab = new_lab().build(data=3, witness=False, settings_=SETTINGS)
     n1, n2, n3 = lab.hosts.values()
     with powered_off(n3):
@@ -140,12 +140,13 @@ def test_a_voter_with_a_full_data_disk_is_not_counted_on(new_lab):
         lab.wait_healthy()
         wait_for(lambda: verdict(n1) == "automatic", 30, "a failover is predicted")
         n3.run("dd", "if=/dev/zero", f"of={n3.data}/filler", "bs=1M", check=False)
-        wait_for(lambda: verdict(n1) == "manual", 60, "no failover is predicted")
-        assert verdict(n2) == "not_needed"
+        wait_for(lambda: any(each["check"] == "disk" for each in lab.show(n1)["warnings"]), 60, "the full disk is known")
+        assert (verdict(n1), verdict(n2)) == ("automatic", "not_needed")
         n1.power_off()
-        holds_for(3 * LEASE, lambda: not lab.primaries([n2, n3]), "there is no failover")
+        wait_for(lambda: lab.primaries([n2]), 30, "n2 is promoted")
+        holds_for(3 * LEASE, lambda: lab.primaries([n2]), "n3 renews its lease")
         os.unlink(f"{n3.data}/filler")
-        wait_for(lambda: lab.primaries([n2, n3]), 60, "the failover follows the free space")
+        lab.wait_healthy(90, members=[n2, n3])
     finally:
         n3.power_off()
         subprocess.run(["umount", "-l", n3.data], check=True, timeout=20)

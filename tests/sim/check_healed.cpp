@@ -65,7 +65,9 @@ std::optional<std::string> world::why_not_healthy() {
         if (m.role != node_role::data || m.id == leader->id) continue;
         if (m.drained) continue;
         host* h = machine_of(m.id);
-        if (h == nullptr) continue;
+        if (h == nullptr || has_quirk(*h, quirk::cannot_start) ||
+            has_quirk(*h, quirk::volume_missing))
+            continue;
         // From the primary, or as people wish (R27).
         const node_id upstream = h->daemon.core ? h->daemon.core->view().upstream : 0;
         if (upstream == 0 || !streams_from(*h, upstream))

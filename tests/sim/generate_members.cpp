@@ -66,6 +66,34 @@ void aim_at_drained_outage(schedule& s, dice& d) {
     put_outage(s, d.ms(4000, 5000), 1);
 }
 
+void take_server(schedule& s, dice& d, duration at, node_id id, duration lasts) {
+    fault& f = put(s, at, fault_kind::server_quirk, id);
+    f.amount = static_cast<int>(d.one_of({quirk::cannot_start, quirk::volume_missing}));
+    f.lasts = lasts;
+}
+
+// The server may be the only one that has the last commits.
+void aim_at_servers_down(schedule& s, dice& d) {
+    const duration at = d.ms(1500, 4000);
+    const node_id down = d.percent(25) ? 1 : other_than(1, data_nodes(s), d);
+    if (d.percent(30)) put(s, at - d.ms(0, 400), fault_kind::switchover, down);
+    for (node_id id = 2; id <= data_nodes(s); ++id)
+        if (id != down && d.percent(60))
+            put(s, at - d.ms(50, 1200), fault_kind::cut_stream, 1, id).lasts = d.ms(1500, 3000);
+    take_server(s, d, at, down, d.ms(6000, 14000));
+    if (d.percent(80))
+        put(s, at + (d.percent(50) ? d.ms(0, 300) : d.ms(300, 6000)), fault_kind::reboot, 1)
+            .amount = d.between(3000, 12000);
+    put(s, at + 12s, fault_kind::stop_drained, 1);
+}
+
+void aim_at_down_outage(schedule& s, dice& d) {
+    allow_failover(s);
+    s.settings.synchronous = std::min(s.settings.synchronous, 1U);
+    take_server(s, d, d.ms(1000, 1500), other_than(1, data_nodes(s), d), 30s);
+    put_outage(s, d.ms(4000, 7000), 1);
+}
+
 }  // namespace
 
 std::vector<mix> member_mixes() {
@@ -105,6 +133,18 @@ std::vector<mix> member_mixes() {
              50,
              0,
              aim_at_drained_outage,
+             false},
+            {"servers_down", "servers stay down under living daemons while things fail", spread,
+             faults, 0, 4, 75, 30, aim_at_servers_down, false},
+            {"down_outage",
+             "the primary is lost while a standby's server is down",
+             {topology::three, topology::four},
+             {},
+             0,
+             0,
+             50,
+             0,
+             aim_at_down_outage,
              false}};
 }
 

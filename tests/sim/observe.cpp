@@ -56,7 +56,8 @@ void world::has_seen(host& h, const entry& e) {
 std::optional<wal_position> world::position_of(host& h) {
     server_model& pg = h.pg;
     if (pg.is == condition::stopped)
-        return pg.shut_down && !pg.half_rewound && !h.daemon.leads
+        return pg.shut_down && !pg.half_rewound && !h.daemon.leads &&
+                       !has_quirk(h, quirk::volume_missing)
                    ? std::optional(wal_.position(pg.place))
                    : std::nullopt;
     if (!pg.position_known) {

@@ -41,8 +41,18 @@ void world::begin_quirk(host& h, quirk which, duration end) {
         case quirk::restores:
         case quirk::refused_as_standby:
         case quirk::address_taken: h.quirk_ends[which] = end; return;
+        case quirk::cannot_start:
+        case quirk::volume_missing:
+            h.quirk_ends[which] = end;
+            if (which == quirk::cannot_start && pg.is == condition::primary)
+                return begin_fast_stop(h);
+            return crash_postmaster(h, {});
         case quirk::count_: return;
     }
+}
+
+bool world::has_quirk(const host& h, quirk which) const {
+    return !calm_ && h.quirk_ends.contains(which) && now_ < h.quirk_ends.at(which);
 }
 
 // Before the part of a look that needs a session.
@@ -51,7 +61,7 @@ void world::see_quirks(const host& h, server_observation& seen) const {
     const auto lasts = [this](duration end) { return !calm_ && now_ < end; };
     seen.borrowed = lasts(pg.borrowed_until);
     seen.operation_runs |= seen.borrowed;
-    const auto has = [&](quirk q) { return h.quirk_ends.contains(q) && lasts(h.quirk_ends.at(q)); };
+    const auto has = [&](quirk q) { return has_quirk(h, q); };
     if (has(quirk::stalled_flush) && pg.writes()) seen.flush_stall = now_ - pg.stalled_since;
     seen.outdated = has(quirk::older_copy);
     if (seen.outdated) seen.system_identifier = h.disk.content.system_identifier;

@@ -122,7 +122,9 @@ enum class quirk {
     delayed,
     restores,
     refused_as_standby,
-    address_taken,  // by another database
+    address_taken,   // by another database
+    cannot_start,    // it dies, or is shut down if it is the primary, and every start fails
+    volume_missing,  // it dies, and its data directory cannot be read or written
     count_
 };
 

@@ -43,6 +43,7 @@ void world::start_server(host& h) {
     server_model& pg = h.pg;
     // A backend that is left holds the shared memory: no second postmaster starts.
     if (!h.on || pg.is != condition::stopped || !may_start(h) || now_ < pg.survivor_until) return;
+    if (has_quirk(h, quirk::volume_missing)) return;
     check_start(h);
     if (h.daemon.task.active) avoid_archive(h);
     pg.stuck = pg.stopped_by_hand = false;
@@ -63,7 +64,7 @@ void world::start_server(host& h) {
 void world::server_up(host& h, const entry& e) {
     server_model& pg = h.pg;
     if (e.serial != pg.serial || pg.is != condition::starting) return;
-    if (h.arranged.fails_to_start) return kill_server(h);
+    if (h.arranged.fails_to_start || has_quirk(h, quirk::cannot_start)) return kill_server(h);
     if (pg.overflowed && !pg.becomes_primary && weak(weakness::closed_server_waits)) return;
     if (pg.needs_source) {
         // Not consistent without WAL of its source: nobody is let in until it has streamed.

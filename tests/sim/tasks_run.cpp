@@ -27,6 +27,15 @@ void world::go_on(host& h, const freeze_server& t) {
     freeze(h, nothing_follows);
 }
 
+bool world::fails_to_detach(host& h) {
+    if (h.pg.upstream == 0 || now_ >= h.pg.disk_full_until) return false;
+    server_task_done done{h.daemon.task.number, false, "no space left on device", std::nullopt};
+    done.failure = error{errc::io, done.text, {}, {}, error_kind::disk_full};
+    end_task(h);
+    feed(h, done);
+    return true;
+}
+
 // R14, R15. `then`: the stage that follows; otherwise it is the whole task.
 void world::freeze(host& h, int then) {
     server_model& pg = h.pg;
@@ -35,6 +44,8 @@ void world::freeze(host& h, int then) {
     if (task.stage == 10) {
         if (pg.is != condition::stopped && pg.is != condition::absent)
             return finish_task(h, false, "PostgreSQL was started meanwhile");
+        if (has_quirk(h, quirk::volume_missing)) return finish_task(h, true, "");
+        if (fails_to_detach(h)) return;
         pg.upstream = 0;
         return finish_task(h, true, "",
                            pg.is == condition::stopped ? position_of(h) : std::nullopt);
@@ -48,6 +59,7 @@ void world::freeze(host& h, int then) {
     if (hung(h)) return next_stage(h, task.stage, milliseconds(50));
     switch (task.stage) {
         case 0:
+            if (fails_to_detach(h)) return;
             send_statement(h, {.what = statement::kind::set_upstream});
             return next_stage(h, 1, receiver_patience);
         case 1:
@@ -112,7 +124,8 @@ void world::go_on(host& h, const start_standby& t) {
     server_model& pg = h.pg;
     running_task& task = h.daemon.task;
     if (task.stage == 0) {
-        if (pg.is == condition::absent) return finish_task(h, false, "there is no data directory");
+        if (pg.is == condition::absent || has_quirk(h, quirk::volume_missing))
+            return finish_task(h, false, "there is no data directory");
         const server_state seen = h.daemon.core->server().state;
         if (seen == server_state::starting || seen == server_state::standby) kill_server(h);
         pg.pinned = false;

@@ -252,6 +252,8 @@ private:
     // quirks.cpp
     void begin_quirk(host& h, quirk which, duration end);
     void see_quirks(const host& h, server_observation& seen) const;
+    [[nodiscard]] bool has_quirk(const host& h, quirk which) const;
+    bool fails_to_detach(host& h);
     [[nodiscard]] bool quirk_prevents_stream(const host& up, const host& down) const;
     // check_servers.cpp
     [[nodiscard]] bool may_start(const host& h) const;

@@ -99,7 +99,11 @@ task<rejoin_outlook> await_outlook(const node_services& ctx, rejoin_now order, d
 // too, as when a volume is not mounted), io, timed_out.
 task<result<bool>> prepare_data_directory(const node_services& ctx, bool clone, bool dry_run) {
     // A clone that is being put in place renames the directory, and any task holds the disk thread.
-    if (ctx.cluster.leads() || ctx.server->busy()) co_return false;
+    // A start without data only fails.
+    const server_observation& seen = ctx.server->last().core;
+    const bool lacks_data = seen.state == server_state::stopped && seen.system_identifier == 0 &&
+                            !ctx.cluster.durable().rejoining;
+    if (ctx.cluster.leads() || (ctx.server->busy() && !lacks_data)) co_return false;
     std::function<result<bool>()> prepare =
         [data = ctx.server->instance().settings().data_directory, clone, dry_run,
          names = advice_facts_of(ctx)]() -> result<bool> {

@@ -93,6 +93,7 @@ std::optional<std::string> eligibility::why_not_candidate(bool asked) const {
     if (!server_.start_again.empty()) return server_.start_again;
     if (!asked && standing_.steps_back())
         return "its last promotion failed, so other nodes go first";
+    if (!asked && postgres_.cannot_detach()) return "its data disk is full";
     if (me->leaving && !needed) return "it is being removed from the cluster";
     if (durable_.went_back) return "its state directory is outdated";
     if (!out_.disk_ok()) return "its state directory is not writable";
@@ -193,7 +194,7 @@ bool eligibility::answer(const envelope& from, const prevote_request& m) {
     answer.could_lead = config_.role == node_role::data && !why_not_candidate() &&
                         !why_not_by(*durable_.accepted, *server_.position);
     answer.can_serve = server_.state == server_state::standby && server_.position.has_value();
-    answer.unsure = postgres_.is_unsure();
+    answer.unsure = refusal ? postgres_.is_unsure() : voter_.is_unsure(answer.position);
     answer.written = durable_.written;
     answer.cannot_follow = server_.cannot_follow;
     answer.replay_ms = replay_ms_of(server_);

@@ -13,6 +13,10 @@ namespace repld {
 namespace {
 
 constexpr duration restart_patience = std::chrono::milliseconds(500);
+// A server that is back sooner votes with its position, and may have the most WAL.
+constexpr duration return_patience = std::chrono::seconds(5);
+// Long enough for another candidate to fetch this server's WAL and win.
+constexpr duration disk_full_counts = std::chrono::seconds(3);
 // Less than the wait of a candidate that has failed, so its next attempt looks again.
 constexpr duration rest_counts = std::chrono::milliseconds(50);
 
@@ -43,6 +47,8 @@ void own_server::see(const server_observation& seen, bool leads) {
         if (seen_.state == server_state::stopped || seen_.state == server_state::orphaned) change();
     }
     seen_at_ = out_.now();
+    if (seen_.state == server_state::standby || seen_.state == server_state::primary)
+        ran_at_ = out_.now();
     frozen_at_.reset();
     if (seen_.state != server_state::stopped) stopped_frozen_ = false;
     if (config_.role == node_role::witness) seen_.state = server_state::none;
@@ -81,6 +87,11 @@ bool own_server::is_about_to_vote() const {
     const server_state state = seen_.state;
     return waits_to_vote() && (state == server_state::unknown || state == server_state::orphaned ||
                                (state == server_state::stopped && (!seen_.position || is_busy())));
+}
+
+bool own_server::is_out_of_order() const {
+    return seen_.state == server_state::stopped && doing<start_standby>() == nullptr &&
+           out_.now() - ran_at_ >= return_patience;
 }
 
 bool own_server::recovers() const {
@@ -147,6 +158,8 @@ std::optional<server_task> own_server::end(const server_task_done& e) {
         doing<fence_server>() != nullptr || doing<seal_server>() != nullptr;
     if (waits_for_disk && e.failure && e.failure->code == errc::timed_out)
         out_.speeds().note_timeout(task_age());
+    if (doing<freeze_server>() != nullptr && e.failure && e.failure->kind == error_kind::disk_full)
+        disk_full_until_ = out_.now() + disk_full_counts;
     std::optional<server_task> ended = std::move(running_);
     running_.reset();
     return ended;

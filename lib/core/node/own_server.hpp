@@ -30,6 +30,8 @@ public:
     [[nodiscard]] bool waits_to_vote() const;
     // It waits to vote, and its last processes have yet to be seen gone.
     [[nodiscard]] bool is_about_to_vote() const;
+    // R15: it has been down for longer than a restart takes, and is not being started.
+    [[nodiscard]] bool is_out_of_order() const;
     // R35: it is a former primary, and will soon know the end of its WAL or be up with it.
     [[nodiscard]] bool recovers() const;
 
@@ -77,6 +79,8 @@ public:
     // R14: an early freeze has ended in this very moment, and told the position.
     [[nodiscard]] bool is_just_frozen() const;
 
+    // R14: a freeze has just failed for lack of disk space.
+    [[nodiscard]] bool cannot_detach() const { return out_.now() < disk_full_until_; }
     // R14: it may still receive WAL from another node than that leader.
     [[nodiscard]] bool must_freeze(node_id for_leader) const;
 
@@ -142,7 +146,8 @@ private:
     std::optional<server_task> running_;
     std::function<void()> before_tasks_;
     boot_time left_to_person_until_{}, stays_down_until_{}, votes_until_{}, advanced_at_{};
-    boot_time task_begun_at_{}, start_advanced_at_{};
+    boot_time task_begun_at_{}, start_advanced_at_{}, disk_full_until_{};
+    boot_time ran_at_ = out_.now();
     std::optional<std::string> foreign_;  // why its data is not this cluster's
     std::string note_;
     bool joining_ = false;

@@ -11,10 +11,21 @@ namespace repld {
 
 namespace {
 
-// R46: a drained node whose server is stopped gives its vote, but no word on its WAL.
+// R15: a node whose server stays down gives its vote, but no word on its WAL.
 template <class Answer>
 bool abstains(const Answer& a) {
     return !a.position && !a.unsure && in_force(rule::unsure_asks_everybody);
+}
+
+// R20: the answer shows that its sender has no commit that the candidate lacks. A half-rewound
+// server has no position and holds no such commit (R25), even if its loss has been forgotten.
+template <class Answer>
+bool vouches(const cluster_state& newest_value, const candidacy& c, const Answer& a) {
+    if (!a.position)
+        return (asks_for_all(newest_value) && !abstains(a)) ||
+               !in_force(rule::holder_needs_position);
+    return measured(newest_value, a.position, a.settled, a.ancestors) <=
+           locate(newest_value, c.position).counts;
 }
 
 struct backing {
@@ -60,7 +71,11 @@ vote_count::verdict vote_count::synchronous_agree(const candidacy& c, const clus
     const tally outcome = count_sync(*known.sync, [&](node_id id) {
         const bool counts = id != config_.id || durable_.voided == 0 || asks_for_all(known) ||
                             !in_force(rule::void_in_s);
-        return counts ? opinion_of(c, id, late) : ballot_answer::no;
+        const ballot_answer says = counts ? opinion_of(c, id, late) : ballot_answer::no;
+        if (says != ballot_answer::yes || id == config_.id) return says;
+        // A node whose server is down has not compared the positions (R15).
+        const prevote_answer& o = c.opinions.at(id);
+        return o.can_serve || vouches(known, c, o) ? says : ballot_answer::no;
     });
     if (outcome != tally::won) return {outcome, too_few_text(known)};
     return {judge_unsure(known, c), unsure_text(), true};
@@ -111,15 +126,7 @@ ballot_answer vote_count::counts_for_sync(const cluster_state& newest_value, con
     if (!p.promised || may_follow_renumbered(newest_value, p)) return ballot_answer::no;
     if (p.voided != 0 && !asks_for_all(newest_value)) return ballot_answer::no;
     if (!in_force(rule::candidate_measures_itself)) return ballot_answer::yes;
-    // A promise without a position comes from a half-rewound server, which only a leader can
-    // complete. It holds no commit that others could lack (R25), even if its loss has been
-    // forgotten meanwhile.
-    // A drained node may omit its position too, but its data still counts (R46).
-    if (!p.position)
-        return asks_for_all(newest_value) && !abstains(p) ? ballot_answer::yes : ballot_answer::no;
-    const wal_position mine = locate(newest_value, c.position).counts;
-    return measured(newest_value, p.position, p.settled, p.ancestors) > mine ? ballot_answer::no
-                                                                             : ballot_answer::yes;
+    return vouches(newest_value, c, p) ? ballot_answer::yes : ballot_answer::no;
 }
 
 // Judges by the promises, or earlier by the opinions. Precondition: q of S said yes. `won` also if

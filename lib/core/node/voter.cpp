@@ -138,14 +138,37 @@ wal_position voter::worth_as_shown(const wal_position& mine) const {
 // Its data is being replaced (R25), or no election depends on it (R46).
 bool voter::needs_no_position() const {
     return postgres_.holds_nothing() ||
-           (durable_.is_out_of_service() && in_force(rule::drained_votes));
+           (durable_.is_out_of_service() && in_force(rule::votes_without_server));
+}
+
+// Releases before 0.3 count such a promise for an S without slack. `consecutive` proves 0.4.
+bool voter::may_abstain() const {
+    const cluster_state* s = durable_.state();
+    return s != nullptr && in_force(rule::votes_without_server) &&
+           (!s->sync || std::ranges::all_of(s->members, [s](const member& m) {
+               return m.role != node_role::data || s->consecutive.contains(m.id);
+           }));
+}
+
+// R15. In synchronous mode a stopped server's WAL is no reason to refuse either: the candidate
+// measures itself by the promise, and others may vouch for it (R20).
+bool voter::compares_no_position() const {
+    return needs_no_position() || (postgres_.is_out_of_order() && may_abstain() &&
+                                   (!server_.position || durable_.state()->sync));
+}
+
+// R14: the setting cannot be written. After any other failure the state of the server is in doubt.
+bool voter::does_without_freeze(const server_task_done& failed) const {
+    return failed.failure && may_abstain() &&
+           (failed.failure->kind == error_kind::disk_full ||
+            (failed.failure->code == errc::io && postgres_.is_out_of_order()));
 }
 
 std::optional<std::string> voter::refuse_position(const wal_position& theirs,
                                                   const std::optional<waiver>& waived) {
     if (waived && waived->missing_wal) return std::nullopt;
     const member* me = durable_.self();
-    if (config_.role == node_role::witness || me == nullptr || needs_no_position())
+    if (config_.role == node_role::witness || me == nullptr || compares_no_position())
         return std::nullopt;
     if (!server_.position) {
         if (!in_force(rule::position_known)) return std::nullopt;
@@ -190,11 +213,13 @@ void voter::answer_prepare(node_id to, const prepare& m, std::optional<std::stri
     answer.promised = !refusal;
     answer.reason = refusal.value_or("");
     answer.promised_to = durable_.promise.to;
-    answer.position = server_.position;
+    // R14: the position of a server that may receive more is no promise.
+    if (refusal || (m.under != unfrozen_for_ && !postgres_.must_freeze(to)))
+        answer.position = server_.position;
     answer.settled = postgres_.own_worth();
     answer.ancestors = server_.ancestors;
     answer.voided = in_force(rule::void_in_s) ? durable_.voided : 0;
-    answer.unsure = postgres_.is_unsure();
+    answer.unsure = is_unsure(answer.position);
     answer.origin = durable_.origin;
     if (answer.promised) answer.accepted = durable_.accepted;
     out_.post(to, answer, after);
@@ -224,7 +249,7 @@ void voter::hear(const envelope& from, const prepare& m) {
     // A refusal would cost the candidate its attempt, and the clients a second.
     if (!refusal && postgres_.is_about_to_vote()) return defer(from, m);
     if (!refusal) refusal = refuse_server();
-    if (!refusal && server_.state == server_state::stopped && !needs_no_position() &&
+    if (!refusal && server_.state == server_state::stopped && !compares_no_position() &&
         !server_.position && !(m.waived && m.waived->missing_wal) && in_force(rule::position_known))
         refusal = "its PostgreSQL server is stopped, so its WAL position is unknown";
     if (refusal) return answer_prepare(from.from, m, std::move(refusal));
@@ -282,10 +307,12 @@ std::optional<message_received> voter::frozen(const server_task_done& e) {
     promise_work work = std::move(*promise_work_);
     promise_work_.reset();
     if (e.ok) postgres_.freeze(e.position);
+    const bool goes_on = e.ok || does_without_freeze(e);
+    if (goes_on) unfrozen_for_ = e.ok ? ballot{} : work.to;
     if (const auto* m = std::get_if<prepare>(&work.cause.body)) {
         const node_id candidate = work.cause.from.from;
         std::optional<std::string> refusal;
-        if (!e.ok)
+        if (!goes_on)
             refusal = fmt::format("it could not detach PostgreSQL from its upstream: {}", e.text);
         if (!refusal && in_force(rule::checked_again)) {
             if (in_force(rule::lease_in_prepare)) refusal = refuse_ballot(m->under, m->token);
@@ -296,7 +323,7 @@ std::optional<message_received> voter::frozen(const server_task_done& e) {
             answer_prepare(candidate, *m, std::move(refusal));
         else
             answer_prepare(candidate, *m, std::nullopt, record_promise(m->under, m->attempt));
-    } else if (e.ok) {
+    } else if (goes_on) {
         return std::move(work.cause);
     }
     return std::nullopt;
@@ -397,7 +424,7 @@ bool voter::raise_promise(const message_received& cause, const ballot& to, nonce
             postgres_.pointed_at_by_task() != leader && !in_vain)
             return refuse(fmt::format("it is switching its upstream to {}",
                                       durable_.name_of(postgres_.pointed_at_by_task())));
-        if (in_vain || postgres_.must_freeze(leader)) {
+        if (in_vain || (postgres_.must_freeze(leader) && to != unfrozen_for_)) {
             if (promise_work_) {
                 refused_ = {cause, now_};
                 return false;
@@ -713,7 +740,7 @@ void voter::start_over() {
     promise_waiting_.reset();
     last_round_ = {};  // its ballots begin at term 1 again
     mark_ = {};
-    learned_ = {};
+    learned_ = unfrozen_for_ = {};
     refused_.reset();
     grant_.reset();
     dropped_because_.clear();

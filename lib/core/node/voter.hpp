@@ -43,6 +43,12 @@ public:
     // R15 and R16, with the position as it is known at this moment.
     [[nodiscard]] std::optional<std::string> refuse_position(const wal_position& theirs,
                                                              const std::optional<waiver>& waived);
+    // R15: no candidate would mistake a promise without a position for that of a holder.
+    [[nodiscard]] bool may_abstain() const;
+    // R25, for a vote with this position. Without one, true would say that it holds nothing.
+    [[nodiscard]] bool is_unsure(const std::optional<wal_position>& shown) const {
+        return postgres_.is_unsure() && (shown || postgres_.holds_nothing());
+    }
     // The number of the write that makes it durable.
     std::uint64_t record_promise(const ballot& to, nonce attempt);
     [[nodiscard]] std::uint64_t promise_write() const { return promise_sequence_; }
@@ -122,6 +128,8 @@ private:
     [[nodiscard]] bool is_paused_upstream(node_id candidate) const;
     [[nodiscard]] bool feeds_this_node(const prepare& m) const;
     [[nodiscard]] bool needs_no_position() const;
+    [[nodiscard]] bool compares_no_position() const;
+    [[nodiscard]] bool does_without_freeze(const server_task_done& failed) const;
     [[nodiscard]] wal_position worth_as_shown(const wal_position& mine) const;
     void answer_prepare(node_id to, const prepare& m, std::optional<std::string> refusal,
                         std::uint64_t after = 0);
@@ -163,6 +171,7 @@ private:
     position_mark mark_;
     std::optional<stored_value> stored_;
     std::uint64_t early_freeze_ = 0;  // its task
+    ballot unfrozen_for_{};           // R14: it may be promised although the freeze has failed
     std::optional<message_received> promise_waiting_;
     ballot waiting_ballot_{};                                        // of the one above
     std::optional<std::pair<message_received, boot_time>> refused_;  // for the server's sake

@@ -9,6 +9,7 @@
 
 #include "async/disk_worker.hpp"
 #include "platform/boottime.hpp"
+#include "platform/parse_number.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/format/settings_file.hpp"
@@ -91,12 +92,48 @@ std::string how_it_exited(const fs::path& directory) {
     return clean ? "PostgreSQL was shut down" : "PostgreSQL exited without a clean shutdown";
 }
 
+enum class missing_data { no, with_its_server, server_may_run };
+
+// R13: a server may still run from a directory that was renamed, deleted or unmounted. That is
+// ruled out if every PostgreSQL process works in somebody else's data directory.
+result<missing_data> look_for_missing_data(const fs::path& directory, const mark_owner& self) {
+    std::error_code failed;
+    if ((fs::exists(directory, failed) && !holds_no_data(directory)) || failed)
+        return missing_data::no;
+    for (fs::directory_iterator it("/proc", failed), end; !failed && it != end;
+         it.increment(failed)) {
+        const auto pid = platform::parse_number<pid_t>(it->path().filename().string());
+        // That of another user cannot be read, as in all_server_processes().
+        const std::string program = pid ? process::executable(*pid).filename().string() : "";
+        if (!program.starts_with("postgres") && !program.starts_with("postmaster")) continue;
+        const auto found = read_mark(it->path() / "cwd");
+        const bool is_ours = found && *found && (*found)->owner.cluster == self.cluster &&
+                             ((*found)->owner.identity == self.identity ||
+                              ((*found)->owner.node == self.node &&
+                               (*found)->owner.system_identifier == self.system_identifier));
+        const bool is_anothers = found && !is_ours && stored_system_identifier(it->path() / "cwd");
+        if (!is_anothers && process::is_alive(*pid)) return missing_data::server_may_run;
+    }
+    return failed ? missing_data::server_may_run : missing_data::with_its_server;
+}
+
 }  // namespace
 
 // No postmaster lives. A backend can outlive it by seconds and still commit.
 task<observation> local_server::state::without_postmaster(duration limit) {
     observation seen;
     auto left = co_await living(limit);
+    if (const mark_wish wish = mark.wish();
+        wish.mark == mark_wish::kind::keep && (!left || left->empty())) {
+        auto check = async::job(look_for_missing_data, settings.data_directory, wish.owner);
+        const auto missing = co_await looking.run(std::move(check), limit);
+        if (!missing) co_return silent_folder(missing.error());
+        if (*missing == missing_data::server_may_run)
+            co_return not_serving(server_state::unknown,
+                                  "its data is missing, but a PostgreSQL process may still use it");
+        if (*missing == missing_data::with_its_server && !left)
+            co_return not_serving(server_state::stopped, "its data directory does not exist");
+    }
     if (!left) {
         seen.core.reason = words_of(left.error());
         co_return seen;

@@ -1,6 +1,7 @@
 # Linked to the build of the core in which every rule has a switch: half of these tests show the
 # failure that a rule prevents.
 add_executable(unit_core
+  abstention_test.cpp
   admission_test.cpp
   origin_test.cpp
   verified_rule_test.cpp

@@ -201,7 +201,7 @@ TEST_CASE("R37: a standby that is about to be stopped, or is unsuitable, is no s
     }
 }
 
-TEST_CASE("R15: a stopped server promises only with the position of its shutdown checkpoint") {
+TEST_CASE("R15: a stopped server promises with its shutdown checkpoint, or without a position") {
     for (const std::uint64_t checkpoint : {0U, 5000U, 6000U}) {
         lone_node n(stored(1));
         server_observation seen = working(server_state::stopped, false);
@@ -216,7 +216,8 @@ TEST_CASE("R15: a stopped server promises only with the position of its shutdown
         n.receive(2, request);
         if (n.last_task<freeze_server>() != nullptr) n.task_done(true, seen.position);
         REQUIRE(n.last<promise_answer>(2) != nullptr);
-        CHECK(n.last<promise_answer>(2)->promised == (checkpoint == 5000));
+        CHECK(n.last<promise_answer>(2)->promised == (checkpoint != 6000));
+        CHECK(n.last<promise_answer>(2)->position == seen.position);
     }
 }
 

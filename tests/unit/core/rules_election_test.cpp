@@ -29,7 +29,7 @@ bool stands_with(const synchronous_set& set, const std::vector<node_id>& in_favo
     lone_node n(stored(2, value));
     prevote_answer opinion;
     opinion.attempt = ask_for_opinions(n);
-    opinion.would = true;
+    opinion.would = opinion.can_serve = true;
     for (const node_id id : in_favour) n.receive(id, opinion);
     n.pass(60ms);
     return n.last_task<freeze_server>() != nullptr;

@@ -1,0 +1,141 @@
+// R15: a node whose server stays down votes, but vouches for no WAL.
+#include "catch.hpp"
+#include "core/forecast.hpp"
+#include "scripted.hpp"
+
+using namespace repld;
+using namespace repld::test;
+
+namespace {
+
+void begin_with_standbys(script& w, unsigned standbys) {
+    w.create_and_join_all();
+    REQUIRE(w.set("synchronous", std::to_string(standbys)));
+    w.run_for(3s);
+}
+
+void break_server(script& w, node_id id) {
+    w.at(id).arranged.fails_to_start = true;
+    w.crash_postmaster(id);
+}
+
+}  // namespace
+
+TEST_CASE("R15 a standby whose server cannot start gives its vote") {
+    const unsigned standbys = GENERATE(0U, 1U);
+    CHECK(holds_and_is_needed(rule::votes_without_server, [&] {
+        script w({.data = 3});
+        begin_with_standbys(w, standbys);
+        break_server(w, 3);
+        w.run_for(20s);
+        w.power_off(1);
+        const bool elected = w.run_until([&] { return w.leader() == 2; }, 8s);
+        CHECK_SAFE(w);
+        return !elected;
+    }));
+}
+
+TEST_CASE("R15 the vote of the only other holder elects nobody while its server is down") {
+    CHECK(holds_and_is_needed(rule::holder_needs_position, [] {
+        script w({.data = 3});
+        begin_with_standbys(w, 1);
+        w.cut_stream(1, 2);
+        w.run_for(1s);
+        break_server(w, 3);
+        w.power_off(1);
+        w.run_for(40s);
+        if (w.leader() != 0) return true;
+        CHECK(w.count_said("election", 2) == 0);
+        w.at(3).arranged.fails_to_start = false;
+        CHECK(w.run_until([&] { return w.leader() != 0; }, 40s));
+        CHECK_SAFE(w);
+        return false;
+    }));
+}
+
+TEST_CASE("R15 a server that is down and may have gone back is not taken for an empty one") {
+    script w({.data = 2, .witnesses = 1});
+    w.create_and_join_all();
+    w.cut_stream(1, 2);
+    w.stop_daemon(1);
+    w.run_server(1, condition::stopped);
+    w.at(1).arranged.fails_to_start = true;
+    w.at(1).arranged.hands_out_wal = false;
+    w.stop_daemon(2);
+    w.stop_daemon(3);
+    // As between the first two steps of R21: only 1 is certain to have every commit.
+    for (const node_id id : w.ids()) {
+        durable_state state = w.at(id).disk.content;
+        state.accepted->value.sync = synchronous_set{{1, 2}, 2, {}};
+        state.data_unsure = id == 1;
+        w.at(id).disk.content = state;
+        w.start_daemon(id);
+    }
+    w.run_for(60s);
+    INFO(w.tell());
+    CHECK(w.count_said("elected") == 0);
+}
+
+TEST_CASE("R15 beside an older release, a synchronous cluster gets no vote without a position") {
+    script w({.data = 3});
+    w.at(2).arranged.older_release = true;
+    begin_with_standbys(w, 1);
+    break_server(w, 3);
+    w.run_for(20s);
+    REQUIRE_FALSE(w.value(3).consecutive.contains(2));
+    w.power_off(1);
+    w.run_for(20s);
+    CHECK(w.core(3).durable().promise.to.node == 1);
+}
+
+TEST_CASE("R15 the unconfirmed WAL of a stopped primary blocks no synchronous standby") {
+    script w({.data = 2, .witnesses = 1});
+    begin_with_standbys(w, 1);
+    w.power_off(3);
+    w.cut_stream(1, 2);
+    w.run_for(100ms);
+    break_server(w, 1);
+    w.at(1).pg.shut_down = true;
+    w.at(1).pg.deferred_until = w.now() + 1h;
+    REQUIRE(w.run_until([&] { return w.leader() == 2; }, 30s));
+    CHECK(w.core(1).server().position > wal_position{1, w.fork(2)});
+    CHECK_SAFE(w);
+}
+
+TEST_CASE("R14 a standby whose disk is full votes, but not as a holder") {
+    script w({.data = 3});
+    SECTION("in asynchronous mode, also if it has the most WAL") {
+        begin_with_standbys(w, 0);
+        w.cut_stream(1, 2);
+        w.run_for(100ms);
+        w.power_off(1);
+        w.at(3).pg.disk_full_until = w.now() + 1h;
+        REQUIRE(w.run_until([&] { return w.leader() == 2; }, 15s));
+        CHECK(w.fork(2) >= w.position(3).end);
+    }
+    SECTION("in synchronous mode, while it is in S") {
+        begin_with_standbys(w, 1);
+        w.power_off(1);
+        w.at(3).pg.disk_full_until = w.now() + 30s;
+        w.run_for(29s);
+        CHECK(w.leader() == 0);
+        CHECK(w.run_until([&] { return w.leader() != 0; }, 10s));
+    }
+    CHECK_SAFE(w);
+}
+
+TEST_CASE("R15 the forecast and the advice count on the vote of a server that is down") {
+    script w({.data = 3});
+    begin_with_standbys(w, 1);
+    break_server(w, 3);
+    w.run_for(20s);
+    forecast_input input{*w.core(1).durable().accepted};
+    for (const node_id id : w.ids()) input.nodes[id] = w.core(id).report_readiness();
+    CHECK(forecast_loss(input, {1}).verdict == loss_verdict::automatic);
+    w.power_off(1);
+    CHECK(w.run_until([&] {
+        const remedy advised = recommend(2, {{2, w.core(2).report()}, {3, w.core(3).report()}});
+        CHECK(advised.what <= remedy::step::wait);
+        return w.leader() == 2;
+    }));
+}
