@@ -339,7 +339,7 @@ task<api::explain_response> explain_cluster(const explain_context& ctx) {
     response.sentences = explain_quorum(ctx, advised.newest->value, found.explanations);
     explain_modes(advised.newest->value, response.sentences);
     sentence_list advice = explain_waits(advised.newest->value, found.explanations);
-    if (advice.empty() ||
+    if (advice.empty() || !advised.stranded.empty() ||
         (advised.what != remedy::step::wait && advised.what != remedy::step::none))
         advice = advice_on(ctx, advised, found.reports);
     response.sentences.insert(response.sentences.end(), advice.begin(), advice.end());

@@ -75,6 +75,7 @@ task<promotion_reply> promote(const promotion_context& ctx, const api::promote_r
     order.accept_loss = request.force;
     order.accept_data_loss = request.accept_data_loss;
     order.newest = needed.newest;
+    order.must_reach = needed.must_reach;
     if (const auto why = why_promotion_fails(needed, found.reports, order)) co_return *why;
     api::promotion_response response{ctx.host.config.node.name, request.dry_run,
                                      describe_loss(needed)};

@@ -51,6 +51,22 @@ std::string force_quorum_advice(const remedy& found, const node_reports& reports
         member_names(found, found.stop), command, at);
 }
 
+std::vector<std::string> describe_stranded(const remedy& found) {
+    std::vector<std::string> lines;
+    for (const auto& [id, bytes] : found.stranded) {
+        const auto why = found.hindered.find(id);
+        lines.push_back(fmt::format("{} holds {} of WAL that {} lacks, and cannot supply it now{}.",
+                                    member_names(found, {id}), format_size(bytes),
+                                    member_names(found, {found.at}),
+                                    why != found.hindered.end() ? ": " + why->second : ""));
+    }
+    return lines;
+}
+
+constexpr const char* wait_for_stranded =
+    "Wait for that server, or repair it. Only if it is beyond repair, give up its commits with "
+    "\"replctl standby promote --accept-data-loss\".";
+
 std::string advice_for(const remedy& found, const node_reports& reports) {
     const std::string at = member_names(found, {found.at});
     const std::string command = command_of(found, reports);
@@ -149,6 +165,11 @@ std::vector<std::string> describe_loss(const remedy& found) {
 std::vector<std::string> describe(const remedy& found, const node_reports& reports) {
     if (found.what == remedy_step::none) return {};
     std::vector<std::string> lines;
+    if (found.what == remedy_step::wait && !found.stranded.empty()) {
+        lines = describe_stranded(found);
+        lines.emplace_back(wait_for_stranded);
+        return lines;
+    }
     if (found.what >= remedy_step::accept_data_loss || found.what == remedy_step::no_usable_data)
         for (const auto& [id, why] : found.hindered)
             lines.push_back(
@@ -169,6 +190,10 @@ std::vector<std::string> describe(const remedy& found, const node_reports& repor
 
 std::optional<error> why_promotion_fails(const remedy& needed, const node_reports& reports,
                                          const stand_for_election& order) {
+    if (!needed.stranded.empty() && !order.accept_data_loss)
+        return error{errc::refused, "cannot promote this node",
+                     fmt::format("{}", fmt::join(describe_stranded(needed), " ")),
+                     wait_for_stranded};
     const bool waiver_missing =
         needed.what == remedy_step::accept_data_loss && !order.accept_data_loss;
     if ((!waiver_missing && needed.what != remedy_step::force_quorum) || !needed.hindered.empty())

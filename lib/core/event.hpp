@@ -151,6 +151,7 @@ struct stand_for_election {
     // R43: also when acknowledged commits may be missing here. Implies the above.
     bool accept_data_loss = false;
     std::optional<accepted_value> newest{};  // that the other nodes have just reported
+    wal_position must_reach{};               // as in remedy
 };
 // A person declares that the nodes in `lost`, a majority of the voters, never come back. Within a
 // minute this node may be elected without them. Refused while one of them answers, while a lease

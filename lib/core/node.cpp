@@ -412,6 +412,9 @@ node_report node::report() const {
     r.holds_nothing = postgres_.holds_nothing();
     r.abstains = voter_.may_abstain() && (seen.state == server_state::stopped ||
                                           postgres_.doing<start_standby>() != nullptr);
+    if (!r.position) r.held = postgres_.held();
+    r.serves_held = r.held && eligibility_.unsent();
+    r.salvage_failed = others_.unsent() && others_.unsent()->tried;
     r.unsure = postgres_.is_unsure();
     r.origin = durable().origin;
     r.strayed = seen.strayed;

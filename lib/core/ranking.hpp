@@ -29,6 +29,14 @@ struct contender {
 // client.
 inline constexpr std::uint64_t written_unasked = 8192;
 
+// Two servers with the same records may report positions that differ by this much.
+inline constexpr std::uint64_t page_header = 40;
+
+// The bytes between two positions on one history; 0 if `own` has all records up to `other`.
+[[nodiscard]] inline std::uint64_t wal_lacking(const wal_position& own, const wal_position& other) {
+    return other.end.value > own.end.value + page_header ? other.end.value - own.end.value : 0;
+}
+
 // R36: in asynchronous mode, a standby that lacks this much WAL is not promoted automatically.
 [[nodiscard]] inline bool exceeds_max_lag(const cluster_settings& settings, std::uint64_t missing) {
     return missing > std::max(settings.max_lag_bytes, written_unasked);

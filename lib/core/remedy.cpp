@@ -6,6 +6,8 @@
 #include "core/assert.hpp"
 #include "core/promises.hpp"
 #include "core/quorum.hpp"
+#include "core/ranking.hpp"
+#include "core/rules.hpp"
 #include "core/sync_set.hpp"
 
 namespace repld {
@@ -25,6 +27,7 @@ public:
         for (auto& [id, r] : reports_) {
             if (!in_era(r) || !is_of_another(value(), id, r.strayed)) continue;
             r.position.reset();
+            r.held.reset();
             r.holds_nothing = r.unsure = true;
         }
     }
@@ -66,6 +69,7 @@ private:
                }) == tally::won;
     }
     void describe_cost(remedy& found) const;
+    void weigh_held_wal(remedy& found) const;
     [[nodiscard]] step step_for(node_id at) const;
     [[nodiscard]] step step_with_majority(node_id at) const;
 
@@ -171,9 +175,29 @@ void situation::describe_cost(remedy& found) const {
     if (value().sync && found.what < step::accept_data_loss &&
         (value().sync->slack() > 0 || (value().leader == found.at && !own.unsure)))
         return found.may_have_more.clear();
-    if (!written || !own.position) return;
-    const lsn end = locate(value(), written->end).counts.end;
+    if (!own.position) return;
+    const lsn end = written ? locate(value(), written->end).counts.end : lsn{};
     if (end > own.position->end) found.known_loss = end.value - own.position->end.value;
+    if (in_force(rule::held_wal_kept)) weigh_held_wal(found);
+}
+
+// R43. Precondition: `found.at` has a position.
+void situation::weigh_held_wal(remedy& found) const {
+    const node_report& own = reports_.at(found.at);
+    for (const auto& [id, r] : reports_) {
+        if (!in_era(r) || value().find(id) == nullptr) continue;
+        const wal_position held = r.held ? locate(value(), *r.held).counts : counts(r);
+        const std::uint64_t bytes = wal_lacking(counts(own), held);
+        if (bytes == 0) continue;
+        found.must_reach = std::max(found.must_reach, held);
+        found.known_loss = std::max(found.known_loss, bytes);
+        const bool salvages = r.serves_held && !own.salvage_failed && value().settings.file_edits &&
+                              held.timeline == own.position->timeline;
+        if (!r.position && !salvages) found.stranded[id] = bytes;
+    }
+    if (!found.stranded.empty() &&
+        (found.what == step::promote || found.what == step::promote_by_force))
+        found.what = step::accept_data_loss;
 }
 
 remedy situation::judge(node_id at) const {
@@ -205,6 +229,7 @@ remedy recommend(node_id asking, const node_reports& reports) {
         if (!all.in_era(report) || report.accepted->value.find(id) == nullptr) continue;
         if (remedy other = all.judge(id); rank(other) > rank(best)) best = std::move(other);
     }
+    if (best.what == step::accept_data_loss && !best.stranded.empty()) best.what = step::wait;
     return best;
 }
 

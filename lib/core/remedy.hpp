@@ -33,6 +33,11 @@ struct node_report {
     wal_origin origin{};
     timeline_id strayed = 0;  // as in server_observation
     bool abstains = false;    // R15: it will vote even if its server does not come up
+    // Without a position: how far its WAL is known to go, and whether its daemon hands it out
+    // (R35).
+    std::optional<wal_position> held{};
+    bool serves_held = false;
+    bool salvage_failed = false;  // it has had its one attempt to fetch such WAL
 };
 
 using node_reports = std::map<node_id, node_report>;  // of the nodes that answer
@@ -41,7 +46,7 @@ struct remedy {
     // From `promote` on, each step gives up more than the one before it.
     enum class step {
         none,            // there is a primary, or a lease is yet to run out
-        wait,            // `at` is elected without help
+        wait,            // `at` is elected without help, or the nodes in `stranded` are worth it
         no_usable_data,  // no node that answers has a standby to promote
         join,            // R41: the cluster continues elsewhere
         resume,
@@ -61,6 +66,10 @@ struct remedy {
     node_set may_have_more{};
     std::uint64_t known_loss = 0;
     std::optional<accepted_value> newest{};  // the value that all this is judged by
+    // Nodes that answer and hold WAL which `at` lacks and cannot fetch now; with the bytes.
+    std::map<node_id, std::uint64_t> stranded{};
+    // The most WAL on any node that answers. Empty where R20 rules out a loss.
+    wal_position must_reach{};
 };
 
 // The least drastic step that makes `candidate` the primary. Precondition: it has reported a value.

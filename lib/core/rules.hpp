@@ -104,6 +104,7 @@ enum class rule {
     grants_while_writing,          // R6 Granting a lease: it does not wait for a new value
     delay_spans_failover,          // R21 Three steps: degrade_delay does not start again
     guard_shuts_down,              // R30 Guard: a fast shutdown first, if no daemon runs
+    held_wal_kept,                 // R43 An exit from every state: WAL within reach is kept
     learns_committed_only,  // R9 Wait after a start: meanwhile it takes only committed values
     count_
 };

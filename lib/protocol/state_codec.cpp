@@ -250,6 +250,9 @@ void fields(Codec c, typename Codec::template of<node_report>& r) {
     c("holds_nothing", r.holds_nothing);
     c.if_set("strayed", r.strayed);
     c.if_set("abstains", r.abstains);
+    c.if_set("held", r.held);
+    c.if_set("serves_held", r.serves_held);
+    c.if_set("salvage_failed", r.salvage_failed);
     if (c.has("origin", r.origin != wal_origin{})) c.object("origin", r.origin, origin_fields);
     c("unsure", r.unsure);
     c("why_not_candidate", r.why_not_candidate);

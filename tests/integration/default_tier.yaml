@@ -60,6 +60,7 @@ adoption:
 exits:
   - test_exits.py::test_both_sides_are_forced
   - test_exits.py::test_a_standby_that_lacks_commits
+  - test_exits.py::test_a_promotion_does_not_discard_the_commits_of_a_server_that_is_down
 pause:
   - test_pause.py::test_a_pause_does_not_end_on_another_database
   - test_pause.py::test_no_pause_ends_while_another_database_has_a_members_address[True-True]

@@ -183,3 +183,25 @@ def test_accepting_data_loss_does_not_wait_for_wal_that_cannot_be_fetched(new_la
     recommendation(n3, "promote")
     n2.replctl("standby", "promote", "--accept-data-loss", "--yes", limit=90)
     assert lab.primaries([n2, n3]) == [n2]
+
+
+def test_a_promotion_does_not_discard_the_commits_of_a_server_that_is_down(new_lab):
+    lab = new_lab().build(data=3, witness=False, settings_={**SETTINGS, "failover": "manual"})
+    n1, n2, n3 = lab.data_hosts()
+    lab.network.cut_port(n1.name, n2.name, n1.port)
+    n1.sql("create table orders as select 'kept'::text as note")
+    wait_for(lambda: standby_orders(n3) == ["kept"], 20, "only n3 has the table")
+    n1.power_off()
+    assert recommendation(n2, "promote")["node"] == n3.name
+    os.chmod(n3.data, 0o777)
+    n3.kill_postmaster()
+    advised = recommendation(n2, "wait")
+    assert advised["command"] is None and n3.name in advised["may_have_more"] and advised["known_loss_bytes"] > 0
+    for options in ([], ["--force"]):
+        refused = n2.replctl("standby", "promote", *options, "--wait", "15s", check=False)
+        assert refused.code == 2 and '"n3" holds' in refused.err and "--accept-data-loss" in refused.err, refused
+    os.chmod(n3.data, 0o700)
+    wait_for(lambda: standby_orders(n3), 60, "n3 is back")
+    recommendation(n2, "promote")
+    n2.replctl("standby", "promote", limit=90)
+    assert orders(n2) == ["kept"]

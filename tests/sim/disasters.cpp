@@ -88,7 +88,8 @@ void world::carry_out(const remedy& advised) {
             return order(
                 at,
                 stand_for_election{advised.what == step::promote_by_force,
-                                   advised.what == step::accept_data_loss, advised.newest},
+                                   advised.what == step::accept_data_loss, advised.newest,
+                                   advised.must_reach},
                 advised.what == step::accept_data_loss ? "promote --accept-data-loss" : "promote");
         case step::force_quorum: break;
     }

@@ -109,6 +109,7 @@ constexpr std::array<rule_name, static_cast<std::size_t>(rule::count_)> rule_nam
     {rule::grants_while_writing, "grants_while_writing"},
     {rule::delay_spans_failover, "delay_spans_failover"},
     {rule::guard_shuts_down, "guard_shuts_down"},
+    {rule::held_wal_kept, "held_wal_kept"},
     {rule::learns_committed_only, "learns_committed_only"},
 }};
 

@@ -14,9 +14,6 @@ namespace repld {
 
 namespace {
 
-// Two servers with the same records may report positions that differ by this much.
-constexpr std::uint64_t page_header = 40;
-
 // When no lease runs any more, the last leader leaves the others so much time before it stands
 // against the owner's wish.
 constexpr duration others_come = std::chrono::seconds(10);
@@ -48,7 +45,10 @@ std::optional<std::string> eligibility::why_not_candidate() const {
     const bool asked = standing_.is_asked();
     if (auto why = why_not_candidate(asked)) return why;
     const cluster_state& newest = others_.newest().value;
-    if (asked || newest.sync || worth_salvaging()) return std::nullopt;
+    if (worth_salvaging()) return std::nullopt;
+    if (const auto bytes = wal_lacking(*server_.position, standing_.must_reach()); bytes > 0)
+        return fmt::format("it lacks {} of WAL that a reachable node holds", format_size(bytes));
+    if (asked || newest.sync) return std::nullopt;
     const std::uint64_t lost = known_loss();
     if (exceeds_max_lag(newest.settings, lost))
         return fmt::format("it is {} behind the last primary, more than max_lag",
@@ -202,15 +202,9 @@ bool eligibility::answer(const envelope& from, const prevote_request& m) {
     answer.fit = server_.fit;
     answer.fetches = postgres_.doing<catch_up>() != nullptr;
     answer.origin = durable_.origin;
-    if (const cluster_state* s = durable_.state(); s != nullptr && !s->sync &&
-                                                   !postgres_.holds_nothing() &&
-                                                   in_force(rule::salvages_when_answered)) {
-        // Also after a later election: its winner may have died before it wrote or sent anything.
-        if (server_.left && s->gave_out(server_.left->timeline) &&
-            !is_of_another(*s, config_.id, server_.left->timeline))
-            answer.unsent = server_.left;
-        answer.recovers = s->leader == config_.id && postgres_.recovers();
-    }
+    answer.unsent = unsent();
+    answer.recovers =
+        offers_wal() && durable_.state()->leader == config_.id && postgres_.recovers();
     if (knows_less) answer.newer = durable_.accepted;
     if (voter_.lease_granted()) {
         answer.lease_of = voter_.lease()->to;
@@ -221,6 +215,19 @@ bool eligibility::answer(const envelope& from, const prevote_request& m) {
 }
 
 // --- the loss by a promotion (R35, R36) ----------------------------------------------------------
+
+bool eligibility::offers_wal() const {
+    return durable_.state() != nullptr && !durable_.state()->sync && !postgres_.holds_nothing() &&
+           in_force(rule::salvages_when_answered);
+}
+
+// Also after a later election: its winner may have died before it wrote or sent anything.
+std::optional<wal_position> eligibility::unsent() const {
+    if (!offers_wal() || !server_.left || !durable_.state()->gave_out(server_.left->timeline) ||
+        is_of_another(*durable_.state(), config_.id, server_.left->timeline))
+        return std::nullopt;
+    return server_.left;
+}
 
 // The WAL that the last primary certainly has and this server lacks, in bytes. A promotion would
 // lose it. WAL that it wrote after the promotion of a successor does not count.

@@ -31,8 +31,11 @@ public:
 
     [[nodiscard]] std::uint64_t known_loss() const;
     [[nodiscard]] std::optional<salvage_wal> worth_salvaging() const;
+    // R35: the end of the WAL that this daemon hands out.
+    [[nodiscard]] std::optional<wal_position> unsent() const;
 
 private:
+    [[nodiscard]] bool offers_wal() const;
     [[nodiscard]] std::optional<wal_position> position_soon() const;
     [[nodiscard]] std::optional<std::string> why_wait_for_primary(std::uint64_t lost) const;
     [[nodiscard]] bool is_needed(const cluster_state& s) const;

@@ -77,6 +77,7 @@ void mandate::request(std::uint64_t id, const stand_for_election& r) {
                 ? "If no other data node will return, run \"replctl standby promote --force\"."
                 : "See \"replctl cluster explain\".");
     }
+    standing_.keep_up_to(r.must_reach);  // only now, because it may fetch that WAL
     if (r.accept_data_loss && !repeats)
         standing_.give_way();  // a running candidacy lacks the waiver
     standing_.wait({});

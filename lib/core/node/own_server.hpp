@@ -99,6 +99,8 @@ public:
     [[nodiscard]] bool holds_nothing() const;
     [[nodiscard]] wal_position worth(const wal_position& position) const;
     [[nodiscard]] std::optional<wal_position> own_worth() const;
+    // R43: how far its WAL is known to go, also while the server is down or starting.
+    [[nodiscard]] std::optional<wal_position> held() const;
 
     // --- R25: whether its earlier data still count; on disk with the next write
     // Its data are replaced, or have changed without repld.
@@ -149,6 +151,7 @@ private:
     boot_time task_begun_at_{}, start_advanced_at_{}, disk_full_until_{};
     boot_time ran_at_ = out_.now();
     std::optional<std::string> foreign_;  // why its data is not this cluster's
+    std::optional<wal_position> last_worth_;
     std::string note_;
     bool joining_ = false;
 };

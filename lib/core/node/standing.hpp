@@ -47,6 +47,12 @@ public:
         patient_until_ = std::min(end, out_.now() + patience);
         with_loss_ = insists_ = waives_ = stopped_fetching_ = false;
         fetches_.clear();
+        must_reach_ = {};
+    }
+    // R43: that person has not agreed to give up the WAL before this position.
+    void keep_up_to(const wal_position& end) { must_reach_ = end; }
+    [[nodiscard]] wal_position must_reach() const {
+        return is_asked() && !waives_ ? must_reach_ : wal_position{};
     }
     void accept_loss(bool accepted) { with_loss_ = accepted; }
     [[nodiscard]] bool is_asked() const { return out_.now() < asked_until_; }
@@ -118,7 +124,7 @@ private:
     bool with_loss_ = false, insists_ = false, waives_ = false;
     bool fetched_from_rival_ = false;
     bool stopped_fetching_ = false;
-    wal_position fetched_from_{};
+    wal_position fetched_from_{}, must_reach_{};
     std::map<node_id, unsigned> fetches_;  // attempts from that position, by source
     std::string reason_;
     std::string failure_;  // the same without the details of the last attempt

@@ -137,3 +137,99 @@ TEST_CASE("R23: a single vote moves with the primary") {
     CHECK(w.leader() == 2);
     CHECK_SAFE(w);
 }
+
+namespace {
+
+// 2 is the primary, and its server dies for good. 1 has had none of its WAL.
+void strand_the_better_node(script& w) {
+    w.create_and_join_all();
+    w.cut_stream(1, 2);
+    w.power_off(1);
+    REQUIRE(w.run_until([&] { return w.leader() == 2; }));
+    w.power_on(1);
+    REQUIRE(w.set("failover", "manual"));
+    w.run_for(20s);
+}
+
+void stop_for_good(script& w, node_id id) {
+    w.at(id).arranged.fails_to_start = true;
+    w.crash_postmaster(id);
+}
+
+remedy remedy_on(script& w, node_id id) {
+    node_reports reports;
+    for (const node_id each : w.ids()) reports[each] = w.core(each).report();
+    return remedy_for(id, reports);
+}
+
+void promote_as_advised(script& w, const remedy& found, bool accept_data_loss = false) {
+    const stand_for_election order{false, accept_data_loss, found.newest, found.must_reach};
+    REQUIRE(wait_for(w, w.ask(found.at, order)).has_value());
+}
+
+}  // namespace
+
+TEST_CASE("R43: the advice is to wait for a reachable node that holds more WAL") {
+    script w({2, 1, {}, 1});
+    strand_the_better_node(w);
+    stop_for_good(w, 2);
+    w.run_for(10s);
+    SECTION("that its daemon has seen") {}
+    SECTION("that it wrote before its daemon was restarted") {
+        w.at(2).arranged.hands_out_wal = false;
+        w.restart_daemon(2);
+        w.run_for(10s);
+    }
+    // Also between two starts.
+    w.run_until([&] {
+        const remedy advised = advice_on(w, 1);
+        REQUIRE(advised.what == remedy::step::wait);
+        REQUIRE(advised.stranded.contains(2));
+        return false;
+    });
+    const remedy needed = remedy_on(w, 1);
+    CHECK(needed.what == remedy::step::accept_data_loss);
+    CHECK(needed.known_loss >= needed.stranded.at(2));
+    promote_as_advised(w, needed, true);
+    CHECK(w.run_until([&] { return w.leader() == 1; }));
+}
+
+TEST_CASE("R43: a promotion keeps the WAL of a node that fails after the command has checked it") {
+    CHECK(holds_and_is_needed(rule::held_wal_kept, [] {
+        script w({3, 2, {}, 1});
+        w.create_and_join_all();
+        REQUIRE(w.set("failover", "manual"));
+        w.cut_stream(1, 2);
+        w.run_for(2s);
+        w.power_off(1);
+        w.run_for(10s);
+        const remedy needed = remedy_for(2, {{2, w.core(2).report()},
+                                             {3, w.core(3).report()},
+                                             {4, w.core(4).report()},
+                                             {5, w.core(5).report()}});
+        REQUIRE(needed.what == remedy::step::promote);
+        stop_for_good(w, 3);
+        promote_as_advised(w, needed);
+        if (w.run_until([&] { return w.leader() != 0; }, 20s)) return true;
+        w.at(3).arranged.fails_to_start = false;
+        REQUIRE(w.run_until([&] { return w.leader() == 2; }, 35s));
+        return w.fork(2) < needed.must_reach.end;
+    }));
+}
+
+TEST_CASE("R43: WAL that a dead primary's daemon hands out needs no acceptance") {
+    script w({2, 1, {}, 1});
+    w.create_and_join_all();
+    REQUIRE(w.set("failover", "manual"));
+    w.cut_stream(1, 2);
+    w.run_for(1s);
+    stop_for_good(w, 1);
+    w.heal();
+    w.run_for(10s);
+    const remedy advised = advice_on(w, 2);
+    REQUIRE(advised.what == remedy::step::promote);
+    REQUIRE(advised.must_reach > w.position(2));
+    promote_as_advised(w, advised);
+    REQUIRE(w.run_until([&] { return w.leader() == 2; }));
+    CHECK(w.fork(2) == w.position(1).end);
+}
