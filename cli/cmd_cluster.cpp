@@ -187,7 +187,9 @@ void add_create(CLI::App* group, command& chosen) {
         ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll);
     app->add_flag("--adopt-marked", options->adopt_marked,
                   "proceed even if the data directory belongs to another cluster (repld.member).\n"
-                  "All servers of that cluster must be stopped; a standby is promoted");
+                  "No server of that cluster may be writable; a standby is promoted");
+    app->add_flag("--accept-data-loss", options->accept_data_loss,
+                  "with --adopt-marked: even if another server of that cluster has more WAL");
     app->add_option("--lost", options->lost,
                     "a node in repmgr.nodes that is permanently lost; repeatable")
         ->type_name("NAME")

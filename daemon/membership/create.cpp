@@ -7,6 +7,7 @@
 #include "import/patroni_host.hpp"
 #include "import/repmgr_schema.hpp"
 #include "membership/after_patroni.hpp"
+#include "membership/former_members.hpp"
 #include "platform/files.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/passfile.hpp"
@@ -137,14 +138,29 @@ std::vector<std::string> replication_notices(const postgres::observation& seen,
     return notices;
 }
 
+// Names those that decide what a failover may lose.
+std::string about_reset_settings(const api::create_request& request) {
+    std::vector<std::string> reset;
+    for (const setting_row& row : list_settings(cluster_settings{}))
+        for (const char* key :
+             {"synchronous", "strict", "failover", "max_lag", "survive", "rejoin"})
+            if (row.key == key && !request.settings.contains(row.key))
+                reset.push_back(fmt::format("{}={}", row.key, row.value));
+    return fmt::format(
+        "the former cluster's settings were reset to their defaults, unless given with --set{}{}; "
+        "see \"replctl cluster settings\"",
+        reset.empty() ? "" : ": ", fmt::join(reset, ", "));
+}
+
 // A server whose data bears the mark of a cluster, on a host that knows of none: its state
 // directory was lost. It was fenced, so it is a standby. The operator states that nothing else
 // of that cluster runs.
 task<result<postgres::observation>> adopt_marked(const node_services& ctx,
-                                                 postgres::observation seen, bool adopt,
-                                                 bool dry_run) {
+                                                 postgres::observation seen,
+                                                 const api::create_request& request,
+                                                 std::vector<std::string>& notices) {
     const auto& directory = ctx.host.config.postgres->data_directory;
-    if (!adopt)
+    if (!request.adopt_marked)
         co_return error{
             errc::refused,
             fmt::format("the data directory is marked as belonging to {}", seen.core.marked),
@@ -157,7 +173,15 @@ task<result<postgres::observation>> adopt_marked(const node_services& ctx,
     if (!standby && seen.core.state != server_state::primary)
         co_return error{errc::refused, "PostgreSQL is not running on this host", seen.core.reason,
                         "Start it as a standby; this command then promotes it."};
-    if (dry_run) {
+    const former_members others = co_await ask_former_members(ctx.host, seen, ask_limit);
+    if (!others.ahead.empty() && !request.accept_data_loss)
+        co_return error{errc::refused, "this server may lack commits of its former cluster",
+                        fmt::format("{}.", fmt::join(others.ahead, "; ")),
+                        "Run this command on that host instead. To give up those commits, add "
+                        "--accept-data-loss."};
+    notices = others.ahead;
+    notices.insert(notices.end(), others.unknown.begin(), others.unknown.end());
+    if (request.dry_run) {
         seen.core.state = server_state::primary;  // its future state
         co_return seen;
     }
@@ -349,9 +373,11 @@ task<create_reply> found_cluster(const create_context& ctx, api::create_request 
         co_return alone.error();
     auto seen = co_await ctx.server->observe();
     const bool marked = !seen.core.marked.empty();
+    std::vector<std::string> notices;
     if (marked) {
-        auto adopted = co_await adopt_marked(ctx, seen, request.adopt_marked, request.dry_run);
+        auto adopted = co_await adopt_marked(ctx, seen, request, notices);
         if (!adopted) co_return adopted.error();
+        notices.push_back(about_reset_settings(request));
         seen = std::move(*adopted);
     }
     api::create_response response{name, fmt::to_string(seen.system_identifier)};
@@ -359,7 +385,7 @@ task<create_reply> found_cluster(const create_context& ctx, api::create_request 
     // On a standby only the promotion can be planned.
     if (marked && request.dry_run && seen.in_recovery) {
         response.steps = {"remove the old cluster's marker file", "promote PostgreSQL"};
-        co_return response;
+        co_return create_reply(std::move(response), std::move(notices));
     }
     if (const auto why = why_no_cluster_on(seen, ctx.host.config.postgres->data_directory))
         co_return *why;
@@ -372,6 +398,7 @@ task<create_reply> found_cluster(const create_context& ctx, api::create_request 
     const auto creating =
         request.dry_run || request.restored ? nullptr : ctx.joining.begin_creation();
     create_reply reply = co_await create_on_primary(ctx, std::move(response), seen, *settings);
+    reply.notices.insert(reply.notices.begin(), notices.begin(), notices.end());
     if (!alone) reply.notices.push_back(alone.error().message + "; stop and disable it first");
     co_return reply;
 }

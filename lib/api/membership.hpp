@@ -34,6 +34,7 @@ struct create_request {
     std::optional<std::string> name{};
     std::map<std::string, std::string> settings{};
     bool adopt_marked = false;
+    bool accept_data_loss = false;    // even if another server of that cluster has more WAL
     std::vector<std::string> lost{};  // repmgr nodes that are known to be down
     bool restored = false;            // the data comes from a backup of another cluster
     bool if_needed = false;
@@ -41,7 +42,7 @@ struct create_request {
 
     void fields(auto& field) {
         API_FIELDS(settings, dry_run);
-        API_FIELDS_IF_SET(name, adopt_marked, lost, restored, if_needed);
+        API_FIELDS_IF_SET(name, adopt_marked, accept_data_loss, lost, restored, if_needed);
     }
 };
 

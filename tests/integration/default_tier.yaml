@@ -52,6 +52,7 @@ mark:
   - test_mark.py::test_standby_made_primary_without_a_promotion[running]
   - test_mark.py::test_state_directory_of_a_former_primary_is_lost[by_hand]
   - test_mark.py::test_an_older_snapshot_does_not_become_the_primary
+  - test_mark.py::test_a_stale_standby_is_not_adopted_unasked[trusted]
 addresses:
   - test_addresses.py::test_a_copy_of_the_primary_is_refused_and_reported
 adoption:

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from conftest import PATIENT, Shelf, needs_product
+from conftest import PATIENT, WITH_PASSWORD, Shelf, needs_product
 from hints import hint_of
 from guarded import unaided, wait_fenced
 from lab import sandbox
@@ -289,12 +289,40 @@ def test_other_configuration_and_a_way_out(new_lab, trio_shelf):
     source.stop_daemon()
     refused = other.replctl("cluster", "create", check=False)
     assert refused.code == 2 and "--adopt-marked" in refused.err
-    other.replctl("cluster", "create", "--adopt-marked", "--dry-run")
+    other.replctl("cluster", "create", "--adopt-marked", "--accept-data-loss", "--dry-run")
     assert other.value("select pg_is_in_recovery()"), "a dry run changes nothing"
-    other.replctl("cluster", "create", "--adopt-marked", "--name", "second")
+    other.replctl("cluster", "create", "--adopt-marked", "--accept-data-loss", "--name", "second")
     assert other.value("select pg_is_in_recovery()") is False
     wait_mark(other, node="2", cluster="second", allowed="primary")
     source.start_daemon()
+
+
+@pytest.mark.parametrize("options", [{}, WITH_PASSWORD], ids=["trusted", "password_lost"])
+def test_a_stale_standby_is_not_adopted_unasked(new_lab, trio_shelf, options):
+    trio_shelf.drop()
+    lab = new_lab().build(data=2, settings_={**SETTINGS, "synchronous": "1", "degrade_delay": "1s"}, options=options)
+    old, stale = lab.data_hosts()
+    wait_for(lambda: stale.value("select count(*) from repld.nodes", database="repld") == 3, 20, "the standby knows the members")
+    stale.power_off()
+    old.sql("create table kept as select 1 as id", deadline=30)
+    lab.each(lambda host: host.power_off(), [old, lab["w"]])
+    with open(os.path.join(stale.data, "postgresql.auto.conf"), "a", encoding="utf-8") as file:
+        file.write("primary_conninfo = ''\n")   # or it would catch up
+    for host in (old, stale):
+        lose_state(host)
+        start_check(host)
+        host.start_server()
+        lab.start_daemon(host)
+
+    def adopt(host, *more):
+        return host.replctl("cluster", "create", "--adopt-marked", *more, check=False)
+    refused = wait_for(lambda: "--accept-data-loss" in (run := adopt(stale, "--dry-run")).err and run, 20, "a refusal")
+    assert (f'"{old.name}" was' if options else f'"{old.name}" holds at least') in refused.err
+    assert adopt(stale).code == 2 and stale.value("select pg_is_in_recovery()") and mark(stale)
+    assert adopt(stale, "--accept-data-loss", "--dry-run").code == 0
+    made = adopt(old)
+    assert made.code == 0 and "synchronous=0" in made.err, made
+    old.sql("insert into kept values (2)", deadline=30)
 
 
 def test_left_nodes_lose_the_mark(new_lab, trio_shelf):
