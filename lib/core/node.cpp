@@ -20,8 +20,8 @@ node::node(node_config config, durable_state durable, boot_time now)
       identity_(config_, out_, standing_, postgres_, others_, voter_, rounds_, reign_),
       eras_(out_, standing_, others_, rounds_, reign_),
       leaving_(out_, standing_, postgres_, guard_, rounds_, reign_),
-      leader_(config_, out_, standing_, postgres_, guard_, voter_, identity_, pause_, rounds_,
-              reign_, leaving_),
+      leader_(config_, out_, standing_, postgres_, others_, guard_, voter_, identity_, pause_,
+              rounds_, reign_, leaving_),
       fencing_(config_, out_, standing_, postgres_, others_, voter_, rounds_),
       objection_(config_, out_),
       eligibility_(config_, out_, standing_, postgres_, others_, voter_, leaving_, objection_),
@@ -410,6 +410,11 @@ node_report node::report() const {
         (seen.state == server_state::stopped || seen.state == server_state::standby);
     r.settled = postgres_.own_worth();
     r.holds_nothing = postgres_.holds_nothing();
+    r.abstains = voter_.may_abstain() && (seen.state == server_state::stopped ||
+                                          postgres_.doing<start_standby>() != nullptr);
+    if (!r.position) r.held = postgres_.held();
+    r.serves_held = r.held && eligibility_.unsent();
+    r.salvage_failed = others_.unsent() && others_.unsent()->tried;
     r.unsure = postgres_.is_unsure();
     r.origin = durable().origin;
     r.strayed = seen.strayed;

@@ -80,7 +80,8 @@ enum class rule {
     voters_by_location,            // R44 Votes by location
     standbys_by_location,          // R45 Synchronous standbys by location
     drained_stands_back,           // R46 Drained members: not elected
-    drained_votes,                 // R46 Drained members: a vote without a running server
+    votes_without_server,          // R15 Position known: a server that stays down costs no vote
+    holder_needs_position,         // R15 Position known: such a vote does not count for S
     origin_proven,                 // R26 Timelines: WAL counts only with a known origin
     shown_not_assigned,            // R26 Timelines: no number that a member has shown
     foreign_data_refused,          // R26 Timelines: another system identifier
@@ -101,6 +102,9 @@ enum class rule {
     repairs_bounded,               // R25 Void data: a repair that has not helped is not repeated
     limits_follow_pace,            // R53 Limits follow measured speed
     grants_while_writing,          // R6 Granting a lease: it does not wait for a new value
+    delay_spans_failover,          // R21 Three steps: degrade_delay does not start again
+    guard_shuts_down,              // R30 Guard: a fast shutdown first, if no daemon runs
+    held_wal_kept,                 // R43 An exit from every state: WAL within reach is kept
     learns_committed_only,  // R9 Wait after a start: meanwhile it takes only committed values
     count_
 };

@@ -38,6 +38,8 @@ guard:
   - test_guard.py::test_daemon_is_stopped_and_goes_on
   - test_guard.py::test_daemon_is_stopped_and_its_guard_killed
   - test_guard.py::test_daemon_and_guard_are_killed
+  # Lost commits: repld is stopped on a busy asynchronous primary.
+  - test_guard.py::test_an_orderly_stop_loses_no_commit
 # Two writers: a server is promoted, started or restored outside repld.
 rogue:
   - test_rogue.py::test_promoted_by_hand[pg_promote]
@@ -50,6 +52,7 @@ mark:
   - test_mark.py::test_standby_made_primary_without_a_promotion[running]
   - test_mark.py::test_state_directory_of_a_former_primary_is_lost[by_hand]
   - test_mark.py::test_an_older_snapshot_does_not_become_the_primary
+  - test_mark.py::test_a_stale_standby_is_not_adopted_unasked[trusted]
 addresses:
   - test_addresses.py::test_a_copy_of_the_primary_is_refused_and_reported
 adoption:
@@ -58,6 +61,7 @@ adoption:
 exits:
   - test_exits.py::test_both_sides_are_forced
   - test_exits.py::test_a_standby_that_lacks_commits
+  - test_exits.py::test_a_promotion_does_not_discard_the_commits_of_a_server_that_is_down
 pause:
   - test_pause.py::test_a_pause_does_not_end_on_another_database
   - test_pause.py::test_no_pause_ends_while_another_database_has_a_members_address[True-True]

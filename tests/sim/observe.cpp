@@ -56,7 +56,8 @@ void world::has_seen(host& h, const entry& e) {
 std::optional<wal_position> world::position_of(host& h) {
     server_model& pg = h.pg;
     if (pg.is == condition::stopped)
-        return pg.shut_down && !pg.half_rewound && !h.daemon.leads
+        return pg.shut_down && !pg.half_rewound && !h.daemon.leads &&
+                       !has_quirk(h, quirk::volume_missing)
                    ? std::optional(wal_.position(pg.place))
                    : std::nullopt;
     if (!pg.position_known) {
@@ -86,6 +87,9 @@ server_observation world::look_at(host& h) {
     seen.strayed = pg.strayed;
     seen.operation_runs = h.arranged.operation_runs;
     seen.system_identifier = h.arranged.system_identifier;
+    if (seen.system_identifier == 0 && pg.is == condition::stopped && h.daemon.core &&
+        !has_quirk(h, quirk::volume_missing))
+        seen.system_identifier = h.daemon.core->durable().data_identifier();
     seen.fit = h.arranged.fit;
     seen.holds_pause = h.arranged.holds_pause;
     const cluster_state* known = h.daemon.core ? h.daemon.core->state() : nullptr;

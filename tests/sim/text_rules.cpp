@@ -85,7 +85,8 @@ constexpr std::array<rule_name, static_cast<std::size_t>(rule::count_)> rule_nam
     {rule::voters_by_location, "voters_by_location"},
     {rule::standbys_by_location, "standbys_by_location"},
     {rule::drained_stands_back, "drained_stands_back"},
-    {rule::drained_votes, "drained_votes"},
+    {rule::votes_without_server, "votes_without_server"},
+    {rule::holder_needs_position, "holder_needs_position"},
     {rule::origin_proven, "origin_proven"},
     {rule::shown_not_assigned, "shown_not_assigned"},
     {rule::foreign_data_refused, "foreign_data_refused"},
@@ -106,6 +107,9 @@ constexpr std::array<rule_name, static_cast<std::size_t>(rule::count_)> rule_nam
     {rule::repairs_bounded, "repairs_bounded"},
     {rule::limits_follow_pace, "limits_follow_pace"},
     {rule::grants_while_writing, "grants_while_writing"},
+    {rule::delay_spans_failover, "delay_spans_failover"},
+    {rule::guard_shuts_down, "guard_shuts_down"},
+    {rule::held_wal_kept, "held_wal_kept"},
     {rule::learns_committed_only, "learns_committed_only"},
 }};
 

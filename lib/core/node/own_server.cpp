@@ -13,6 +13,12 @@ namespace repld {
 namespace {
 
 constexpr duration restart_patience = std::chrono::milliseconds(500);
+// A server that is back sooner votes with its position, and may have the most WAL.
+constexpr duration return_patience = std::chrono::seconds(5);
+// Long enough for another candidate to fetch this server's WAL and win.
+constexpr duration disk_full_counts = std::chrono::seconds(3);
+// The worth of a data directory without a control file.
+constexpr wal_position no_data{};
 // Less than the wait of a candidate that has failed, so its next attempt looks again.
 constexpr duration rest_counts = std::chrono::milliseconds(50);
 
@@ -43,6 +49,8 @@ void own_server::see(const server_observation& seen, bool leads) {
         if (seen_.state == server_state::stopped || seen_.state == server_state::orphaned) change();
     }
     seen_at_ = out_.now();
+    if (seen_.state == server_state::standby || seen_.state == server_state::primary)
+        ran_at_ = out_.now();
     frozen_at_.reset();
     if (seen_.state != server_state::stopped) stopped_frozen_ = false;
     if (config_.role == node_role::witness) seen_.state = server_state::none;
@@ -62,6 +70,12 @@ void own_server::see(const server_observation& seen, bool leads) {
     }
     const bool by_itself = leads && seen_.state == server_state::primary;
     if (!by_itself) judge_timeline();
+    if (seen_.position || durable_.rejoining)
+        last_worth_ = own_worth();
+    else if (seen_.state == server_state::stopped && seen_.system_identifier == 0)
+        last_worth_ = no_data;
+    else if (seen_.system_identifier != 0 && last_worth_ == no_data)
+        last_worth_.reset();
 }
 
 // R15: it was shut down on its own timeline, and cannot be started as a primary any more.
@@ -81,6 +95,11 @@ bool own_server::is_about_to_vote() const {
     const server_state state = seen_.state;
     return waits_to_vote() && (state == server_state::unknown || state == server_state::orphaned ||
                                (state == server_state::stopped && (!seen_.position || is_busy())));
+}
+
+bool own_server::is_out_of_order() const {
+    return seen_.state == server_state::stopped && doing<start_standby>() == nullptr &&
+           out_.now() - ran_at_ >= return_patience;
 }
 
 bool own_server::recovers() const {
@@ -147,6 +166,8 @@ std::optional<server_task> own_server::end(const server_task_done& e) {
         doing<fence_server>() != nullptr || doing<seal_server>() != nullptr;
     if (waits_for_disk && e.failure && e.failure->code == errc::timed_out)
         out_.speeds().note_timeout(task_age());
+    if (doing<freeze_server>() != nullptr && e.failure && e.failure->kind == error_kind::disk_full)
+        disk_full_until_ = out_.now() + disk_full_counts;
     std::optional<server_task> ended = std::move(running_);
     running_.reset();
     return ended;
@@ -301,6 +322,16 @@ std::optional<wal_position> own_server::own_worth() const {
     for (auto it = seen_.ancestors.rbegin(); it != seen_.ancestors.rend(); ++it)
         if (counts(it->timeline)) return worth(*it);
     return seen_.position;
+}
+
+std::optional<wal_position> own_server::held() const {
+    if (last_worth_ == no_data || holds_nothing() || durable_.rejoining || seen_.lacks)
+        return std::nullopt;
+    if (seen_.left) return worth(*seen_.left);
+    if (last_worth_) return last_worth_;
+    const auto& written = durable_.written;
+    if (!written || written->under.node != config_.id || durable_.voided != 0) return std::nullopt;
+    return worth(written->end);
 }
 
 // --- R25 ----------------------------------------------------------------------------------------
