@@ -14,9 +14,6 @@ class Fault(NamedTuple):
 FAULTS = {
     "a standby asks for an abandoned timeline until repld restarts it": Fault(
         "log", r"walsender \(n\d\) XX000 .* requested timeline \d+ is not in this server's history", FAILOVER),
-    "a diverged server is started with the new timeline's WAL from the archive": Fault(
-        "log", r"startup .* (does not contain minimum recovery|is not a child of)|\(no checkpoint in a restored segment\)$",
-        FAILOVER | {"!test_restore"}),
     "a consumer that is ahead can connect before its slot is dropped": Fault(
         "log", r"could not find record while sending logically.* \(reported as ahead\)$", FAILOVER),
     "an archive that is down is taken to lack a file": Fault(

@@ -288,7 +288,6 @@ def _with_context(text, events):
     no_checkpoint = "startup .* PANIC:  could not locate a valid checkpoint"
     remarks = [
         (pids("startup .* (?:invalid contrecord length|there is no contrecord flag)"), "startup .* 58P01 PANIC", "after a torn record"),
-        (pids(r'startup .* restored log file "\w{24}" from archive') & pids(no_checkpoint), no_checkpoint, "no checkpoint in a restored segment"),
         (pids(".* 53100 PANIC"), ".* 53100 PANIC", "on a full disk"),
         (pids(f'walsender .* STATEMENT:  START_REPLICATION SLOT "(?:{ahead})" LOGICAL'), "walsender .* ERROR", "reported as ahead"),
     ]
