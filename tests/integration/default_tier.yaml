@@ -53,6 +53,9 @@ mark:
   - test_mark.py::test_state_directory_of_a_former_primary_is_lost[by_hand]
   - test_mark.py::test_an_older_snapshot_does_not_become_the_primary
   - test_mark.py::test_a_stale_standby_is_not_adopted_unasked[trusted]
+# Two writers: a member votes although its server still runs from a directory that was replaced.
+data_directory:
+  - test_data_directory.py::test_a_server_that_runs_from_a_renamed_directory_is_not_taken_for_stopped[other files]
 addresses:
   - test_addresses.py::test_a_copy_of_the_primary_is_refused_and_reported
 adoption:

@@ -359,6 +359,7 @@ def test_a_standby_without_its_data_directory_votes(new_lab, trio_shelf, synchro
     n1, n2, n3 = lab.data_hosts()
     n3.power_off()
     os.rename(n3.data, n3.data + ".moved")
+    n3.run("sh", "-c", "cp /bin/sleep postgres_exporter; ./postgres_exporter 600 >/dev/null 2>&1 &")
     lab.start_daemon(n3)
     wait_for(lambda: "n3" not in n1.value("show synchronous_standby_names") and n1.replctl(
         "cluster", "whatif", "--lose", "n1", form="json").json["rows"][0]["verdict"] == "automatic", 30, "a failover is predicted")
@@ -369,7 +370,7 @@ def test_a_standby_without_its_data_directory_votes(new_lab, trio_shelf, synchro
     n2.sql("drop table kept", deadline=30)
 
 
-@pytest.mark.parametrize("left", ["nothing", "an empty one"])
+@pytest.mark.parametrize("left", ["nothing", "an empty one", "other files"])
 def test_a_server_that_runs_from_a_renamed_directory_is_not_taken_for_stopped(new_lab, trio_shelf, left):
     trio_shelf.drop()
     lab = new_lab().build(data=3, witness=False, settings_=SETTINGS)
@@ -382,6 +383,8 @@ def test_a_server_that_runs_from_a_renamed_directory_is_not_taken_for_stopped(ne
     os.rename(n3.data, n3.data + ".moved")
     if left != "nothing":
         n3.run("mkdir", "-m", "700", n3.data)
+    if left == "other files":
+        n3.run("touch", os.path.join(n3.data, "notes"))
     lab.start_daemon(n3)
     n1.power_off()
     assert lab.primaries([n3])

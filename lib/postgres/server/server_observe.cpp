@@ -9,6 +9,7 @@
 
 #include "async/disk_worker.hpp"
 #include "platform/boottime.hpp"
+#include "platform/files.hpp"
 #include "platform/parse_number.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
@@ -94,26 +95,40 @@ std::string how_it_exited(const fs::path& directory) {
 
 enum class missing_data { no, with_its_server, server_may_run };
 
-// R13: a server may still run from a directory that was renamed, deleted or unmounted. That is
-// ruled out if every PostgreSQL process works in somebody else's data directory.
+bool was_started_in(const fs::path& working_directory, const fs::path& directory) {
+    constexpr std::size_t pid_file_max = 8192;
+    const auto file = parse_postmaster_file(
+        platform::read_file(working_directory / "postmaster.pid", pid_file_max).value_or(""));
+    std::error_code failed;
+    return !file || fs::equivalent(file->data_directory, directory, failed);
+}
+
+// R13: a server may still run from a directory that was renamed, deleted, unmounted or replaced.
+// That is ruled out if every PostgreSQL process works in somebody else's data directory, or in a
+// copy that was started under its own path.
 result<missing_data> look_for_missing_data(const fs::path& directory, const mark_owner& self) {
     std::error_code failed;
-    if ((fs::exists(directory, failed) && !holds_no_data(directory)) || failed)
-        return missing_data::no;
+    const bool has_data = (fs::exists(directory, failed) && !holds_no_data(directory)) || failed;
     for (fs::directory_iterator it("/proc", failed), end; !failed && it != end;
          it.increment(failed)) {
         const auto pid = platform::parse_number<pid_t>(it->path().filename().string());
         // That of another user cannot be read, as in all_server_processes().
         const std::string program = pid ? process::executable(*pid).filename().string() : "";
-        if (!program.starts_with("postgres") && !program.starts_with("postmaster")) continue;
+        if (!program.ends_with("postgres") && !program.ends_with("postmaster")) continue;
         const auto found = read_mark(it->path() / "cwd");
         const bool is_ours = found && *found && (*found)->owner.cluster == self.cluster &&
                              ((*found)->owner.identity == self.identity ||
                               ((*found)->owner.node == self.node &&
                                (*found)->owner.system_identifier == self.system_identifier));
         const bool is_anothers = found && !is_ours && stored_system_identifier(it->path() / "cwd");
-        if (!is_anothers && process::is_alive(*pid)) return missing_data::server_may_run;
+        std::error_code unknown;
+        const bool may_be_it =
+            has_data ? is_ours && !fs::equivalent(it->path() / "cwd", directory, unknown) &&
+                           was_started_in(it->path() / "cwd", directory)
+                     : !is_anothers;
+        if (may_be_it && process::is_alive(*pid)) return missing_data::server_may_run;
     }
+    if (has_data) return missing_data::no;
     return failed ? missing_data::server_may_run : missing_data::with_its_server;
 }
 
@@ -130,7 +145,8 @@ task<observation> local_server::state::without_postmaster(duration limit) {
         if (!missing) co_return silent_folder(missing.error());
         if (*missing == missing_data::server_may_run)
             co_return not_serving(server_state::unknown,
-                                  "its data is missing, but a PostgreSQL process may still use it");
+                                  "its data directory is missing or was replaced, but a PostgreSQL "
+                                  "process may still use it");
         if (*missing == missing_data::with_its_server && !left)
             co_return not_serving(server_state::stopped, "its data directory does not exist");
     }
