@@ -92,7 +92,8 @@ private:
             std::error_code failed;
             return result<bool>(std::filesystem::remove(copy, failed));
         };
-        static_cast<void>((co_await server_.read_disk(std::move(remove), look_limit)).has_value());
+        const auto removed = co_await server_.read_disk(std::move(remove), look_limit);
+        static_cast<void>(removed.has_value());
         pause_ = std::min(2 * pause_, longest_recheck_pause);
         recheck_at_ = platform::boot_now() + pause_;
         if (!outcome || outcome->timed_out || outcome->signal != 0 ||

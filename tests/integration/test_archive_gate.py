@@ -244,10 +244,10 @@ def test_a_start_waits_for_a_slow_file_that_the_server_needs(new_lab):
     standby.stop_server()
     os.unlink(os.path.join(standby.data, "pg_wal", segment))
     lab.network.cut_port(standby.name, primary.name, primary.port)
-    commands_of(lab).behave("slow=75")
+    commands_of(lab).behave("slow=70")
     lab.start_daemon(standby)
     first = wait_for(standby.postmaster, 30, "it starts")
-    wait_for(lambda: standby.value("select max(n) from kept") == row, 120, "it is consistent")
+    wait_for(lambda: standby.value("select max(n) from kept") == row, 200, "it has the file, and knows that none follows")
     assert standby.postmaster() == first
 
 

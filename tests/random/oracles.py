@@ -285,7 +285,6 @@ def _with_context(text, events):
         return set(re.findall(r"\[(\d+)\] " + pattern, text))
     ahead = "|".join(slot for each in events if each.name == "slot_failover"
                      for slot, outcome in each.evidence.items() if outcome.startswith("consumer ahead"))
-    no_checkpoint = "startup .* PANIC:  could not locate a valid checkpoint"
     remarks = [
         (pids("startup .* (?:invalid contrecord length|there is no contrecord flag)"), "startup .* 58P01 PANIC", "after a torn record"),
         (pids(".* 53100 PANIC"), ".* 53100 PANIC", "on a full disk"),

@@ -95,7 +95,7 @@ CASES: list[tuple] = [
     (unknown_degradation, dict(strict=False, causes={"cluster force-quorum"}), [dict(strict=True), dict(causes={"power"})]),
     (unknown_errors, dict(lines=NO_RECORD, causes={"power"}, events=[Event(0, "n2", "slot_failover", {"s": "consumer ahead by 8 bytes"})]),
      [dict(events=[]), dict(events=[Event(0, "n2", "slot_failover", {"s": "intact", "other": "consumer ahead by 8 bytes"})])]),
-    (unknown_errors, dict(lines=[f'[4] startup () 00000 LOG:  restored log file "{2:024}" from archive', NO_CHECKPOINT], causes={"power"}),
+    (unknown_errors, dict(lines=[f'[4] startup () 00000 LOG:  restored log file "{2:024}" from archive'], causes={"power"}),
      [dict(lines=[NO_CHECKPOINT])]),
     (oracles.restore, dict(backup="b", restored={1, 2}, rows={1, 2}), [dict(restored={1}), dict(rows={1})]),
     (oracles.leftovers, dict(node="n1", slots={"s", "repld_rewind"}, wanted={"s"}, files=["pgdata.repld-old-1"], settings=[]),
