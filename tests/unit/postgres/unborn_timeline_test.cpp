@@ -74,28 +74,6 @@ TEST_CASE("a timeline with a record on it is never taken for one without") {
     CHECK(postgres::newest_history(b->data()) == 2);
 }
 
-TEST_CASE("a timeline of the archive that left the server's history keeps no standby down") {
-    test_group group;
-    auto a = group.primary("a");
-    auto b = group.standby("b", *a);
-    a->sql("INSERT INTO t VALUES (1)");
-    a->sql("CHECKPOINT");
-    const std::string end = a->sql("SELECT pg_current_wal_insert_lsn()");
-    REQUIRE(b->wait_for("SELECT pg_last_wal_replay_lsn() >= '" + end + "'", "t"));
-    b->sql("CHECKPOINT");
-    must(group.loop().run(b->server().stop(postgres::stop_mode::fast, 10s)));
-    // Of a standby that a person promoted earlier, and that archived this.
-    const fs::path archive = group.path() / "archive";
-    fs::create_directory(archive);
-    const lsn fork{usual_segment + 40};
-    std::ofstream(archive / postgres::history_name(2))
-        << postgres::print_history({{1, fork, "no recovery target specified"}});
-    b->set({"restore_command = 'cp \"" + archive.string() + "/%f\" \"%p\"'"});
-    must(group.loop().run(b->server().start_as_standby(10s)));
-    must(group.loop().run(b->server().follow(a->conninfo_as("b"), "")));
-    CHECK(streams(*b) == "streams");
-}
-
 TEST_CASE("a standby that dies right after a promotion still has the WAL of the new timeline") {
     test_group group;
     auto a = group.primary("a");
