@@ -129,8 +129,8 @@ bool voter::feeds_this_node(const prepare& m) const {
 wal_position voter::worth_as_shown(const wal_position& mine) const {
     const std::optional<accepted_value>& shown = others_.shown();
     if (!shown || !durable_.accepted || !durable_.accepted->older_than(*shown)) return mine;
-    const auto place =
-        locate(shown->value, by_history(shown->value, server_.ancestors, *server_.position));
+    const auto place = locate(
+        shown->value, by_history(shown->value, server_.ancestors, server_.position.value_or(mine)));
     if (place.is != lineage::relation::diverged) return mine;
     return std::min(mine, place.counts);
 }
@@ -168,9 +168,12 @@ std::optional<std::string> voter::refuse_position(const wal_position& theirs,
                                                   const std::optional<waiver>& waived) {
     if (waived && waived->missing_wal) return std::nullopt;
     const member* me = durable_.self();
-    if (config_.role == node_role::witness || me == nullptr || compares_no_position())
+    if (config_.role == node_role::witness || me == nullptr || needs_no_position())
         return std::nullopt;
-    if (!server_.position) {
+    // In asynchronous mode nobody vouches for an abstainer, so its last known position counts.
+    const bool stays_down = compares_no_position();
+    if (stays_down && (durable_.state()->sync || !postgres_.held())) return std::nullopt;
+    if (!server_.position && !stays_down) {
         if (!in_force(rule::position_known)) return std::nullopt;
         return postgres_.why_no_position();
     }
@@ -180,7 +183,8 @@ std::optional<std::string> voter::refuse_position(const wal_position& theirs,
     if (!bound || (me->priority <= 0 && !in_force(rule::all_of_s_refuse))) return std::nullopt;
     // On a timeline that this node has never heard of, the position of the candidate counts as it
     // is.
-    const wal_position mine = worth_as_shown(*postgres_.own_worth());
+    const wal_position mine =
+        worth_as_shown(stays_down ? postgres_.worth(*postgres_.held()) : *postgres_.own_worth());
     wal_position other = postgres_.worth(theirs);
     // A value that was never committed may list that number with another fork.
     if (!other.end.valid()) other = locate(others_.newest().value, theirs).counts;

@@ -139,3 +139,26 @@ TEST_CASE("R15 the forecast and the advice count on the vote of a server that is
         return w.leader() == 2;
     }));
 }
+
+TEST_CASE("R16 in asynchronous mode the WAL of a server that is down still counts") {
+    script w({.data = 3});
+    begin_with_standbys(w, 0);
+    const bool within_max_lag = GENERATE(true, false);
+    if (!within_max_lag) REQUIRE(w.set("max_lag", "1kB"));
+    w.cut_stream(1, 2);
+    w.run_for(2s);
+    break_server(w, 3);
+    w.power_off(1);
+    const lsn held = w.position(3).end;
+    w.run_for(9s);
+    CHECK(w.leader() == 0);
+    if (within_max_lag) {
+        CHECK(w.run_until([&] { return w.leader() == 2; }, 20s));
+    } else {
+        CHECK_FALSE(w.run_until([&] { return w.leader() != 0; }, 30s));
+        w.at(3).arranged.fails_to_start = false;
+        REQUIRE(w.run_until([&] { return w.leader() != 0; }, 60s));
+        CHECK(w.fork(w.leader()) >= held);
+    }
+    CHECK_SAFE(w);
+}
