@@ -87,8 +87,7 @@ server_observation world::look_at(host& h) {
     seen.strayed = pg.strayed;
     seen.operation_runs = h.arranged.operation_runs;
     seen.system_identifier = h.arranged.system_identifier;
-    if (seen.system_identifier == 0 && pg.is == condition::stopped && h.daemon.core &&
-        !has_quirk(h, quirk::volume_missing))
+    if (seen.system_identifier == 0 && h.daemon.core && !has_quirk(h, quirk::volume_missing))
         seen.system_identifier = h.daemon.core->durable().data_identifier();
     seen.fit = h.arranged.fit;
     seen.holds_pause = h.arranged.holds_pause;

@@ -17,8 +17,6 @@ constexpr duration restart_patience = std::chrono::milliseconds(500);
 constexpr duration return_patience = std::chrono::seconds(5);
 // Long enough for another candidate to fetch this server's WAL and win.
 constexpr duration disk_full_counts = std::chrono::seconds(3);
-// The worth of a data directory without a control file.
-constexpr wal_position no_data{};
 // Less than the wait of a candidate that has failed, so its next attempt looks again.
 constexpr duration rest_counts = std::chrono::milliseconds(50);
 
@@ -70,12 +68,7 @@ void own_server::see(const server_observation& seen, bool leads) {
     }
     const bool by_itself = leads && seen_.state == server_state::primary;
     if (!by_itself) judge_timeline();
-    if (seen_.position || durable_.rejoining)
-        last_worth_ = own_worth();
-    else if (seen_.state == server_state::stopped && seen_.system_identifier == 0)
-        last_worth_ = no_data;
-    else if (seen_.system_identifier != 0 && last_worth_ == no_data)
-        last_worth_.reset();
+    if (seen_.position || durable_.rejoining) last_worth_ = own_worth();
 }
 
 // R15: it was shut down on its own timeline, and cannot be started as a primary any more.
@@ -325,7 +318,8 @@ std::optional<wal_position> own_server::own_worth() const {
 }
 
 std::optional<wal_position> own_server::held() const {
-    if (last_worth_ == no_data || holds_nothing() || durable_.rejoining || seen_.lacks)
+    // Without a control file there may be no data, or one read of it has failed.
+    if (seen_.system_identifier == 0 || holds_nothing() || durable_.rejoining || seen_.lacks)
         return std::nullopt;
     if (seen_.left) return worth(*seen_.left);
     if (last_worth_) return last_worth_;

@@ -233,3 +233,18 @@ TEST_CASE("R43: WAL that a dead primary's daemon hands out needs no acceptance")
     REQUIRE(w.run_until([&] { return w.leader() == 2; }));
     CHECK(w.fork(2) == w.position(1).end);
 }
+
+TEST_CASE("R43: a control file that was unreadable for a while does not erase the known position") {
+    script w({.data = 3});
+    w.create_and_join_all();
+    w.run_for(1s);
+    stop_for_good(w, 3);
+    w.run_for(10s);
+    const auto held = w.core(3).report().held;
+    REQUIRE(held.has_value());
+    w.at(3).quirk_ends[sim::quirk::volume_missing] = w.now() + 10s;
+    w.run_for(9s);
+    CHECK_FALSE(w.core(3).report().held.has_value());
+    w.run_for(10s);
+    CHECK(w.core(3).report().held == held);
+}
