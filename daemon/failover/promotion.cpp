@@ -2,6 +2,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "core/ranking.hpp"
+#include "core/units.hpp"
 #include "failover/remedies.hpp"
 #include "protocol/base64.hpp"
 #include "server/server_host.hpp"
@@ -20,12 +22,26 @@ error witness_cannot_be_promoted() {
             "Run the command on the data node that should become the primary."};
 }
 
+// R43: the core has withdrawn the request, because it could not fetch the WAL up to `must_reach`.
+std::optional<error> why_given_up(const cluster_service& cluster, const wal_position& must_reach) {
+    const node_report own = cluster.core().report();
+    if (cluster.leads() || !own.salvage_failed || !own.position) return std::nullopt;
+    const std::uint64_t bytes = wal_lacking(*own.position, must_reach);
+    if (bytes == 0) return std::nullopt;
+    return error{errc::refused, "cannot promote this node",
+                 fmt::format("It could not fetch {} of WAL that a reachable node holds.",
+                             format_size(bytes)),
+                 "Run \"replctl cluster explain\" to see which node. To give up those commits, run "
+                 "\"replctl standby promote --accept-data-loss\"."};
+}
+
 // Waits until this node, which stands for election, or another one is the primary. Without `limit`
 // it waits for as long as the promotion runs (R42).
 task<promotion_reply> wait_until_primary(const promotion_context& ctx,
                                          api::promotion_response response,
                                          std::optional<std::chrono::seconds> limit,
-                                         const request_context& call) {
+                                         const request_context& call,
+                                         wal_position must_reach = {}) {
     cluster_service& cluster = ctx.cluster;
     const boot_time deadline = platform::boot_now() + limit.value_or(api::wait_default);
     boot_time report_at = platform::boot_now() + promotion_report_interval;
@@ -37,6 +53,7 @@ task<promotion_reply> wait_until_primary(const promotion_context& ctx,
                             fmt::format("{} is the primary now", cluster.quoted_name(view.leader)),
                             "It was elected instead, because it has more WAL or its promotion was "
                             "also requested."};
+        if (auto why = why_given_up(cluster, must_reach)) co_return std::move(*why);
         const boot_time now = platform::boot_now();
         if (now >= deadline &&
             (limit ||
@@ -95,7 +112,8 @@ task<promotion_reply> promote(const promotion_context& ctx, const api::promote_r
                        {}});
     const auto standing = co_await cluster.request(order, commit_limit);
     if (!standing) co_return standing.error();
-    co_return co_await wait_until_primary(ctx, std::move(response), request.wait, call);
+    const wal_position kept = order.accept_data_loss ? wal_position{} : order.must_reach;
+    co_return co_await wait_until_primary(ctx, std::move(response), request.wait, call, kept);
 }
 
 std::vector<std::string> force_consequences(const cluster_state& state, const std::string& lost) {

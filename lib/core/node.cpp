@@ -413,8 +413,12 @@ node_report node::report() const {
     r.abstains = voter_.may_abstain() && (seen.state == server_state::stopped ||
                                           postgres_.doing<start_standby>() != nullptr);
     if (!r.position) r.held = postgres_.held();
-    r.serves_held = r.held && eligibility_.unsent();
-    r.salvage_failed = others_.unsent() && others_.unsent()->tried;
+    const cluster_state* s = durable().state();
+    const bool will_serve =
+        s != nullptr && !s->sync && s->leader == config_.id && !seen.left && postgres_.recovers();
+    r.serves_held = r.held && (eligibility_.unsent() || will_serve);
+    r.salvage_failed = !standing_.is_asked() &&
+                       (!standing_.fetches() || (others_.unsent() && others_.unsent()->tried));
     r.unsure = postgres_.is_unsure();
     r.origin = durable().origin;
     r.strayed = seen.strayed;

@@ -184,6 +184,14 @@ void situation::describe_cost(remedy& found) const {
 // R43. Precondition: `found.at` has a position.
 void situation::weigh_held_wal(remedy& found) const {
     const node_report& own = reports_.at(found.at);
+    // R16: nothing is fetched from a server that has left the history, or may have.
+    wal_position fetchable = counts(own);
+    for (const auto& [id, r] : reports_)
+        if (r.position && value().find(id) != nullptr &&
+            !is_unproven(value(), id, r.origin, r.position->timeline) &&
+            by_history(value(), r.ancestors, *r.position) == *r.position &&
+            locate(value(), *r.position).is == lineage::relation::on_branch)
+            fetchable = std::max(fetchable, counts(r));
     for (const auto& [id, r] : reports_) {
         if (!in_era(r) || value().find(id) == nullptr) continue;
         const wal_position held = r.held ? locate(value(), *r.held).counts : counts(r);
@@ -193,7 +201,8 @@ void situation::weigh_held_wal(remedy& found) const {
         found.known_loss = std::max(found.known_loss, bytes);
         const bool salvages = r.serves_held && !own.salvage_failed && value().settings.file_edits &&
                               held.timeline == own.position->timeline;
-        if (!r.position && !salvages) found.stranded[id] = bytes;
+        if (r.position && found.what == step::wait) continue;
+        if (!salvages && wal_lacking(fetchable, held) > 0) found.stranded[id] = bytes;
     }
     if (!found.stranded.empty() &&
         (found.what == step::promote || found.what == step::promote_by_force))
@@ -229,7 +238,10 @@ remedy recommend(node_id asking, const node_reports& reports) {
         if (!all.in_era(report) || report.accepted->value.find(id) == nullptr) continue;
         if (remedy other = all.judge(id); rank(other) > rank(best)) best = std::move(other);
     }
-    if (best.what == step::accept_data_loss && !best.stranded.empty()) best.what = step::wait;
+    // Waiting does not help with a server that runs and cannot supply its WAL.
+    const auto is_down = [&](const auto& node) { return !reports.at(node.first).position; };
+    if (best.what == step::accept_data_loss && std::ranges::any_of(best.stranded, is_down))
+        best.what = step::wait;
     return best;
 }
 

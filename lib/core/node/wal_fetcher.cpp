@@ -17,6 +17,13 @@ bool can_take(const server_observation& server, const std::optional<unsent_wal>&
     return offer && server.position && server.position->timeline == offer->end.timeline;
 }
 
+// R43: an operator's request ends if the WAL that it has to keep cannot be fetched.
+void withdraw_request(standing& role, const wal_position& reached) {
+    if (wal_lacking(reached, role.must_reach()) == 0) return;
+    role.ask_until({});
+    role.stop_fetching();
+}
+
 }  // namespace
 
 bool wal_fetcher::is_exhausted(const candidacy& c, const cluster_state& known) const {
@@ -26,6 +33,7 @@ bool wal_fetcher::is_exhausted(const candidacy& c, const cluster_state& known) c
 
 void wal_fetcher::tell_not_fetched(const candidacy& c, const std::string& why) {
     const cluster_state known = c.newest(durable_).value;
+    if (is_exhausted(c, known)) withdraw_request(standing_, *server_.position);
     if (known.sync || !is_exhausted(c, known) || eligibility_.why_not_candidate()) return;
     if (!standing_.waives_missing_wal()) standing_.stop_fetching();
     out_.say(severity::warning, "salvage_failed",
@@ -64,6 +72,12 @@ bool wal_fetcher::catch_up_first(candidacy& c) {
         source = id;
         source_could_win = could_win;
     }
+    const auto has_more = [&](const auto& o) {
+        return o.second.could_lead && o.second.position > best;
+    };
+    if (source == 0 && others_.unsent() && others_.unsent()->tried &&
+        std::ranges::none_of(c.opinions, has_more))
+        withdraw_request(standing_, c.position);
     if (source == 0 || (source_could_win && !standing_.may_fetch_from_rival())) return false;
     out_.say(severity::notice, "catch_up",
              fmt::format("fetching missing WAL up to {} from {} before promotion", to_string(best),

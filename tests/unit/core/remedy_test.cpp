@@ -248,3 +248,43 @@ TEST_CASE("R43: a control file that was unreadable for a while does not erase th
     w.run_for(10s);
     CHECK(w.core(3).report().held == held);
 }
+
+TEST_CASE("R43: a request ends when the salvage falls short") {
+    script w({2, 1, {}, 1});
+    w.create_and_join_all();
+    REQUIRE(w.set("failover", "manual"));
+    w.cut_stream(1, 2);
+    w.run_for(1s);
+    stop_for_good(w, 1);
+    w.heal();
+    w.run_for(10s);
+    remedy advised = advice_on(w, 2);
+    REQUIRE(advised.what == remedy::step::promote);
+    advised.must_reach.end.value += 1000;
+    promote_as_advised(w, advised);
+    w.run_for(10s);
+    CHECK(w.leader() == 0);
+    CHECK(w.core(2).report().salvage_failed);
+    CHECK(w.core(2).report().why_not_candidate == "failover is set to manual");
+}
+
+TEST_CASE("R43: only WAL that can be fetched needs no acceptance") {
+    script w({3, 2, {}, 1});
+    w.create_and_join_all();
+    REQUIRE(w.set("failover", "manual"));
+    w.cut_stream(1, 2);
+    w.run_for(2s);
+    w.power_off(1);
+    w.run_for(10s);
+    node_reports reports;
+    for (const node_id id : {2U, 3U, 4U, 5U}) reports[id] = w.core(id).report();
+    REQUIRE(remedy_for(2, reports).stranded.empty());
+    // The last election forked between the two standbys, so 3 has diverged.
+    const lsn fork{reports[3].position->end.value - 8};
+    for (auto& [id, report] : reports)
+        report.accepted->value.timelines.push_back({2, 1, fork, {9, 1}});
+    const remedy needed = remedy_for(2, reports);
+    CHECK(needed.what == remedy::step::accept_data_loss);
+    CHECK(needed.must_reach.end == fork);
+    CHECK(needed.stranded.contains(3));
+}
