@@ -54,12 +54,16 @@ bool deadline_file::open_file() noexcept {
     return failed == 0;
 }
 
-duration deadline_file::load_margin() const noexcept {
+duration deadline_file::load_margin(pid_t daemon) const noexcept {
     const platform::unique_fd fd(::openat(run_, margin_name, O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-    std::array<char, 24> text{};
+    std::array<char, 40> text{};
     if (!fd.valid() || ::read(fd.get(), text.data(), text.size()) <= 0) return {};
     duration::rep count = 0;
-    std::from_chars(text.data(), text.data() + text.size(), count);
+    pid_t writer = 0;
+    const char* const end = text.data() + text.size();
+    const char* const gap = std::from_chars(text.data(), end, count).ptr;
+    if (gap != end) std::from_chars(gap + 1, end, writer);
+    if (writer == 0 || writer != daemon) return {};
     return duration(std::max<duration::rep>(count, 0));
 }
 

@@ -27,8 +27,8 @@ public:
     // and a crash of the kernel ends it.
     [[nodiscard]] bool store(deadline_record record) noexcept;
 
-    // From the daemon's file beside this one. 0: there is none, as with an earlier release.
-    [[nodiscard]] duration load_margin() const noexcept;
+    // From the daemon's file beside this one. 0: that daemon has written none.
+    [[nodiscard]] duration load_margin(pid_t daemon) const noexcept;
 
     [[nodiscard]] const short_text<boot_id_bytes_max>& boot_id() const noexcept { return boot_id_; }
 

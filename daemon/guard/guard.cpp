@@ -315,7 +315,7 @@ void guard::tick() noexcept {
     if (file_.removed()) store_record();
     if (fire_.under_way() || !armed()) return;
     if (connections_.attached() == connections::nobody && !lives(record_.daemon))
-        margin_ = file_.load_margin();
+        margin_ = file_.load_margin(record_.daemon.pid);
     // A host that shuts down stops its servers; a guard that is to end need not wait for the
     // deadline of one that is gone. After its own shutdown it does, and leaves the note.
     if (wants_to_exit() && !shutdown_begun_ &&

@@ -44,7 +44,8 @@ std::string describe(const fire_note& note, boot_time now) {
 
 result<void> write_margin(const std::filesystem::path& run, duration margin) {
     const auto path = run / margin_name;
-    const std::string text = fmt::format("{}\n", margin.count());
+    const std::string text = fmt::format("{} {}\n", margin.count(), ::getpid());
+    ::unlink(path.c_str());  // works even if the file cannot be opened
     const platform::unique_fd fd(
         ::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
     if (fd.valid() && ::write(fd.get(), text.data(), text.size()) >= 0) return {};

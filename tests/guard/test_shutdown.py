@@ -11,11 +11,11 @@ from rig import boot_ns
 MARGIN_NS = 2 * 10**9
 
 
-def armed(rig, margin=MARGIN_NS):
+def armed(rig, margin=MARGIN_NS, writer=None):
     """A guard, its daemon, and the earliest time for a shutdown."""
-    pathlib.Path(rig.run, "guard.margin").write_text(f"{margin}\n", encoding="ascii")
     guard = rig.guard()
     daemon, _ = rig.daemon()
+    pathlib.Path(rig.run, "guard.margin").write_text(f"{margin} {writer or daemon.pid}\n", encoding="ascii")
     stop_time = boot_ns() + 4 * 10**9 - MARGIN_NS
     daemon.tell("arm 4000 77")
     assert daemon.expect("done", number=1)["ok"]
@@ -65,6 +65,13 @@ def test_a_shutdown_that_hangs_is_killed_at_the_deadline(rig):
 @pytest.mark.parametrize("margin", ["", "soon", "-5"])
 def test_without_a_margin_the_server_is_only_killed(rig, margin):
     _, daemon, _ = armed(rig, margin)
+    daemon.end()
+    assert killed_at_deadline(rig) > 0
+    assert is_open(rig)
+
+
+def test_the_margin_of_another_daemon_is_ignored(rig):
+    _, daemon, _ = armed(rig, writer=os.getpid())
     daemon.end()
     assert killed_at_deadline(rig) > 0
     assert is_open(rig)
