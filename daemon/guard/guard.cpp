@@ -178,7 +178,7 @@ void guard::begin_shutdown() noexcept {
     if (postmaster == 0) return;
     say("repld is not running, shutting down %s", record_.data_directory.c_str());
     server_.noted.note_listed(postmaster);
-    request_fast_shutdown(postmaster);
+    request_fast_shutdown(postmaster, *record_.armed_until - boot_now(), waker_);
 }
 
 void guard::begin_fire() noexcept {

@@ -1,9 +1,13 @@
 #include "kill_pass.hpp"
 
+#include <pthread.h>
 #include <signal.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
+
+#include "clocks.hpp"
 
 namespace repld::guard {
 
@@ -16,6 +20,30 @@ bool is_spared(const process_line& line) noexcept {
     process_line leader;
     const bool led = read_process(line.session, leader) && !leader.dead;
     return (!led || may_be_archiver(line.session)) && !is_server_program(line.pid);
+}
+
+constexpr duration archiver_search_limit = std::chrono::milliseconds(200);
+constexpr std::size_t search_stack_bytes = 128 * 1024;
+
+struct archiver_search {
+    std::atomic<bool> runs = false;
+    pid_t postmaster = 0;
+    boot_time until{};
+};
+
+// On a thread of its own: reading a title waits for that process's memory, possibly for ever.
+void* stop_archiver(void* context) noexcept {
+    auto& search = *static_cast<archiver_search*>(context);
+    std::array<pid_t, 2048> children{};
+    const std::size_t count = listed_children(search.postmaster, children);
+    for (std::size_t i = 0; i < count && boot_now() < search.until; ++i) {
+        process_line line;
+        if (read_process(children[i], line) && line.parent == search.postmaster &&
+            may_be_archiver(line.pid))
+            signal_process(line.name(), SIGTERM);
+    }
+    search.runs = false;
+    return nullptr;
 }
 
 }  // namespace
@@ -110,14 +138,23 @@ int kill_pass(const folder_id& folder, const noted_processes& noted) noexcept {
     return whole ? found : -1;
 }
 
-void request_fast_shutdown(pid_t postmaster) noexcept {
+void request_fast_shutdown(pid_t postmaster, duration time_left, waker& timer) noexcept {
     process_line parent;
     if (!read_process(postmaster, parent)) return;
-    for_each_process([postmaster](pid_t pid) {
-        process_line line;
-        if (read_process(pid, line) && line.parent == postmaster && may_be_archiver(pid))
-            signal_process(line.name(), SIGTERM);
-    });
+    static archiver_search search;  // outlives this call if the thread hangs
+    if (!search.runs.exchange(true)) {
+        search.postmaster = postmaster;
+        search.until = boot_now() + std::min(archiver_search_limit, time_left / 4);
+        pthread_attr_t attributes;
+        ::pthread_attr_init(&attributes);
+        ::pthread_attr_setstacksize(&attributes, search_stack_bytes);
+        ::pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
+        pthread_t thread{};
+        if (::pthread_create(&thread, &attributes, stop_archiver, &search) != 0)
+            search.runs = false;
+        ::pthread_attr_destroy(&attributes);
+        timer.poll_until(search.until, [] { return !search.runs; });
+    }
     signal_process(parent.name(), SIGINT);
 }
 

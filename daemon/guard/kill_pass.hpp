@@ -7,6 +7,7 @@
 #include <cstddef>
 
 #include "processes.hpp"
+#include "waker.hpp"
 
 namespace repld::guard {
 
@@ -39,8 +40,9 @@ private:
 // list of processes could not be read to its end.
 [[nodiscard]] int kill_pass(const folder_id& folder, const noted_processes& noted) noexcept;
 
-// Begins a fast shutdown, in which the archiver starts no further command. Does not wait.
-void request_fast_shutdown(pid_t postmaster) noexcept;
+// Begins a fast shutdown, in which the archiver starts no further command. The search for the
+// archiver takes at most a quarter of `time_left`; nothing else is waited for.
+void request_fast_shutdown(pid_t postmaster, duration time_left, waker& timer) noexcept;
 
 enum class server_life {
     gone,     // each of its processes is dead or exiting

@@ -1,6 +1,6 @@
 // Reads /proc without allocating: the guard looks when memory may be short. Finding a process's
 // working directory needs no descriptor either, so that a full file table does not stop a kill.
-// Only one thread calls these.
+// Only one thread may list all processes.
 #pragma once
 
 #include <sys/types.h>
