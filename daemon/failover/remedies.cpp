@@ -219,13 +219,16 @@ std::optional<api::recommendation> recommendation_of(const remedy& found,
         return list;
     };
     const std::string command = command_of(found, reports);
+    node_set stranded;
+    for (const auto& [id, bytes] : found.stranded) stranded.insert(id);
     return api::recommendation{.action = found.what,
                                .node = member_name(found, found.at),
                                .command = command.empty() ? std::nullopt : std::optional(command),
                                .lost = names(found.lost),
                                .stop_first = names(found.stop),
                                .may_have_more = names(found.may_have_more),
-                               .known_loss_bytes = found.known_loss};
+                               .known_loss_bytes = found.known_loss,
+                               .stranded = names(stranded)};
 }
 
 }  // namespace repld

@@ -109,9 +109,11 @@ struct recommendation {
     std::vector<std::string> stop_first{};
     std::vector<std::string> may_have_more{};
     std::uint64_t known_loss_bytes = 0;
+    std::vector<std::string> stranded{};  // with `wait`: a person may have to act
 
     void fields(auto& field) {
         API_FIELDS(action, node, command, lost, stop_first, may_have_more, known_loss_bytes);
+        API_FIELDS_IF_SET(stranded);
     }
 };
 

@@ -197,6 +197,7 @@ def test_a_promotion_does_not_discard_the_commits_of_a_server_that_is_down(new_l
     n3.kill_postmaster()
     advised = recommendation(n2, "wait")
     assert advised["command"] is None and n3.name in advised["may_have_more"] and advised["known_loss_bytes"] > 0
+    assert advised["stranded"] == [n3.name]
     for options in ([], ["--force"]):
         refused = n2.replctl("standby", "promote", *options, "--wait", "15s", check=False)
         assert refused.code == 2 and '"n3" holds' in refused.err and "--accept-data-loss" in refused.err, refused
