@@ -150,16 +150,19 @@ task<void> archive_gate::keep_setting() {
         const bool wanted =
             context_.cluster.is_member() && !(state->paused && state->paused->dissolves);
         const std::tuple now{last_.postmaster, last_.loaded_at, last_.in_recovery, wanted};
-        if (now == kept || last_.loaded_at.empty() || tasks_.is_busy() ||
-            context_.operation_owns_server() || last_.core.restores || (!wanted && !last_.gated))
+        if (now == kept || last_.postmaster == 0 || last_.loaded_at.empty() || tasks_.is_busy() ||
+            context_.operation_owns_server() || last_.core.restores || (!wanted && !last_.gated) ||
+            last_.restore_command.empty())
             continue;
         const auto found = co_await server_.keep_gate(wanted, last_);
-        context_.events.health.report(gate_installed, found);
         obstacle_ = found.value_or(obstacle_);
         if (found && *found != postgres::gate_obstacle::no_program)
             kept = now;
         else
             co_await async::delay(gate_retry_interval);
+        // The end of a server is reported elsewhere.
+        if (last_.postmaster == std::get<pid_t>(now) && !last_.loaded_at.empty())
+            context_.events.health.report(gate_installed, found);
     }
 }
 

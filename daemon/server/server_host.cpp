@@ -18,6 +18,7 @@
 #include "platform/os_error.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/rewind/rewind.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/start_gate.hpp"
 #include "postgres/server/wal_salvage.hpp"
