@@ -30,7 +30,8 @@ own_server::own_server(const node_config& config, outbox& out)
 void own_server::see(const server_observation& seen, bool leads) {
     if (seen.shut_down_by_person && !seen_.shut_down_by_person)
         left_to_person_until_ = out_.now() + restart_patience;
-    if (seen.advances || (seen.left && !seen_.left)) advanced_at_ = out_.now();
+    const bool starts = seen.state == server_state::starting && seen_.state != seen.state;
+    if (seen.advances || starts || (seen.left && !seen_.left)) advanced_at_ = out_.now();
     if (seen.advances || seen_.state != server_state::starting) start_advanced_at_ = out_.now();
     const bool finds_gap = seen.confirmed_past_gap && !seen_.confirmed_past_gap;
     std::vector<standby_seen> streamed = std::exchange(seen_, seen).standbys;

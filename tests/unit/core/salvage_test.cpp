@@ -107,6 +107,22 @@ TEST_CASE("R35 a standby on an earlier timeline waits for a recovery despite lat
     }
 }
 
+TEST_CASE("R35 a former primary whose start came late still counts as recovering") {
+    lone_node n(stored(1));
+    server_observation seen;
+    seen.left = at_lsn(end_of_dead);
+    const auto recovers_a_second_after = [&](server_state state) {
+        seen.state = state;
+        n.see(seen);
+        n.pass(1s);
+        n.receive(2, prevote_request{7, at_lsn(5000)});
+        return n.last<prevote_answer>(2)->recovers;
+    };
+    CHECK(recovers_a_second_after(server_state::stopped));
+    CHECK(recovers_a_second_after(server_state::starting));
+    CHECK_FALSE(recovers_a_second_after(server_state::starting));
+}
+
 TEST_CASE("R35 salvage: in synchronous mode the election does not wait for what nobody was told") {
     cluster_state value = agreed();
     value.sync = synchronous_set{{1, 2}, 1, {}};
