@@ -113,8 +113,9 @@ private:
         ::setpgid(0, 0);
         ::prctl(PR_SET_PDEATHSIG, SIGKILL);
         ::sigprocmask(SIG_UNBLOCK, &child_ended_, nullptr);
-        const int output = ::open((spool_ / "output").c_str(),
-                                  O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, S_IRUSR | S_IWUSR);
+        const int output =
+            ::open((spool_ / "output").c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC,
+                   S_IRUSR | S_IWUSR | S_IRGRP);
         ::dup2(output, STDOUT_FILENO);
         ::dup2(output, STDERR_FILENO);
         if (::chdir(data_.c_str()) == 0) ::execl("/bin/sh", "sh", "-c", line.c_str(), nullptr);
