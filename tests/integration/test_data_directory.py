@@ -198,7 +198,9 @@ def test_the_disk_of_the_primary_fails(trio):
             assert host.replctl("cluster", "show", check=False).code == 25
             # The kernel keeps the failed file system for as long as a process has a file of it open.
             run("cp", "--sparse=always", place + ".img", place + ".repaired")
+            host.daemon.send_signal(signal.SIGSTOP)   # or it starts the old data beneath the mount point
     with mounted("-o", "loop", place + ".repaired", host.data):
+        host.daemon.send_signal(signal.SIGCONT)
         assert trio.wait_healthy(90) is other
         host.power_off()
         run("cp", "-a", "-T", host.data, host.data + ".moved")

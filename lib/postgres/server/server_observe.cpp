@@ -116,11 +116,15 @@ result<missing_data> look_for_missing_data(const fs::path& directory, const mark
         const std::string program = pid ? process::executable(*pid).filename().string() : "";
         if (!program.ends_with("postgres") && !program.ends_with("postmaster")) continue;
         const auto found = read_mark(it->path() / "cwd");
-        const bool is_ours = found && *found && (*found)->owner.cluster == self.cluster &&
-                             ((*found)->owner.identity == self.identity ||
-                              ((*found)->owner.node == self.node &&
-                               (*found)->owner.system_identifier == self.system_identifier));
-        const bool is_anothers = found && !is_ours && stored_system_identifier(it->path() / "cwd");
+        const auto system = stored_system_identifier(it->path() / "cwd");
+        // A clone has no mark until its join has finished.
+        const bool is_ours =
+            found && (*found ? (*found)->owner.cluster == self.cluster &&
+                                   ((*found)->owner.identity == self.identity ||
+                                    ((*found)->owner.node == self.node &&
+                                     (*found)->owner.system_identifier == self.system_identifier))
+                             : system.value_or(0) == self.system_identifier);
+        const bool is_anothers = found && !is_ours && system;
         std::error_code unknown;
         const bool may_be_it =
             has_data ? is_ours && !fs::equivalent(it->path() / "cwd", directory, unknown) &&
