@@ -113,8 +113,10 @@ def version_warnings(host):
 
 def release_of(host):
     """3 for 0.3. The first three all call themselves 0.1.0."""
+    if (announced := int(host.replctl("--version").out.split(".")[1])) > 1:
+        return announced
     commands = host.replctl("cluster", "--help").out.split()
-    return next((number for number, command in ((4, "dissolve"), (3, "slots"), (2, "upgrade")) if command in commands), 1)
+    return next((number for number, command in ((3, "slots"), (2, "upgrade")) if command in commands), 1)
 
 
 def check_mixed_cluster(new, old):
