@@ -101,10 +101,11 @@ salvage:
   - test_salvage.py::test_a_resume_after_a_crash_keeps_the_writes_of_the_pause
   - test_salvage.py::test_an_election_that_begins_late_still_salvages
   - test_salvage.py::test_standbys_that_were_shut_down_first_wait_for_the_primary
-  - test_salvage.py::test_a_standby_on_an_earlier_timeline_waits_for_a_slow_recovery
 latency:
   - test_latency.py::test_unsent_wal_arrives_over_a_lossy_link
 progress:
+  # This group runs in memory: one fsync of 1.5 s on a busy disk ends the wait, by design (R35).
+  - test_salvage.py::test_a_standby_on_an_earlier_timeline_waits_for_a_slow_recovery
   - test_progress.py::test_crash_recovery_is_not_abandoned_for_standbys_beyond_max_lag
 
 # No failover, or lost commits, because restore_command fails, hangs or returns a bad file.
