@@ -350,9 +350,6 @@ def test_the_primary_fails_in_the_middle_of_a_record(trio, archive, archive_work
     trio.start_daemon(old)
     table = f"after_{first}"
     new.sql(f"create table {table} ()")
-    if not archive_works:
-        wait_for(lambda: "stuck at an incomplete WAL record" in new.replctl("cluster", "show", check=False).out, 60, "a warning")
-        archive.go_on()
     for host in trio.data_hosts():
         wait_for(lambda host=host: host.value("select to_regclass(%s)", (table,)), 60, f"{host.name} replays again")
         assert "PANIC" not in host.server_log_text()

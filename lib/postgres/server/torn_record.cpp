@@ -7,6 +7,7 @@
 #include <string>
 
 #include "async/disk_worker.hpp"
+#include "platform/files.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/datadir/layout.hpp"
 #include "postgres/format/controldata.hpp"
@@ -24,13 +25,6 @@ constexpr duration fork_patience = std::chrono::seconds(2);
 
 // If the restart has not helped.
 constexpr duration restart_interval = std::chrono::minutes(1);
-
-// The archive must never be offered two contents under one name.
-bool awaits_archiving(const std::filesystem::path& data_directory, const wal_position& at,
-                      std::uint64_t segment_size) {
-    const auto name = segment_name(segment_of(at.timeline, at.end, segment_size), segment_size);
-    return archive_state_of(data_directory, name) == archive_state::ready;
-}
 
 // The end of a timeline at `end`, according to the newest history file.
 std::optional<wal_position> fork_at(const std::filesystem::path& data_directory, lsn end) {
@@ -103,7 +97,7 @@ result<bool> has_skipped_fork(const std::filesystem::path& data_directory, timel
 result<void> erase_torn_record(const std::filesystem::path& data_directory,
                                const wal_position& end) {
     const std::uint64_t segment_size = stored_segment_size(data_directory);
-    if (segment_size == 0 || awaits_archiving(data_directory, end, segment_size)) return {};
+    if (segment_size == 0) return {};
     const std::string zeros(wal_page_size - end.end.value % wal_page_size, '\0');
     const auto rest =
         read_wal(data_directory, end, lsn{end.end.value + zeros.size()}, segment_size);
@@ -112,6 +106,14 @@ result<void> erase_torn_record(const std::filesystem::path& data_directory,
     const auto valid = find_end_of_history(data_directory, end, end.timeline, segment_size);
     // After a WAL switch there may be no record near `end` at all.
     if (valid ? valid->end != end.end : valid.error().code != errc::refused) return {};
+    // The archive must never be offered two contents under one name. No restore needs this segment:
+    // that of the next timeline begins with the same WAL.
+    const auto name = segment_name(segment_of(end.timeline, end.end, segment_size), segment_size);
+    if (archive_state_of(data_directory, name) == archive_state::ready) {
+        auto marked = set_archive_state(data_directory, name, archive_state::done);
+        if (marked) marked = platform::sync_directory(data_directory / "pg_wal/archive_status");
+        if (!marked) return marked;
+    }
     return write_wal(data_directory, end, zeros, segment_size);
 }
 
@@ -128,24 +130,15 @@ task<void> torn_record_watch::look(observation& seen, pid_t startup, std::string
         if (fork && *fork)
             stall_ = {startup, **fork, left_in_place_ ? due : std::max(due, not_before_)};
     } else if (stall_ && is_out_of_wal(wait_event) && passed(stall_->due)) {
-        const auto unarchived = co_await server_.looking.run(
-            async::job(awaits_archiving, server_.settings.data_directory, stall_->fork,
-                       seen.wal_segment_size),
-            until(deadline));
-        if (!unarchived || !stall_) co_return;
         // R52: one restart is tried without the edit. It helps if the next timeline has arrived.
-        const bool withheld = left_in_place_ && !server_.settings.file_edits();
-        stall_->confirmed = !*unarchived && !withheld;
+        stall_->confirmed = !left_in_place_ || server_.settings.file_edits();
         if (!stall_->confirmed) {
             // A walreceiver that waits for WAL in vain may show "streaming".
             seen.core.streaming = false;
-            if (withheld) seen.core.fault = error_kind::edit_withheld;
+            seen.core.fault = error_kind::edit_withheld;
             seen.core.reason =
-                withheld ? "replay is stuck at an incomplete WAL record, and file_edits is off; "
-                           "run \"replctl cluster "
-                           "settings file_edits on\" to let repld remove the record"
-                         : "replay is stuck at an incomplete WAL record; repld removes it once "
-                           "archive_command has archived its segment";
+                "replay is stuck at an incomplete WAL record, and file_edits is off; run \"replctl "
+                "cluster settings file_edits on\" to let repld remove the record";
         }
     }
     // R52: no restart is coming, and a promotion would end recovery at the fork.

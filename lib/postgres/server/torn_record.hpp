@@ -12,8 +12,8 @@
 
 namespace repld::postgres {
 
-// Zeroes the rest of the page at `end`, unless the valid WAL of that timeline ends elsewhere or the
-// segment has yet to be archived. Blocks on the disk. Precondition: no postmaster runs. Errors: io.
+// Zeroes the rest of the page at `end`, unless the valid WAL of that timeline ends elsewhere. The
+// segment is then not archived. Blocks on the disk. Precondition: no postmaster runs. Errors: io.
 [[nodiscard]] result<void> erase_torn_record(const std::filesystem::path& data_directory,
                                              const wal_position& end);
 
@@ -38,8 +38,8 @@ class torn_record_watch {
 public:
     explicit torn_record_watch(server_base& server) : server_(server) {}
 
-    // Fills core.start_again if recovery is stuck at a fork, or core.reason if a restart has to
-    // wait.
+    // Fills core.start_again if recovery is stuck at a fork, or core.reason if a restart would
+    // not help.
     task<void> look(observation& seen, pid_t startup, std::string_view wait_event,
                     boot_time deadline);
     // Call this when the server has left recovery.

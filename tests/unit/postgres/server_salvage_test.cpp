@@ -158,7 +158,7 @@ TEST_CASE("salvage: a standby gets the WAL of a later timeline from a stopped se
     CHECK(two.b->sql("SELECT count(*) FROM t") == std::to_string(rows + 1));
 }
 
-TEST_CASE("a record at a fork is erased only if it is invalid and need not be archived") {
+TEST_CASE("a record at a fork is erased only if it is invalid, and its segment is not archived") {
     using namespace postgres;
     pair_of_servers two;
     two.crash_after(1000);
@@ -171,12 +171,12 @@ TEST_CASE("a record at a fork is erased only if it is invalid and need not be ar
     };
     const std::string zeros(8, '\0');
     const std::string garbage(8, 'x');
-    CHECK(after_erasing() != zeros);
-
-    must(write_wal(data, fork, garbage, size));
     const std::string segment = segment_name(segment_of(fork.timeline, fork.end, size), size);
     must(set_archive_state(data, segment, archive_state::ready));
-    CHECK(after_erasing() == garbage);
-    must(set_archive_state(data, segment, archive_state::done));
+    CHECK(after_erasing() != zeros);
+    CHECK(archive_state_of(data, segment) == archive_state::ready);
+
+    must(write_wal(data, fork, garbage, size));
     CHECK(after_erasing() == zeros);
+    CHECK(archive_state_of(data, segment) == archive_state::done);
 }
