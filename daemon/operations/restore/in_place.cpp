@@ -85,8 +85,12 @@ task<result<api::archive_wal_response>> archive_current_wal(const node_services&
     const auto commit = co_await server.query_value("SELECT pg_catalog.pg_current_xact_id()::text",
                                                     wal_statement_limit);
     if (!commit) co_return commit.error();
-    const auto segment = co_await server.query_value(
-        "SELECT pg_catalog.pg_walfile_name(pg_catalog.pg_switch_wal())", wal_statement_limit);
+    // From version 17 on, a position at a boundary is named after the next segment.
+    const bool names_next = node.server->last().server_version >= 170000;
+    const std::string switch_wal =
+        fmt::format("SELECT pg_catalog.pg_walfile_name(pg_catalog.pg_switch_wal(){})",
+                    names_next ? " - 1" : "");
+    const auto segment = co_await server.query_value(switch_wal, wal_statement_limit);
     if (!segment) co_return segment.error();
     const std::string count_ready = fmt::format(
         "SELECT count(*)::text FROM pg_catalog.pg_ls_archive_statusdir() WHERE name = '{}.ready'",
