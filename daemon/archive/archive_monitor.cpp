@@ -371,8 +371,8 @@ task<void> archive_monitor::report_health() {
                               facts_.stuck_on == keeper_.facts().failed_on ? "" : " or hanging",
                               facts_.stuck_on)};
     postgres::local_server& server = node_.server->instance();
-    const auto logged =
-        co_await server.read_disk(async::job(archiver_message, server.settings()), look_limit);
+    const auto logged = co_await server.log_reading().run(
+        async::job(archiver_message, server.settings()), look_limit);
     failure.detail = logged.value_or("");
     node_.events.health.failed(wal_archiving, failure);
 }

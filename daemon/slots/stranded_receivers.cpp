@@ -77,10 +77,9 @@ task<void> check_receivers(const node_services& node, receivers& known) {
             continue;
         // Older messages count only if the slot has not passed the fork.
         if (slot.restart <= forks.back().end) before.try_emplace(slot.name, receiver{slot.restart});
-        const auto updated =
-            co_await node.host.disk.run(async::job(update_receiver, before[slot.name],
-                                                   node.server->instance().settings(), slot),
-                                        look_limit);
+        postgres::local_server& server = node.server->instance();
+        const auto updated = co_await server.log_reading().run(
+            async::job(update_receiver, before[slot.name], server.settings(), slot), look_limit);
         const wal_position asked =
             (known[slot.name] = updated.value_or(before[slot.name])).rejected;
         // It may be on a timeline that the cluster has abandoned altogether.

@@ -63,6 +63,8 @@ public:
     // Extends each limit of run(), for a disk that is known to be slow.
     void set_allowance(std::function<duration()> allowance) { allowance_ = std::move(allowance); }
 
+    [[nodiscard]] bool is_busy() const { return pending_->load() != 0; }
+
     // Without the allowance.
     template <class T>
     [[nodiscard]] task<result<T>> run_within(std::function<result<T>()> work, duration limit) {

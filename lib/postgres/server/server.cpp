@@ -73,6 +73,10 @@ task<result<void>> local_server::run_job(std::function<result<void>()> work, dur
     co_return co_await held->copying.run(std::move(work), limit);
 }
 
+async::disk_worker& local_server::log_reading() {
+    return state_->log_reading;
+}
+
 task<result<bool>> local_server::has_skipped_fork(timeline_id reached, duration limit) {
     const auto held = state_;
     co_return co_await held->looking.run(

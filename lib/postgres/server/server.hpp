@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "async/asio.hpp"
+#include "async/disk_worker.hpp"
 #include "core/result.hpp"
 #include "core/time.hpp"
 #include "postgres/server/server_types.hpp"
@@ -133,6 +134,9 @@ public:
     // everything that it uses, and must not throw. It continues when the limit passes. Errors: its
     // own; timed_out.
     [[nodiscard]] task<result<void>> on_disk(std::function<result<void>()> work, duration limit);
+
+    // For the functions of server_log.hpp.
+    [[nodiscard]] async::disk_worker& log_reading();
 
     // As in torn_record.hpp, and without waiting for other disk work.
     [[nodiscard]] task<result<bool>> has_skipped_fork(timeline_id reached, duration limit);

@@ -37,6 +37,8 @@ struct server_base : std::enable_shared_from_this<server_base> {
     async::disk_worker disk{};
     async::disk_worker copying{};  // for work of minutes, so that no fence waits behind it
     async::disk_worker looking{};  // /proc and small files, so that no look waits for an fsync
+    // PostgreSQL's log may be on another file system. Nothing else waits if that one hangs.
+    async::disk_worker log_reading{duration::zero()};
 
     // Off the event loop, since the file system of the data directory may hang. Errors: those of
     // the functions of postmaster.hpp; timed_out.

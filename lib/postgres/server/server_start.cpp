@@ -119,12 +119,13 @@ std::string_view last_attempt(std::string_view tail) {
     return tail;
 }
 
-task<error> did_not_start(async::disk_worker& looking, server_settings settings, std::string what) {
+task<error> did_not_start(server_base& server, std::string what) {
     error e{errc::io, "could not start PostgreSQL as a standby", std::move(what)};
-    const auto hint =
-        co_await looking.run(async::job(stale_lock_hint, settings.data_directory), log_limit);
+    const auto hint = co_await server.looking.run(
+        async::job(stale_lock_hint, server.settings.data_directory), log_limit);
     e.hint = hint.value_or("");
-    const auto tail = co_await looking.run(async::job(log_tail, std::move(settings)), log_limit);
+    const auto tail =
+        co_await server.log_reading.run(async::job(log_tail, server.settings), log_limit);
     if (tail && !tail->empty())
         e.detail += fmt::format(" The server log ends with: {}", last_attempt(*tail));
     e.kind = classify_start_failure(tail.value_or(""));
@@ -282,10 +283,9 @@ task<result<void>> server_starter::wait_until_up(run& current, progress_deadline
             }
             co_await deadline.poll();
         } else if (seen_alive || looks_left == 0 || passed(appears)) {
-            co_return co_await did_not_start(server_.looking, server_.settings,
-                                             seen_alive || looks_left == 0
-                                                 ? "The postmaster exited."
-                                                 : "No postmaster process was started.");
+            co_return co_await did_not_start(server_, seen_alive || looks_left == 0
+                                                          ? "The postmaster exited."
+                                                          : "No postmaster process was started.");
         } else if (passed(look_at)) {
             const auto runs = co_await server_.looking.run(
                 async::job(has_launched_process, server_.settings.data_directory),
@@ -369,8 +369,7 @@ task<result<void>> server_starter::launch(run& current, std::function<result<voi
     }
     if (!started) {
         error e = started.error();
-        if (e.code == errc::io)
-            e = co_await did_not_start(server_.looking, server_.settings, e.detail);
+        if (e.code == errc::io) e = co_await did_not_start(server_, e.detail);
         co_return e;
     }
     co_return co_await wait_until_up(current, deadline, by_pg_ctl);

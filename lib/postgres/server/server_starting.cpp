@@ -167,21 +167,21 @@ task<std::string> halted_recovery::find_no_stream_cause(const observation& seen,
     if (rows && !rows->empty())
         co_return fmt::format("replay is blocked by a query in {}", describe_conflict(*rows, 0));
     if (seen.receive.value > seen.replay.value + wal_page_size) {
-        const auto invalid = co_await server_.looking.run(
-            async::job(last_header_error, server_.settings, no_stream_.log), until(deadline));
+        const auto invalid = co_await server_.log_reading.run(
+            async::job(last_header_error, server_.settings, no_stream_.log), until(deadline) / 2);
         if (invalid && (invalid->find(" at " + to_string(seen.replay)) != std::string::npos)) {
             no_stream_.fault = error_kind::wal_mismatch;
             co_return fmt::format("the received WAL does not continue its own ({})", *invalid);
         }
-        const auto damage = co_await server_.looking.run(
-            async::job(last_damage_error, server_.settings, no_stream_.log), until(deadline));
+        const auto damage = co_await server_.log_reading.run(
+            async::job(last_damage_error, server_.settings, no_stream_.log), until(deadline) / 2);
         if (damage && !damage->empty()) {
             no_stream_.fault = error_kind::data_damaged;
             co_return fmt::format("its WAL is damaged at {} ({})", to_string(seen.replay), *damage);
         }
     }
-    const auto logged = co_await server_.looking.run(
-        async::job(last_streaming_error, server_.settings, no_stream_.log), until(deadline));
+    const auto logged = co_await server_.log_reading.run(
+        async::job(last_streaming_error, server_.settings, no_stream_.log), until(deadline) / 2);
     if (!logged || logged->empty()) co_return std::string();
     co_return fmt::format("PostgreSQL reports: {}", *logged);
 }
@@ -201,12 +201,15 @@ task<void> halted_recovery::explain_no_stream(observation& seen, pid_t startup,
             no_stream_ = {};
         co_return;
     }
+    // A log that hangs delays one look, not all of them.
+    const bool log_answers = !server_.log_reading.is_busy();
     if (no_stream_.upstream != seen.primary_conninfo) {
-        const auto end =
-            co_await server_.looking.run(async::job(log_end, server_.settings), until(deadline));
+        if (!log_answers) co_return;
+        const auto end = co_await server_.log_reading.run(async::job(log_end, server_.settings),
+                                                          until(deadline) / 2);
         if (!end) co_return;
         no_stream_ = {seen.primary_conninfo, *end, platform::boot_now() + no_stream_interval, {}};
-    } else if (passed(no_stream_.next_check)) {
+    } else if (log_answers && passed(no_stream_.next_check)) {
         no_stream_.next_check = platform::boot_now() + no_stream_interval;
         no_stream_.fault = error_kind::other;
         no_stream_.cause = co_await find_no_stream_cause(seen, deadline);
