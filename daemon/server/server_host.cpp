@@ -242,7 +242,8 @@ task<postgres::observation> server_host::look() {
     if (seen.core.fault == error_kind::other && !seen.by_files &&
         seen.postmaster == login_.tried_on())
         seen.core.fault = login().cause;
-    seen.core.replays_stream = replays_stream(last_, seen);
+    // Foreign WAL that ends with a segment switch can be followed by the primary's.
+    seen.core.replays_stream = replays_stream(last_, seen) && origin_.has_checked(seen);
     const std::string obstacle = server_.gate().obstacle();
     seen.core.start_deferred = !obstacle.empty();
     if (seen.core.start_deferred && seen.core.state == server_state::stopped)

@@ -65,14 +65,14 @@ bool rejoin::is_exhausted() const {
 }
 
 // Diverged data streams for a moment too, until recovery rejects the first record. With delayed
-// replay, only a lasting stream tells.
+// replay, or WAL that cannot be compared, only a lasting stream tells.
 void rejoin::look() {
     if (!durable_.repairs) return;
     const bool streams = server_.streaming && !postgres_.is_busy() && server_.position &&
                          server_.position->timeline == attempts().timeline;
     if (!streams) return streams_since_.reset();
     if (!streams_since_) streams_since_ = out_.now();
-    if (server_.replays_stream || out_.now() - *streams_since_ >= std::chrono::seconds(2))
+    if (server_.replays_stream || out_.now() - *streams_since_ >= std::chrono::seconds(30))
         start_over();
 }
 
