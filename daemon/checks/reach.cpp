@@ -174,6 +174,9 @@ std::string login_hint(const member& from, const member& to, const api::probe_re
             "Set postgres.conninfo on {} to an address at which the other hosts reach "
             "its server, and restart repld there.",
             to.name);
+    if (mentions("could not resolve host name"))
+        return fmt::format("Repair name resolution on {}, or add that name to /etc/hosts there.",
+                           from.name);
     if (mentions("PGPASSWORD")) return pgpassword_hint(from.name);
     if (auto hint = certificate_hint(failed.failure)) return *hint;
     if (mentions("no password supplied"))
