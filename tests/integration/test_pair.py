@@ -9,6 +9,7 @@ import pytest
 
 from conftest import Shelf, needs_product
 from lab.lab import copy_key, holds_for, wait_for, writes_continue
+from lab.versions import version_of
 
 LEASE = 1.0
 SETTINGS = {"lease_duration": "1s", "heartbeat_interval": "200ms", "failover_limit": "off"}
@@ -20,7 +21,7 @@ def shelf():
     needs_product()
 
     def build(lab):
-        first = lab.add("n1", 1, hints=False)
+        first = lab.add("n1", 1, hints=False, initdb=["--no-data-checksums"] if version_of(lab.bin_dir) >= 18 else [])
         lab.add("n2", 2)
         lab.add("w", 9, role="witness")
         first.initdb()
