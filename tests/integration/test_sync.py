@@ -136,4 +136,5 @@ def test_a_standby_with_a_broken_or_missing_file_is_repaired(lab):
     prepend(primary, "pg_ident.conf", b"staff alice app\n")
     os.unlink(os.path.join(standby.data, "pg_ident.conf"))
     assert sync(standby, "--yes").code == 0
-    assert primary.replctl("cluster", "diff", form="json").json["differences"] == []
+    # A replication login that failed in an earlier test is retried every 10 s.
+    wait_for(lambda: primary.replctl("cluster", "diff", form="json", check=False).json["differences"] == [], 20, "no differences")
