@@ -140,10 +140,13 @@ task<json> dispatcher::run(const command_entry& command, json arguments, net::re
     const bool local = origin.from == request_channel::local;
     if (local && command.answer_early)
         if (auto early = command.answer_early(arguments)) co_return std::move(*early);
+    std::shared_ptr<void> state_kept;
     if (spec.needs == api::condition::anywhere && local && !cluster_.durable().in_cluster()) {
         std::string by = co_await operator_name(origin.user_id);
         arguments["by"] = std::move(by);
     } else if (spec.needs != api::condition::none) {
+        state_kept = cluster_.keep_state();
+        if (!state_kept) co_return api::encode_failure(cluster_.not_in_a_cluster());
         const auto admitted = co_await admit(command, arguments, origin);
         if (!admitted) co_return api::encode_failure(admitted.error());
         if (const auto why = require_release(cluster_, peers_, {spec.name, spec.since}))

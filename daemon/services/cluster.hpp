@@ -1,6 +1,7 @@
 // The cluster as this node's core knows it. Event loop only.
 #pragma once
 
+#include <memory>
 #include <string>
 
 #include "async/asio.hpp"
@@ -63,6 +64,23 @@ public:
 
     // Notified after each step of the core and each message from a peer.
     change_signal changes;
+
+    // A command relies on state() until it ends, and holds the result for as long. Null: the state
+    // is about to be forgotten.
+    [[nodiscard]] std::shared_ptr<void> keep_state() const {
+        return forgetting_.expired() ? keepers_ : nullptr;
+    }
+    // Call this right before a request that makes state() null. False: a command is still running.
+    task<bool> await_commands(duration limit) {
+        const auto waiting = std::make_shared<bool>();
+        forgetting_ = waiting;
+        const auto ended = [this] { return keepers_.use_count() == 1; };
+        co_return co_await changes.until(ended, platform::boot_now() + limit);
+    }
+
+private:
+    std::shared_ptr<void> keepers_ = std::make_shared<bool>();
+    std::weak_ptr<void> forgetting_;
 };
 
 }  // namespace repld

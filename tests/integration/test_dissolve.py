@@ -1,6 +1,7 @@
 """`cluster dissolve`: replication goes on without repld, and the cluster can be created again."""
 import os
 import shutil
+import threading
 import time
 
 import pytest
@@ -145,3 +146,26 @@ def test_a_new_cluster_reuses_the_ballots_of_the_dissolved_one(new_lab, crash):
     for name in ("n2", "w"):
         lab.join(lab[name], n1)
     holds_for(8, lambda: n1.postmaster() == server and lab.streaming(n2, n1), "the servers are left alone")
+
+
+def test_a_former_member_joins_the_next_cluster_while_it_is_polled(lab):
+    """The node has no cluster state between its admission and the first heartbeat."""
+    n1, n2, _ = lab.data_hosts()
+    dissolve(n1)
+    lab.create("n1", **SYNCHRONOUS)
+    lab.network.spoil(0.1, 0, 0)
+    joined = threading.Event()
+
+    def poll():
+        while not joined.is_set():
+            n2.replctl("cluster", "explain", check=False)
+    pollers = [threading.Thread(target=poll) for _ in range(3)]
+    for poller in pollers:
+        poller.start()
+    try:
+        lab.join(n2, n1)
+    finally:
+        joined.set()
+        for poller in pollers:
+            poller.join()
+    assert n2.daemon_runs()

@@ -206,6 +206,12 @@ task<result<void>> become_member(const join_context& ctx, const api::admission& 
         enter.origin = {.proven = admitted.history.front().timeline, .source = admitted.leader_id};
     enter.cluster = admitted.cluster;
     enter.system_identifier = admitted.system_identifier;
+    if (ctx.cluster.durable().has_left()) {
+        const bool quiet = co_await ctx.cluster.await_commands(join_finish_limit);
+        if (!quiet)
+            co_return error{errc::timed_out, "another command is still running on this node", "",
+                            "Repeat the join when it has finished."};
+    }
     const auto entered = co_await ctx.cluster.request(std::move(enter), member_limit);
     if (!entered) co_return entered;
     api::join_finish_request finish{ctx.cluster.own_member(), request.replace_member};
