@@ -61,3 +61,18 @@ def test_every_step_can_be_repeated(new_lab):
     unregister = ("witness", "unregister", "--node", "w")
     assert changed(n2, *unregister) and not changed(n2, *unregister)
     assert n2.replctl(*unregister, check=False).code == 1
+
+
+def test_a_node_that_missed_its_removal_joins_again(new_lab):
+    """After a restart the members accept its links, as those of any node with the key."""
+    lab = new_lab().build(data=3, settings_=SETTINGS)
+    witness = lab["w"]
+    witness.stop_daemon()
+    lab.primary().replctl("witness", "unregister", "--node", witness.name)
+    for host in lab.data_hosts():
+        host.power_off()
+    lab.each(lab.start_daemon, lab.data_hosts())
+    primary = lab.wait_healthy(60, members=lab.data_hosts())
+    lab.start_daemon(witness)
+    assert changed(witness, "witness", "join", primary.peer, "--token", primary.replctl("cluster", "token").out.strip())
+    lab.wait_healthy(60)

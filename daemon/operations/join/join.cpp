@@ -380,7 +380,7 @@ task<join_reply> reconnect(const join_context& ctx, member moved,
 }
 
 // For --if-needed: the answer of a member. Nothing if it has to join, or if only the leader can say
-// so: a node that was removed while offline still lists itself, but has no leader and no links.
+// so: a node that was removed while offline still lists itself, but hears from no member.
 task<std::optional<join_reply>> joined_before(const join_context& ctx, node_role role,
                                               const api::join_options& request) {
     cluster_service& cluster = ctx.cluster;
@@ -404,9 +404,8 @@ task<std::optional<join_reply>> joined_before(const join_context& ctx, node_role
         return cluster.leader() != 0 || cluster.durable().other_era ||
                (ctx.peers.is_linked(*there) && theirs != nullptr && theirs->leader == 0);
     };
-    co_await cluster.changes.until(
+    const bool confirmed = co_await cluster.changes.until(
         settled, platform::boot_now() + member_limit + ctx.cluster.core().speeds().for_any_vote());
-    const bool confirmed = cluster.leader() != 0 || ctx.peers.is_linked(*there);
     if (!confirmed || !cluster.is_member() || cluster.durable().other_era) co_return std::nullopt;
     join_reply reply = api::join_response{ctx.host.config.node.name, name};
     reply->already_done = true;
