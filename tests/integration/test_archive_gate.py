@@ -65,6 +65,26 @@ EVENTS = (crash, lost_host, switchover, cold_start)
 TABLE = [(behaviour, event, mode) for behaviour in bad_archive.BEHAVIOURS for event in EVENTS for mode in ("sync", "async")]
 
 
+def test_the_members_hear_of_an_archived_segment_although_a_history_file_followed_it(trio):
+    """Before the table, which leaves over a hundred history files to settle."""
+    archived.switch_over(trio, standby_of(trio))
+    history_is_archived(trio)
+    primary = trio.primary()
+    history = f"{archived.timeline_of(primary):08X}.history"
+    status = os.path.join(primary.data, "pg_wal", "archive_status", history)
+    # Neither file must be archived while the daemon watches pg_stat_archiver.
+    primary.daemon.send_signal(signal.SIGSTOP)
+    try:
+        _, segment = Archive(trio).add_row()
+        os.unlink(os.path.join(Archive(trio).path, history))
+        os.rename(status + ".done", status + ".ready")
+        primary.sql("select pg_reload_conf()")
+        wait_for(lambda: primary.value("select last_archived_wal from pg_stat_archiver") == history, 30, "the history file is archived last")
+    finally:
+        primary.daemon.send_signal(signal.SIGCONT)
+    wait_for(lambda: all(archived.register_has(host, segment) for host in others(trio, primary)), 30, "the standbys have heard of it")
+
+
 @pytest.mark.parametrize("behaviour, event, mode", TABLE)
 def test_no_failover_depends_on_the_archive(trio, behave, behaviour, event, mode):
     set_mode(trio, int(mode == "sync"))
@@ -165,25 +185,6 @@ def test_an_asynchronous_failover_uses_wal_that_only_the_archive_has(trio, behav
     assert new.value("select max(n) from kept") == row
     behave("")
     trio.start_daemon(old)
-
-
-def test_the_members_hear_of_an_archived_segment_although_a_history_file_followed_it(trio):
-    archived.switch_over(trio, standby_of(trio))
-    history_is_archived(trio)
-    primary = trio.primary()
-    history = f"{archived.timeline_of(primary):08X}.history"
-    status = os.path.join(primary.data, "pg_wal", "archive_status", history)
-    # Neither file must be archived while the daemon watches pg_stat_archiver.
-    primary.daemon.send_signal(signal.SIGSTOP)
-    try:
-        _, segment = Archive(trio).add_row()
-        os.unlink(os.path.join(Archive(trio).path, history))
-        os.rename(status + ".done", status + ".ready")
-        primary.sql("select pg_reload_conf()")
-        wait_for(lambda: primary.value("select last_archived_wal from pg_stat_archiver") == history, 30, "the history file is archived last")
-    finally:
-        primary.daemon.send_signal(signal.SIGCONT)
-    wait_for(lambda: all(archived.register_has(host, segment) for host in others(trio, primary)), 30, "the standbys have heard of it")
 
 
 @pytest.mark.parametrize("first, behaviour", [("daemon", ""), ("server", ""), ("server", "slow=1")])
