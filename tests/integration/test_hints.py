@@ -8,6 +8,7 @@ import pytest
 
 import hints
 from conftest import SETTINGS
+from archived import timeline_of
 from hints import (case, cause, cluster_settings, edited, follow, follow_explain, hint_of, logical_slot, powered_off, reconnect, run,
                    server_file, wait_gone, write_wal)
 from lab import consumers, settings, versions
@@ -56,6 +57,8 @@ def gone_for_good(name):
             primary = lab.wait_healthy(members=rest)
             yield
         lab.join(host, primary, replace=True)
+        # Without a restore_command, a primary's last segment is in doubt if the host was lost before it reported that.
+        primary.replctl("cluster", "settings", "gap_acknowledged", str(timeline_of(primary)))
     return gone
 
 
