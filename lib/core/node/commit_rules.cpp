@@ -53,6 +53,8 @@ void commit_rules::begin(bool uncertain) {
     inherited_.clear();
     progress_.clear();
     not_before_ = {};
+    fails_ = false;
+    stuck_.reset();
     listed_.clear();
     listing_.clear();
 }
@@ -124,6 +126,8 @@ bool commit_rules::done(const set_commit_rule& task, const server_task_done& e) 
         // Each attempt reloads the server, and each event runs hooks.
         const bool repeated = text == postgres_.explanation();
         not_before_ = now_ + (repeated ? repeated_rule_retry : rule_retry);
+        // A successor may have the same error in its files.
+        fails_ = !e.failure || e.failure->code != errc::configuration;
         postgres_.explain(text);
         if (!repeated) out_.say(severity::warning, "synchronous_change_failed", text);
         return false;
@@ -283,6 +287,7 @@ boot_time commit_rules::gone_at(node_id standby, boot_time away_since) const {
 void commit_rules::look() {
     seen_since_ = true;
     std::map<node_id, flush_progress> present;
+    watch_stuck();
     if (server_.state != server_state::primary) return;
     rounds_.see_rule(rounds_.sent_value().sync && server_.rule && !is_edited());
     if (!server_.position) return;
@@ -295,6 +300,27 @@ void commit_rules::look() {
     progress_ = std::move(present);
     find_blocked_replay();
     find_confirmed();
+}
+
+// R42. Only a session shows that commits wait. If it is lost later, the standbys' reports show
+// whether they have caught up.
+void commit_rules::watch_stuck() {
+    const auto& set = rounds_.sent_value().sync;
+    if (!fails_ || !set || server_.state != server_state::primary) return stuck_.reset();
+    const auto confirms = [this](const standby_seen& s) {
+        return server_.rule->standbys.contains(s.id) && !is_stalled(s.id);
+    };
+    const auto has_caught_up = [this](node_id id) {
+        return rounds_.report_of(id).position >= stuck_->at;
+    };
+    if (!server_.rule || !server_.position) {
+        if (stuck_ && std::ranges::any_of(set->members, has_caught_up)) stuck_.reset();
+    } else if (!server_.rule->hold &&
+               std::ranges::count_if(server_.standbys, confirms) >= server_.rule->needed) {
+        stuck_.reset();
+    } else if (!stuck_) {
+        stuck_ = {now_, *server_.position};
+    }
 }
 
 // R54: such WAL is as safe as an acknowledged commit (R20), so it never blocks a healthy election.
@@ -455,6 +481,8 @@ void commit_rules::announce_degradation(const commit_rule& rule) {
 }
 
 void commit_rules::take_step(const sync_step& step, const sync_target& target) {
+    if (step.what == sync_step::kind::done || step.what == sync_step::kind::wait_for_flush)
+        fails_ = false;
     // Judged after each answer of each member: the value is copied only to be changed.
     if (step.what == sync_step::kind::done && rounds_.committed()->sync) return;
     cluster_state next = *rounds_.committed();

@@ -29,6 +29,8 @@ public:
         const auto progress = progress_.find(standby);
         return progress != progress_.end() && progress->second.is_stalled();
     }
+    // R42: how long commits have waited for absent standbys under a rule that cannot be changed.
+    [[nodiscard]] duration stuck_for() const { return stuck_ ? now_ - stuck_->since : duration(); }
 
     // R20: a promoted server acknowledges commits by its configuration, so that must be right
     // before. False: it is being changed.
@@ -58,6 +60,7 @@ private:
     [[nodiscard]] bool is_edited() const;
     bool undo_edit();
     void find_blocked_replay();
+    void watch_stuck();
     void find_confirmed();
     void announce_degradation(const commit_rule& rule);
     [[nodiscard]] std::vector<standby_choice> standby_choices();
@@ -96,6 +99,12 @@ private:
     boot_time not_before_{};               // after a failed change
     std::optional<unsigned> degraded_to_;  // announced last; nothing: it is not degraded
     bool local_told_ = false;              // R45
+    bool fails_ = false;  // a change has failed, and the rule is not yet the intended one
+    struct blockage {
+        boot_time since;
+        wal_position at;
+    };
+    std::optional<blockage> stuck_;
     // The names of the standbys in the last rule that was set, and in the one being set.
     std::map<std::string, node_id> listed_, listing_;
 };

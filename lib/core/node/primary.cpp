@@ -148,7 +148,7 @@ bool primary::look() {
                 yield_to_faster();
                 break;
             }
-            if (yield_stalled_disk()) return false;
+            if (yield_stalled_commits()) return false;
             recovering_since_ = {};
             if (std::exchange(away_since_, {}) != boot_time{}) rules_.forget();
             if (!rounds_.is_writable()) {
@@ -279,15 +279,20 @@ void primary::yield_to_faster() {
 }
 
 // Such a server answers queries, and commits nothing.
-bool primary::yield_stalled_disk() {
+bool primary::yield_stalled_commits() {
     constexpr duration least = std::chrono::seconds(30);  // a busy disk is not a failed one
-    const duration limit = rounds_.sent_value().settings.recovery_limit;
-    if (limit == duration::zero() || server_.flush_stall < std::max(limit, least) ||
-        !fastest_alternative(std::nullopt))
-        return false;
-    reign_.stop(fmt::format("its disk has not completed a WAL write for {} (recovery_limit)",
-                            describe_duration(std::max(limit, least))),
-                now_);
+    const duration configured = rounds_.sent_value().settings.recovery_limit;
+    const duration limit = std::max(configured, least);
+    if (configured == duration::zero()) return false;
+    const char* cause = nullptr;
+    if (server_.flush_stall >= limit && fastest_alternative(std::nullopt))
+        cause = "its disk has not completed a WAL write";
+    // R21 has raised q for the change, so the election needs this node too. Its server is dead by
+    // then, and its disk works.
+    else if (rules_.stuck_for() >= limit && fastest_alternative(std::nullopt, true))
+        cause = "commits are blocked, and synchronous_standby_names could not be changed";
+    if (cause == nullptr) return false;
+    reign_.stop(fmt::format("{} for {} (recovery_limit)", cause, describe_duration(limit)), now_);
     return true;
 }
 
@@ -297,14 +302,14 @@ bool primary::is_available(const member& m) const {
            rounds_.answered_lately(m.id);
 }
 
-std::optional<node_id> primary::fastest_alternative(
-    const std::optional<wal_position>& least) const {
+std::optional<node_id> primary::fastest_alternative(const std::optional<wal_position>& least,
+                                                    bool with_own_vote) const {
     const cluster_state& value = rounds_.sent_value();
     if (value.settings.failover == failover_mode::manual ||
         standing_.failovers_rest() > duration::zero())
         return std::nullopt;
-    // Without this node: it gives no vote until its server has recovered.
-    if (!rounds_.others_can_elect()) return std::nullopt;
+    // Usually without this node: it gives no vote until its server has recovered.
+    if (!rounds_.others_can_elect(with_own_vote)) return std::nullopt;
     const std::optional<last_written>& written = out_.durable().written;
     const auto has_enough = [&](const wal_position& at) {
         if (locate(value, at).is != lineage::relation::on_branch) return false;

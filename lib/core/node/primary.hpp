@@ -37,12 +37,12 @@ private:
     void judge_death();
     void await_return();
     void yield_to_faster();
-    [[nodiscard]] bool yield_stalled_disk();
+    [[nodiscard]] bool yield_stalled_commits();
     [[nodiscard]] bool is_available(const member& m) const;
     // R42: a standby that the others would elect by themselves, and that has at least the WAL up
     // to `least`, or else lacks no more than max_lag. Of several the one with the least to replay.
     [[nodiscard]] std::optional<node_id> fastest_alternative(
-        const std::optional<wal_position>& least) const;
+        const std::optional<wal_position>& least, bool with_own_vote = false) const;
     // There is one, and it would be writable before so much time has passed.
     [[nodiscard]] bool has_alternative_within(duration time) const;
 

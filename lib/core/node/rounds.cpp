@@ -304,11 +304,11 @@ rounds::standby_report rounds::report_of(node_id id) const {
     return found == reports_.end() ? standby_report{} : found->second;
 }
 
-bool rounds::others_can_elect() const {
-    const auto promises = [this](node_id id) {
-        return id != config_.id && answered_lately(id) && !report_of(id).cannot_promise
-                   ? ballot_answer::yes
-                   : ballot_answer::none;
+bool rounds::others_can_elect(bool with_own_vote) const {
+    const auto promises = [&](node_id id) {
+        const bool yes =
+            id == config_.id ? with_own_vote : answered_lately(id) && !report_of(id).cannot_promise;
+        return yes ? ballot_answer::yes : ballot_answer::none;
     };
     const auto counts = [&](node_id id) {
         return data_counts(id) ? promises(id) : ballot_answer::none;

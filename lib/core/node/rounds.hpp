@@ -105,8 +105,8 @@ public:
     };
     [[nodiscard]] standby_report report_of(node_id id) const;
     [[nodiscard]] bool has_answered(node_id id) const { return reports_.contains(id); }
-    // R42: the nodes that answer could hold an election without this one.
-    [[nodiscard]] bool others_can_elect() const;
+    // R42: the nodes that answer could hold an election without this one, or with its vote.
+    [[nodiscard]] bool others_can_elect(bool with_own_vote = false) const;
 
     // --- R20, R28: the commit rule
     void see_rule(bool verified) { verified_ = verified; }

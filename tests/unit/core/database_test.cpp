@@ -81,6 +81,56 @@ TEST_CASE("a primary whose disk stalls for recovery_limit is fenced if another n
     CHECK_FALSE(is_fenced({2, 3}, 10min));
 }
 
+TEST_CASE("a primary whose blocking commit rule cannot be changed is fenced after recovery_limit") {
+    struct scene {
+        voter_set answering{1, 3, 4};  // once the rule is being weakened
+        bool streams = false;
+        bool loses_session = false;
+        int failures = 1000;
+    };
+    const auto is_fenced = [](scene s, duration how_long) {
+        cluster_state value = agreed(5, 2);
+        value.settings.synchronous = 1;
+        value.sync = synchronous_set{{1, 2, 4}, 2, {}};
+        lone_node n(stored(2, value));
+        n.campaign({2, 3}, accepted_value{{1, 1}, value});
+        n.grant_as(3);
+        REQUIRE(gives<set_commit_rule>(n));
+        n.task_done(true, at_lsn(5000));
+        REQUIRE(gives<promote_server>(n));
+        n.task_done(true, at_lsn(5000));
+        server_observation seen;
+        seen.state = server_state::primary;
+        seen.position = at_lsn(6000, n.daemon.state()->last_timeline());
+        seen.commits_wait = true;
+        seen.rule = commit_rule{{1, 4}, 1};
+        if (s.streams) seen.standbys = {{1, lsn{6000}, 1}};
+        voter_set answering{1, 3, 4};
+        std::size_t finished = 0;
+        for (duration passed{}; passed < how_long && !gives<fence_server>(n); passed += 500ms) {
+            if (gives<set_commit_rule>(n) && n.tasks.size() > finished) {
+                finished = n.tasks.size();
+                if (passed > 5s) answering = s.answering;
+                const commit_rule rule = n.last_task<set_commit_rule>()->rule;
+                const bool ok = s.failures-- <= 0;
+                n.task_done(ok, seen.position);
+                if (ok) seen.rule = rule;
+                if (s.loses_session) seen.rule.reset();
+            }
+            n.pass(500ms);
+            for (const node_id voter : answering) n.grant_as(voter);
+            n.see(seen);
+        }
+        return gives<fence_server>(n);
+    };
+    CHECK_FALSE(is_fenced({}, 55s));
+    CHECK(is_fenced({}, 90s));
+    CHECK_FALSE(is_fenced({.streams = true}, 10min));
+    CHECK_FALSE(is_fenced({.streams = true, .loses_session = true}, 10min));
+    CHECK_FALSE(is_fenced({.answering = {1, 3}}, 10min));
+    CHECK_FALSE(is_fenced({.failures = 1}, 10min));
+}
+
 TEST_CASE("a start that a shutdown has overtaken is not reported as a failure") {
     const bool deferred = GENERATE(false, true);
     lone_node n = following(rejoin_policy::rewind);
