@@ -166,8 +166,17 @@ def programs(scene):
 
 @contextlib.contextmanager
 def state(scene, host):
-    with served(f"{host.dir}/state") as send, bad_process(send, scene.behaviour):
-        yield
+    def reopen():
+        """The daemon keeps the directory open for its register."""
+        host.stop_daemon()
+        scene.cluster.lab.start_daemon(host)
+        scene.cluster.lab.wait_healthy()
+    with served(f"{host.dir}/state") as send:
+        if scene.behaviour == "hang" and host is not scene.primary:
+            reopen()
+            scene.later.append(reopen)
+        with bad_process(send, scene.behaviour):
+            yield
 
 
 @contextlib.contextmanager
@@ -321,15 +330,12 @@ def switchover(scene):
 # ---- the table ------------------------------------------------------------------------------------------
 
 EVENTS = (crash, lost_host, switchover)
-OPEN = ("dns-fail-lost_host-strict", "successor_log-hang", "successor_state-hang-lost_host")
-KNOWN_ISSUE = pytest.mark.xfail(reason="see docs/known-issues.md#hanging-directories-and-dns", strict=True)
 
 
 def rows(name, thing, behaviours=("fail", "hang", "slow"), events=EVENTS, mode="sync", bound=BOUND, needed=None):
-    """`needed`: a safety rule needs the thing, and `cluster explain` has this `check` or `event` for the successor."""
+    """`needed`: a safety rule needs the thing, and `cluster explain` has this `check` or `event` for a standby."""
     cases = {f"{name}-{behaviour}-{event.__name__}-{mode}": (behaviour, event) for behaviour in behaviours for event in events}
-    return [pytest.param(thing, *case, mode, bound, needed, id=key, marks=[KNOWN_ISSUE] if key.startswith(OPEN) else [])
-            for key, case in cases.items()]
+    return [pytest.param(thing, *case, mode, bound, needed, id=key) for key, case in cases.items()]
 
 
 def on_primary(thing):
@@ -345,7 +351,7 @@ def on_successor(thing):
 TABLE = [
     *rows("dns", dns),
     *rows("dns", dns, ["hang"], mode="async"),
-    *rows("dns", dns, ["fail"], [lost_host], mode="strict"),
+    *rows("dns", dns, ["fail"], [lost_host], mode="strict", needed="connections"),   # R21: strict needs a standby that streams
     *rows("hooks", commands("promotion", "demotion", "event")),
     *rows("before_promotion", commands("before_promotion"), ["fail"], [crash, lost_host], needed="promotion_refused"),   # R37
     *rows("before_promotion", commands("before_promotion"), ["hang", "slow"], [crash, lost_host]),
@@ -361,7 +367,9 @@ TABLE = [
     *rows("successor_state", on_successor(state), ["fail", "hang"], [lost_host], needed="state directory"),   # R1: the majority needs it
     *rows("primary_log", on_primary(server_log), events=[crash, switchover]),
     *rows("successor_log", on_successor(server_log), ["fail", "slow"]),
-    *rows("successor_log", on_successor(server_log), ["hang"], bound=STALLED_PROMOTION + BOUND),
+    *rows("successor_log", on_successor(server_log), ["hang"], [crash, switchover], bound=STALLED_PROMOTION + BOUND),
+    # R13: the majority needs a node whose postmaster may be blocked.
+    *rows("successor_log", on_successor(server_log), ["hang"], [lost_host], bound=STALLED_PROMOTION + BOUND, needed="server_unknown"),
     *rows("primary_tablespace", on_primary(tablespace), events=[crash, switchover]),
     *rows("successor_tablespace", on_successor(tablespace), ["fail", "slow"]),
     *rows("successor_tablespace", on_successor(tablespace), ["hang"], bound=STALLED_PROMOTION + BOUND),
@@ -387,6 +395,8 @@ def prepare(lab, mode):
     wait_for(lambda: primary.value("select count(*) from pg_stat_replication where sync_state = %s", (wanted,)) == 2, 60, "the mode is in force")
     wait_for(lambda: all(node.get("takeover_obstacles") == [] for node in lab.glance(primary)["nodes"] if node["role"] == "standby"), 60,
              "both standbys can take over")
+    wait_for(lambda: primary.replctl("cluster", "whatif", "--lose", primary.name, form="json").json["rows"][0]["verdict"] == "automatic", 60,
+             "a failover would be automatic")
     return primary
 
 
@@ -395,9 +405,9 @@ def explain(scene):
 
 
 def codes(scene, since):
-    told, name = explain(scene), scene.standbys[0].name
-    decisions = next(node["decisions"] for node in told["nodes"] if node["name"] == name)
-    return ({each.get("check") for each in told.get("problems", []) if each.get("node") == name}
+    told, names = explain(scene), [host.name for host in scene.standbys]
+    decisions = [each for node in told["nodes"] if node["name"] in names for each in node["decisions"]]
+    return ({each.get("check") for each in told.get("problems", []) if each.get("node") in names}
             | {each["event"] for each in decisions if each["age_seconds"] < (time.monotonic_ns() - since) / 1e9})
 
 
