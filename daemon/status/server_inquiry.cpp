@@ -15,6 +15,7 @@
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/server/replay_conflicts.hpp"
+#include "postgres/server/server_log.hpp"
 #include "postgres/server/server_reload_errors.hpp"
 #include "schema/event_reader.hpp"
 #include "status/guarantees.hpp"
@@ -166,6 +167,14 @@ task<void> server_inquiry::check_health() {
 }
 
 task<void> server_inquiry::check_disks() {
+    static const activity log_access{
+        "server log", "access PostgreSQL's log",
+        "Repair the file system of the log directory on that node. Until then, every server "
+        "process that logs a message may block."};
+    postgres::local_server& server = server_->instance();
+    const auto log = co_await server.log_reading().run(
+        async::job(postgres::log_end, server.settings()), shared_link_limit);
+    events_.health.report(log_access, log);
     if (!disk_worker_) disk_worker_.emplace(duration::zero());
     const auto disks = co_await ask_for_server_disks(
         *disk_worker_, host_.config.postgres->data_directory, shared_link_limit);

@@ -368,8 +368,8 @@ TABLE = [
     *rows("primary_log", on_primary(server_log), events=[crash, switchover]),
     *rows("successor_log", on_successor(server_log), ["fail", "slow"]),
     *rows("successor_log", on_successor(server_log), ["hang"], [crash, switchover], bound=STALLED_PROMOTION + BOUND),
-    # R13: the majority needs a node whose postmaster may be blocked.
-    *rows("successor_log", on_successor(server_log), ["hang"], [lost_host], bound=STALLED_PROMOTION + BOUND, needed="server_unknown"),
+    # R14: the majority needs a node whose server cannot be frozen.
+    *rows("successor_log", on_successor(server_log), ["hang"], [lost_host], bound=STALLED_PROMOTION + BOUND, needed="server log"),
     *rows("primary_tablespace", on_primary(tablespace), events=[crash, switchover]),
     *rows("successor_tablespace", on_successor(tablespace), ["fail", "slow"]),
     *rows("successor_tablespace", on_successor(tablespace), ["hang"], bound=STALLED_PROMOTION + BOUND),
