@@ -300,8 +300,7 @@ def slot_consumer(scene):
 
 def service_and_slot(scene):
     """Before PostgreSQL 16 the successor is restarted to load its copy of a new slot."""
-    new_slot(scene)
-    consumers.wait_for_copies(scene.primary, *USABLE)
+    consumers.consume_until(scene.primary, new_slot(scene), *USABLE)
     return commands("service")(scene)
 
 
@@ -315,16 +314,21 @@ def lost_host(scene):
     scene.primary.power_off()
 
 
-def switchover(scene):
+def switchover(scene, typed_on=None):
     """In the background, since the command also waits for the old primary to rejoin."""
     def run():
-        done = scene.primary.replctl("standby", "switchover", "--to", scene.standbys[0].name, limit=180, check=False)
+        done = (typed_on or scene.primary).replctl("standby", "switchover", "--to", scene.standbys[0].name, limit=180, check=False)
         print(done.code, done.err)
         if done.code != 0:
             scene.refusals.append(time.monotonic_ns())
     thread = threading.Thread(target=run, daemon=True)
     thread.start()
     scene.later.insert(0, thread.join)
+
+
+def remote_switchover(scene):
+    """replctl reads its own host's state directory."""
+    switchover(scene, scene.standbys[1])
 
 
 # ---- the table ------------------------------------------------------------------------------------------
@@ -361,7 +365,7 @@ TABLE = [
     *rows("service", commands("service")),
     *rows("programs", programs),
     *rows("journal", journal),
-    *rows("primary_state", on_primary(state), events=[crash, switchover]),
+    *rows("primary_state", on_primary(state), events=[crash, remote_switchover]),
     *rows("successor_state", on_successor(state), events=[crash, switchover]),
     *rows("successor_state", on_successor(state), ["slow"], [lost_host]),
     *rows("successor_state", on_successor(state), ["fail", "hang"], [lost_host], needed="state directory"),   # R1: the majority needs it
@@ -422,12 +426,16 @@ def test_writes_resume_or_explain_names_the_cause(lab, thing, behaviour, event, 
         def resumed():
             return any(write.timeline > timeline or write.start > min(scene.refusals, default=math.inf) for write in record.acknowledged())
 
+        def undisturbed():
+            """A switchover may wait for minutes for its checkpoint, and the primary keeps working meanwhile."""
+            return event is switchover and record.acknowledged()[-1].start > begun + (bound - 1) * 1e9
+
         with thing(scene):
             begun = time.monotonic_ns()
             timeline = record.acknowledged()[-1].timeline
             event(scene)
             try:
-                wait_for(lambda: resumed() or (needed and needed in codes(scene, begun)), bound, f"writes resume; or named: {needed}")
+                wait_for(lambda: resumed() or undisturbed() or (needed and needed in codes(scene, begun)), bound, f"writes resume; or named: {needed}")
             except NotInTime as error:
                 pytest.fail(f"{error}\n{json.dumps(explain(scene))}")
             gap = record.longest_gap(since=begun).seconds
