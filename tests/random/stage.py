@@ -112,7 +112,8 @@ class Stage(contextlib.ExitStack):
         for name, seconds in (("n2", world.data_fsync), ("w", world.witness_fsync)):
             if seconds and name in lab.hosts:
                 slow_disk.slow_fsync(lab[name], seconds)
-        if world.witness_fsync >= 1 and witness:   # commands can time out until repld has measured it
+        # Commands can time out until repld has measured it. Beside an odd number of data nodes it has no vote, and doctor does not warn.
+        if world.witness_fsync >= 1 and witness and len(self.data) % 2 == 0:
             wait_for(self._witness_is_measured, 60 * PATIENCE, "doctor reports the witness's slow disk")
         if world.round_trip or world.packet_loss:
             slow_link.set_distance(lab, world.round_trip, world.packet_loss)
