@@ -22,7 +22,8 @@ def drill(stage, host):
     path = pathlib.Path(host.data, "postgresql.auto.conf")
     before = path.read_text(encoding="utf-8")
     host.stop_server(check=False)
-    path.write_text(before + DRILL, encoding="utf-8")
+    # Without the gate, PostgreSQL never finishes starting if the archive returns a page for every history file.
+    path.write_text(before + DRILL + "restore_command = ''\n" * stage.has_outage, encoding="utf-8")
     host.start_server(300)
     # A recovery conflict can cancel pg_promote() while the remaining WAL is replayed.
     host.pg("pg_ctl", "promote", "-w", "-t", "110", "-D", host.data, limit=120)
