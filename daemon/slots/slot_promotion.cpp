@@ -207,9 +207,15 @@ task<result<void>> slot_promotion::prepare_promotion(postgres::server_controller
     received_ = {};
     if (!copies_.report) co_await expect_left_slots();
     if (!copies_.report || copies_.report->slots.empty()) co_return result<void>{};
+    // A node that was elected since may have served the consumers without sending a report.
+    const bool is_last_report =
+        std::ranges::none_of(cluster_.state()->timelines, [this](const timeline_entry& each) {
+            return each.timeline > copies_.report->wal_end.timeline &&
+                   each.by.node != cluster_.id();
+        });
     // The former primary's lease is over, so it has stopped serving by now.
-    was_synchronized_ = monotonic_ms() < copies_.report->synchronized_until_ms;
-    co_await ask_former_primary();
+    was_synchronized_ = is_last_report && monotonic_ms() < copies_.report->synchronized_until_ms;
+    if (is_last_report) co_await ask_former_primary();
     const bool loads =
         std::ranges::any_of(copies_.plan.from_files, [this](const std::string& name) {
             return copies_.evidence.staged.contains(name) &&

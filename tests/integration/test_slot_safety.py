@@ -17,7 +17,8 @@ from conftest import PATIENT, needs_postgres
 from hosts import folder
 from lab import processes, slow_disk, versions
 from lab.consumers import (
-    SERVER, Archiver, Decoder, Load, OffsetConsumer, consume_until, copies, items, primary_of, slot_names, wait_for_copies)
+    SERVER, Archiver, Decoder, Load, OffsetConsumer, consume_until, copies, failover_reports, items, primary_of, slot_names,
+    wait_for_copies)
 from lab.host import Host
 from lab.lab import holds_for, wait_for
 from slotted import (
@@ -478,3 +479,22 @@ def test_the_report_of_a_standby_outlasts_a_power_cut_of_the_primary(new_lab):
     wait_for(lambda: not sent.exists() and not received.exists(), 60, "the report is delivered")
     query = "select node_name from repld.events join repld.nodes using (node_id) where evidence->>'cdc' = 'lost'"
     wait_for(lambda: standby.value(query, database="repld") == standby.name, 30, "it is the standby's event")
+
+
+def test_a_slot_is_not_intact_after_a_primary_that_never_reported(new_lab):
+    """n1 can still tell where its WAL ends, but the consumer may have read more from n2."""
+    lab = build(new_lab(), max_lag="1GB")
+    n1, n2, n3 = lab.data_hosts()
+    n1.sql("select pg_create_logical_replication_slot('changes', 'test_decoding')", deadline=30)
+    consume_until(n1, "changes", *USABLE)
+    lab.wait_replicated(n1)
+    lab.network.cut_pair("n2", "n3")
+    os.chmod(n1.data, 0o777)   # so that it does not start again
+    n1.kill_postmaster()
+    first, = wait_for(lambda: lab.primaries([n2, n3]), 60, "a standby is promoted")
+    second = n3 if first is n2 else n2
+    first.sql("create table only_here ()")
+    first.power_off()
+    lab.network.heal()
+    report, = wait_for(lambda: failover_reports(second), 90, "the other standby is promoted, and reports on the slots")
+    assert "changes=unknown" in report, report
