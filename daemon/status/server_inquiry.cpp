@@ -167,6 +167,11 @@ task<void> server_inquiry::check_health() {
 }
 
 task<void> server_inquiry::check_disks() {
+    if (!disk_worker_) disk_worker_.emplace(duration::zero());
+    const auto disks = co_await ask_for_server_disks(
+        *disk_worker_, host_.config.postgres->data_directory, shared_link_limit);
+    if (!disks) co_return;
+    // Only now, because the name of the log file is read from the data directory.
     static const activity log_access{
         "server log", "access PostgreSQL's log",
         "Repair the file system of the log directory on that node. Until then, every server "
@@ -175,10 +180,6 @@ task<void> server_inquiry::check_disks() {
     const auto log = co_await server.log_reading().run(
         async::job(postgres::log_end, server.settings()), shared_link_limit);
     events_.health.report(log_access, log);
-    if (!disk_worker_) disk_worker_.emplace(duration::zero());
-    const auto disks = co_await ask_for_server_disks(
-        *disk_worker_, host_.config.postgres->data_directory, shared_link_limit);
-    if (!disks) co_return;
     const std::uint64_t segment_bytes = server_->last().wal_segment_size;
     std::size_t unarchived = 0;
     // The archiver's own finding ends when the full disk stops PostgreSQL.
