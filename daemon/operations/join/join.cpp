@@ -206,7 +206,10 @@ task<result<void>> become_member(const join_context& ctx, const api::admission& 
         enter.origin = {.proven = admitted.history.front().timeline, .source = admitted.leader_id};
     enter.cluster = admitted.cluster;
     enter.system_identifier = admitted.system_identifier;
-    if (ctx.cluster.durable().has_left()) {
+    const durable_state& durable = ctx.cluster.durable();
+    if (durable.is_dissolved() ||
+        (durable.has_left() && (durable.cluster != enter.cluster ||
+                                durable.system_identifier != enter.system_identifier))) {
         const bool quiet = co_await ctx.cluster.await_commands(join_finish_limit);
         if (!quiet)
             co_return error{errc::timed_out, "another command is still running on this node", "",
