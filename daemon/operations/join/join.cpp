@@ -301,6 +301,14 @@ std::optional<error> why_no_join(const join_context& ctx, node_role role,
     return std::nullopt;
 }
 
+join_reply nothing_to_do(const node_services& ctx) {
+    join_reply reply = api::join_response{ctx.host.config.node.name, ctx.cluster.durable().cluster};
+    reply->already_done = true;
+    reply->text = fmt::format("node \"{}\" is already a member of cluster \"{}\"; nothing to do",
+                              reply->node, ctx.cluster.durable().cluster);
+    return reply;
+}
+
 error already_a_member(const node_services& ctx) {
     return {errc::refused,
             fmt::format("this node is already a member of cluster \"{}\"",
@@ -340,6 +348,7 @@ task<join_reply> join_cluster(const join_context& ctx, node_role role,
     if (begin.upstream && !admitted->upstream)
         co_return error{errc::refused, "the primary does not support --upstream",
                         "It is running an older version of repld.", "Join without --upstream."};
+    if (listed && admitted->is_member && request.if_needed) co_return nothing_to_do(ctx);
     if (listed && admitted->is_member) co_return already_a_member(ctx);
     const auto ready = co_await follow_admission(ctx, *admitted, run);
     if (!ready) {
@@ -410,10 +419,7 @@ task<std::optional<join_reply>> joined_before(const join_context& ctx, node_role
     const bool confirmed = co_await cluster.changes.until(
         settled, platform::boot_now() + member_limit + ctx.cluster.core().speeds().for_any_vote());
     if (!confirmed || !cluster.is_member() || cluster.durable().other_era) co_return std::nullopt;
-    join_reply reply = api::join_response{ctx.host.config.node.name, name};
-    reply->already_done = true;
-    reply->text = fmt::format("node \"{}\" is already a member of cluster \"{}\"; nothing to do",
-                              reply->node, name);
+    join_reply reply = nothing_to_do(ctx);
     const auto wanted = upstream_called(*cluster.state(), request.upstream);
     if (!request.upstream.empty() && (!wanted || *wanted != cluster.find(cluster.id())->upstream))
         reply.notices.push_back(fmt::format(
