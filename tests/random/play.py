@@ -441,7 +441,7 @@ class Play:
         gone = "force-quorum" in commands or "primary: !wipe" in commands
         self.complain("cluster lost", oracles.lost_report([] if gone else lost, present, incidents,
                                                           bool(kinds & {"backend", "postmaster"})))
-        failed_over = None if kinds or re.search("!off|!stop|!fill_disk|--failover", commands) else False
+        failed_over = None if kinds or re.search("!off|!stop|!fill_disk|!break_start|--failover", commands) else False
         if self.forecast:
             row, primary, writer, lost_earlier = self.forecast
             lost_by_fault = set(oracles.not_accepted(lost, forced)) - lost_earlier if len(step.faults) == 1 else set()
