@@ -134,6 +134,25 @@ TEST_CASE("R25 a backup that ends diverged is followed by a clone of the primary
     CHECK(holds_and_is_needed(rule::repairs_bounded, repeats));
 }
 
+TEST_CASE("R25 a repair counts as successful once its stream is replayed, or has lasted") {
+    durable_state repaired = stored(2);
+    repaired.repairs = repair_record{.timeline = 1, .completed = 1, .from_backup = true};
+    lone_node n(repaired);
+    server_observation seen = n.daemon.server();
+    const auto stream_for = [&](int seconds) {
+        for (int i = 0; i < seconds; ++i) {
+            n.see(seen);
+            n.pass(1s);
+        }
+    };
+    seen.replays_stream = false;
+    stream_for(20);
+    REQUIRE(n.daemon.durable().repairs);
+    seen.replays_stream = GENERATE(true, false);
+    stream_for(seen.replays_stream ? 1 : 20);
+    CHECK_FALSE(n.daemon.durable().repairs);
+}
+
 TEST_CASE("R25 a node that has given up waits for an operator, also after a restart") {
     script w;
     w.at(1).arranged.repairs_diverge = true;
