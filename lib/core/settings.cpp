@@ -202,7 +202,8 @@ std::vector<key_entry> failover_keys() {
          }},
         {"recovery_limit",
          "how long crash recovery of the primary may take before a faster standby is promoted, "
-         "and how long its disk may stall (at least 30s); off: no limit",
+         "and how long a stalled disk or an unchangeable synchronous_standby_names may block its "
+         "commits (at least 30s); off: no limit",
          [](S s) {
              return s.recovery_limit == duration::zero() ? std::string("off")
                                                          : format_duration(s.recovery_limit);
