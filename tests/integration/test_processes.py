@@ -214,11 +214,11 @@ def test_the_error_of_a_single_user_run_is_logged(trio):
     primary.stop_server()
     wait_for(lambda: trio.primaries([standby]), 60, "the standby is promoted")
     roles(trio)
-    with program(trio, "postgres", f'[ "$1" = --single ] && shift && set -- --single -c shared_preload_libraries=no_such_library "$@"\n'
+    with program(trio, "postgres", f'[ "$1" = --single ] && shift && set -- --single -c min_wal_size=2MB "$@"\n'
                                    f'exec {PROGRAMS}/postgres "$@"'):
         loss = diverge(trio, power_off=True)
         trio.network.heal()
-        wait_for(lambda: 'could not access file "no_such_library"' in standby.log_text(), 60, "PostgreSQL's error is in the log")
+        wait_for(lambda: '"min_wal_size" must be at least' in standby.log_text(), 60, "PostgreSQL's error is in the log")
         assert os.path.exists(f"{standby.data}/standby.signal")
     assert_rewound(loss)
 
