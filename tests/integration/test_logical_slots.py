@@ -559,13 +559,16 @@ def test_endurance(new_lab):
                 # Until the primary has listed the standbys and told them so, unsent WAL is reported as unknown.
                 wait_for(lambda: primary.value("show synchronized_standby_slots").count("repld_") == 2, 30, "both are listed")
                 wait_for_copies(primary, *USABLE)
+            unsent_wal = f"{primary.dir}/state/divergent/timeline-*"
+            saved_before = set(glob.glob(unsent_wal))
             if fault == "s":
                 primary, report = switch_over(lab, standbys(lab)[number % 2])
             else:
                 primary, report = promoted(lab, Host.kill_postmaster if fault == "c" else Host.power_off)
             print(f"{time.strftime('%T')} {fault} -> {primary.name}: {report[:70]}")
-            # Before 17 nothing keeps the consumer behind the standbys, and a lost host cannot tell.
-            may_differ = fault == "h" and VERSION < 17
+            # Before 17 nothing keeps the consumer behind the standbys. A lost host cannot tell, and a crash may leave WAL that they lack.
+            left_wal = fault == "c" and bool(set(glob.glob(unsent_wal)) - saved_before)
+            may_differ = (fault == "h" or left_wal) and VERSION < 17
             assert all_intact(report) != may_differ or not report, report
             assert bool(at_risk(primary)) == bool(may_differ and report)
             if "ahead" in report:
