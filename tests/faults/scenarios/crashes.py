@@ -70,7 +70,7 @@ def daemon_starts_beside_nothing(trial):
         trial.end(number)
     trial.lab.start_daemon(standby)
     trial.undisturbed()
-    trial.must_tell("cannot determine whether the local PostgreSQL server is writable", standby)
+    trial.must_tell('data directory ".*" does not exist', standby)
 
 
 def _votes(trial, host):
