@@ -7,6 +7,8 @@
 
 #include "async/delay.hpp"
 #include "platform/boottime.hpp"
+#include "postgres/gate/gate_setting.hpp"
+#include "postgres/server/postmaster.hpp"
 #include "postgres/server/server_files.hpp"
 #include "process/proc_table.hpp"
 
@@ -34,7 +36,24 @@ std::string why_unprotected(postgres::gate_obstacle obstacle, const std::string&
     return "";
 }
 
+// A reload does not affect the command that is running.
+bool runs_command_directly(pid_t postmaster) {
+    const auto startup = postgres::find_child(postmaster, postgres::server_role::startup);
+    if (!startup) return false;
+    const auto children = process::children_of(startup->pid);
+    return children && std::ranges::any_of(*children, [](const process::process_info& child) {
+               const auto words = process::command_line(child.pid);
+               return words.size() > 1 && child.comm != "repld-gate" &&
+                      !postgres::is_gated(words.back());
+           });
+}
+
 }  // namespace
+
+bool archive_gate::needs_restart() const {
+    if (obstacle_ == postgres::gate_obstacle::needs_restart && !last_.gated) return true;
+    return last_.unprotected.empty() && runs_command_directly(last_.postmaster);
+}
 
 void archive_gate::start() {
     started_ = process::start_ticks(::getpid()).value_or(0);

@@ -24,9 +24,8 @@ public:
     task<void> prepare(const server_task& what);
     // Sets `unprotected`, and core.start_again if only a restart can keep foreign WAL out.
     void describe(postgres::observation& seen);
-    [[nodiscard]] bool needs_restart() const {
-        return obstacle_ == postgres::gate_obstacle::needs_restart && !last_.gated;
-    }
+    // Recovery bypasses the gate, and would not after a restart.
+    [[nodiscard]] bool needs_restart() const;
 
     // What this node's election says about the WAL beyond its own, `complete` excepted.
     [[nodiscard]] postgres::promotion_facts promotion_facts(const promote_server& wanted) const;

@@ -116,6 +116,29 @@ def test_no_failover_depends_on_the_archive(trio, behave, behaviour, event, mode
         assert {host: host.postmaster() for host in postmasters} == postmasters, "the standbys have stayed up"
 
 
+@needs_postgres(14)
+def test_a_command_that_began_without_the_gate_does_not_hold_up_a_failover(trio, behave):
+    set_mode(trio, 0)
+    old = trio.primary()
+    trio.wait_replicated(old)
+    behave("hang")
+    for standby in (host for host in trio.data_hosts() if host is not old):
+        standby.stop_daemon()
+        standby.sql("alter system reset restore_command")
+        standby.sql("select pg_reload_conf()")
+        wait_for(lambda host=standby: "repld-gate" not in host.value("show restore_command"), 30, "the gate is gone")
+        break_stream(standby)
+        startup = standby.value("select pid from pg_stat_activity where backend_type = 'startup'")
+        wait_for(pathlib.Path(f"/proc/{startup}/task/{startup}/children").read_text, 30, "recovery runs the command")
+        trio.start_daemon(standby)
+        wait_for(lambda host=standby: "repld-gate" in host.value("show restore_command"), 30, "the gate is back")
+    old.power_off()
+    wait_for(trio.primaries, 40, "a standby is promoted before the 60 s of a stalled promotion have passed")
+    behave("")
+    trio.start_daemon(old)
+    trio.wait_healthy(90)
+
+
 def archive_warnings(lab, text):
     return [each for each in lab.show()["warnings"] if each["check"] == "archive" and text in each["text"]]
 
