@@ -3,6 +3,7 @@ import concurrent.futures
 import dataclasses
 import glob
 import itertools
+import json
 import os
 import shutil
 import threading
@@ -141,6 +142,13 @@ class Cluster:
             streaming = primary and sql(primary, "select count(*) from pg_stat_replication where state = 'streaming'")
             return streaming == [(len(self.data) - 1,)] and primary.run("replctl cluster show", check=False).returncode == 0 and primary
         return wait_for(healthy, "a healthy cluster", seconds)
+
+    def wait_until_all_vote(self):
+        """A restarted daemon may withhold its vote for one lease (R9), although the cluster is healthy."""
+        def all_vote():
+            quorum = json.loads(self.wait_healthy().run("replctl cluster show --format json", check=False).stdout)["quorum"]
+            return quorum["reached"] == quorum["voters"]
+        wait_for(all_vote, "every voter renews the lease")
 
     def start_clients(self):
         """One for each data host, so that two primaries would show."""

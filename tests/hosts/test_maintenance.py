@@ -227,6 +227,7 @@ def test_slow_shutdown_checkpoint_is_not_killed(cluster, successor):
 @needs_strace
 def test_release_is_sent_despite_a_slow_disk(cluster):
     old, new = cluster.primary(), cluster.standby()
+    cluster.wait_until_all_vote()
     with setting(cluster, "failover", "manual", "automatic"):
         with delayed(old, "^/usr/bin/repld ", "fsync,fdatasync", "300ms"):
             old.power_off()

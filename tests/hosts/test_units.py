@@ -109,6 +109,7 @@ def test_hung_daemons_are_restarted(cluster):
     primary, server = cluster.primary(), postmaster(cluster.standby())
     healthy = show(primary, "repld", "MainPID")
     for host, unit in hung.items():
+        cluster.wait_until_all_vote()
         pid = show(host, unit, "MainPID")
         host.run(f"kill -STOP {pid}")
         wait_for(lambda: show(host, unit, "MainPID") not in (pid, "0"), f"{unit} is restarted", 30)
