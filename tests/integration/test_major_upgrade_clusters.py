@@ -98,8 +98,8 @@ def test_a_daemon_that_would_forget_the_upgrade(new_lab):
     witness.programs = released
     lab.start_daemon(witness)
     wait_for(lambda: "too old for the cluster" in witness.log_text(), 30, "the node is told why")
-    shown = {node["name"]: node["reachable"] for node in lab.show(primary)["nodes"]}
-    assert shown == {"n1": True, "n2": True, "w": False}
+    wait_for(lambda: {node["name"]: node["reachable"] for node in lab.show(primary)["nodes"]} == {"n1": True, "n2": True, "w": False},
+             30, "only that node is unreachable")
     guest = lab.add("n3", 3)
     guest.programs = released
     lab.start_daemon(guest)
