@@ -367,6 +367,8 @@ def test_a_receiver_resumes_after_two_promotions_of_a_cluster_that_archives(new_
         primary, report = promoted(lab, Host.kill_postmaster)
         assert all_intact(report), report
         wait_for(lambda: lab.primary().value(LEFT_THE_FORK), 10, "the primary has begun a new segment")
+        primary.sql("select pg_logical_emit_message(true, 'lab', '')")   # a fork at the very start of a segment is reported as unknown
+        lab.wait_replicated(primary)
         wait_for_copies(primary, "ready")
     with archiver:
         receive()
