@@ -407,7 +407,7 @@ def test_a_standby_that_was_stopped_in_a_pause_is_started(lab):
 def test_a_primary_that_was_stopped_in_a_pause_is_reported(lab):
     lab["n1"].replctl("cluster", "pause")
     lab["n1"].stop_server()
-    follow(lab["n1"], hint_of(lab["w"], "lease", "n1", "node service"), "node service")
+    follow(lab["n1"], hint_of(lab["w"], "lease", "n1", "--action start"), "node service")
     lab["w"].replctl("cluster", "resume")
     lab.wait_healthy(60)
 
