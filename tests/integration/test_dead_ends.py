@@ -266,6 +266,11 @@ def test_a_timeline_of_a_server_that_was_promoted_without_repld(trio, archive):
     standby.sql("alter system set max_locks_per_transaction = 10")   # its start needs repld's help twice
     standby.kill_postmaster()
     trio.wait_healthy(60)
+
+    def archiver_is_idle():
+        archive.add_row()   # a rejected file from an earlier test is settled once the archive accepts others
+        return primary.value("select not exists (select from pg_ls_archive_statusdir() where name like '%.ready')")
+    wait_for(archiver_is_idle, 60, "no file waits for the archiver")
     switch_over(trio, standby)
     wait_for(lambda: not told(), 30, "the cluster's timeline is newer")
     history_is_archived(trio)   # in a quiet cluster, though the archive has other contents under one name
