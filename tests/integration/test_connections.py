@@ -110,7 +110,8 @@ def streams_with(standby):
 @needs_postgres(14)
 def test_sslcrldir_and_channel_binding(new_lab):
     lab = pair(new_lab)
-    with_tls(lab, "sslcrldir={dir}/crl channel_binding=require")
+    mode = " sslmode=verify-ca" if versions.under_test() == 14 else ""   # its libpq cannot match an IP address in a certificate
+    with_tls(lab, "sslcrldir={dir}/crl channel_binding=require" + mode)
     survives_a_rewind(lab.start(PATIENT))
     assert {f"sslcrldir={lab['n2'].dir}/crl", "channel_binding=require"} <= streams_with(lab["n2"])
 
