@@ -71,6 +71,13 @@ std::optional<std::vector<pid_t>> listed_children(pid_t pid) {
     return pids;
 }
 
+// It has released its memory and is closing its files, which never ends if their file system hangs.
+bool is_blocked_in_exit(pid_t pid) {
+    const std::string status = read_proc(pid, "status");
+    return status.find("\nFDSize:\t0\n") != std::string::npos &&
+           status.find("\nState:\tR") == std::string::npos;
+}
+
 }  // namespace
 
 // A file of /proc has no size before it is read; 64 KiB bounds a huge command line.
@@ -133,7 +140,9 @@ std::optional<process_info> parse_stat(const std::string& text) {
 
 std::optional<process_info> look_up(pid_t pid) {
     if (pid <= 0) return std::nullopt;
-    return parse_stat(read_proc(pid, "stat"));
+    auto info = parse_stat(read_proc(pid, "stat"));
+    if (info && info->exits && is_blocked_in_exit(pid)) info->state = process_state::zombie;
+    return info;
 }
 
 process_state state_of(pid_t pid) {
