@@ -57,6 +57,7 @@ add_library(repld_core STATIC
   node/election.cpp
   node/upstream_link.cpp
   node/rejoin.cpp
+  node/hung_server.cpp
   node/keeper.cpp
   node/server_requests.cpp
   node/entry.cpp

@@ -2,6 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "core/node/hung_server.hpp"
 #include "core/spans.hpp"
 
 namespace repld {
@@ -398,11 +399,12 @@ node_report node::report() const {
     r.lease_runs = standing_.leads() || voter_.lease_granted() || others_.leader_claims();
     r.went_back = durable().went_back;
     if (r.accepted) r.pause_overridden = others_.overrides_pause();
+    const bool awaits_kill = !standing_.leads() && votes_after_kill(postgres_, others_, durable());
     if (identity_.is_copy())
         r.cannot_vote = "its state directory was copied from another machine";
     else if (!out_.disk_ok())
         r.cannot_vote = "its state directory is not writable";
-    else
+    else if (!awaits_kill)
         r.cannot_vote = voter_.refuse_server().value_or("");
     if (config_.role != node_role::data) return r;
     const server_observation& seen = postgres_.seen();
@@ -413,14 +415,14 @@ node_report node::report() const {
         (seen.state == server_state::stopped || seen.state == server_state::standby);
     r.settled = postgres_.own_worth();
     r.holds_nothing = postgres_.holds_nothing();
-    r.abstains = voter_.may_abstain() && (seen.state == server_state::stopped ||
+    r.abstains = voter_.may_abstain() && (seen.state == server_state::stopped || awaits_kill ||
                                           postgres_.doing<start_standby>() != nullptr);
     if (!r.position) r.held = postgres_.held();
     const cluster_state* s = durable().state();
     const bool will_serve =
         s != nullptr && !s->sync && s->leader == config_.id && !seen.left && postgres_.recovers();
     const bool hangs = seen.state == server_state::starting && postgres_.is_out_of_order();
-    r.held_is_read = r.held && r.abstains && !hangs && postgres_.stored_position();
+    r.held_is_read = r.held && r.abstains && !hangs && (awaits_kill || postgres_.stored_position());
     r.serves_held = r.held && (eligibility_.unsent() || will_serve || r.held_is_read);
     r.shrunk_from = postgres_.shrunk_from();
     r.salvage_failed = !standing_.is_asked() &&

@@ -136,6 +136,7 @@ struct server_observation {
     bool replays_stream = false;  // R25: recovery has accepted what its walreceiver received
     error_kind fault = error_kind::other;  // why it refuses sessions or does not replay, if known
     bool cannot_rewind = false;            // it has neither wal_log_hints nor data checksums
+    bool hangs = false;                    // its postmaster exists, but shows no sign of life
 };
 
 // As messages carry it.

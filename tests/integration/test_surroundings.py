@@ -14,7 +14,7 @@ from typing import NamedTuple
 import pytest
 from conftest import SETTINGS, Shelf, needs_product
 from hosts import others
-from lab import consumers, settings, surroundings
+from lab import consumers, processes, settings, surroundings
 from lab.host import Host
 from lab.lab import PATIENCE, Lab, NotInTime, wait_for
 from lab.network import Skipped
@@ -213,6 +213,28 @@ def tablespace(scene, host):
 
 
 @contextlib.contextmanager
+def dead_server_tablespace(scene, host):
+    """The server is killed, and its processes cannot close their files there."""
+    with tablespace(scene, host):
+        pids = [host.postmaster(), *host.backends()]
+        for pid in pids:
+            processes.send(pid, signal.SIGKILL)
+        wait_for(lambda: host.postmaster() != pids[0], 10, "the postmaster has exited")
+        assert any(map(processes.alive, pids[1:]))
+        yield
+
+
+@contextlib.contextmanager
+def hung_server(_, host):
+    pids = host.freeze_server()
+    try:
+        yield
+    finally:
+        for pid in pids:
+            processes.send(pid, signal.SIGCONT)
+
+
+@contextlib.contextmanager
 def certificates(scene):
     """Those of all members have expired, or reading them blocks."""
     def replace(hang=False, **wish):
@@ -377,6 +399,8 @@ TABLE = [
     *rows("primary_tablespace", on_primary(tablespace), events=[crash, switchover]),
     *rows("successor_tablespace", on_successor(tablespace), ["fail", "slow"]),
     *rows("successor_tablespace", on_successor(tablespace), ["hang"], bound=STALLED_PROMOTION + BOUND),
+    *rows("hung_server", on_successor(hung_server), ["hang"], [lost_host]),
+    *rows("dead_server_tablespace", on_successor(dead_server_tablespace), ["hang"], [lost_host]),
     *rows("certificates", certificates, ["fail", "hang"]),
     *rows("lock_on_pg_authid", catalog_lock("pg_authid"), ["hang"]),
     *rows("lock_on_pg_proc", catalog_lock("pg_proc"), ["hang"]),

@@ -82,6 +82,7 @@ server_observation world::look_at(host& h) {
     if (hung(h) && pg.runs()) {
         seen.state = server_state::unknown;
         seen.reason = "it does not answer";
+        seen.hangs = true;
         return seen;
     }
     // A server that nobody lets go when its node is removed stays fenced, as the mark demands.

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/assert.hpp"
+#include "core/node/hung_server.hpp"
 #include "core/restored.hpp"
 
 namespace repld {
@@ -181,6 +182,13 @@ void keeper::time_passes() {
     if (postgres_.doing<catch_up>() != nullptr && voter_.lease_granted()) {
         standing_.give_way();
         postgres_.run(freeze_server{});
+    }
+    if (holds_up_election(postgres_, others_, durable_)) {
+        postgres_.stay_down(time_to_vote);
+        out_.say(severity::warning, "server_stop",
+                 "killing PostgreSQL, which hangs, so that this node can vote in the election");
+        postgres_.run(fence_server{now_, "it hangs during an election"});
+        return;
     }
     if (postgres_.is_busy() && server_.state != server_state::primary && !waits_in_vain()) return;
     if (server_.state == server_state::standby && successor_.makes_room())

@@ -32,7 +32,7 @@ void own_server::see(const server_observation& seen, bool leads) {
         left_to_person_until_ = out_.now() + restart_patience;
     const bool starts = seen.state == server_state::starting && seen_.state != seen.state;
     if (seen.advances || starts || (seen.left && !seen_.left)) advanced_at_ = out_.now();
-    if (seen.advances || seen_.state != server_state::starting) start_advanced_at_ = out_.now();
+    if (seen.advances || seen_.state != seen.state) start_advanced_at_ = out_.now();
     const bool finds_gap = seen.confirmed_past_gap && !seen_.confirmed_past_gap;
     std::vector<standby_seen> streamed = std::exchange(seen_, seen).standbys;
     if (seen_.fault == error_kind::data_damaged) seen_.fit = fitness::unfit;  // R37
@@ -53,6 +53,7 @@ void own_server::see(const server_observation& seen, bool leads) {
     seen_at_ = out_.now();
     if (seen_.state == server_state::standby || seen_.state == server_state::primary)
         ran_at_ = out_.now();
+    if (seen_.hangs && !leads) reads_wal_until_ = out_.now() + return_patience;
     frozen_at_.reset();
     if (seen_.state != server_state::stopped) stopped_frozen_ = false;
     if (config_.role == node_role::witness) seen_.state = server_state::none;
@@ -131,7 +132,8 @@ bool own_server::is_about_to_vote() const {
 bool own_server::is_out_of_order() const {
     if (doing<start_standby>() != nullptr)
         return seen_.state == server_state::starting && start_stalled_for() >= return_patience;
-    return seen_.state == server_state::stopped && out_.now() - ran_at_ >= return_patience;
+    return seen_.state == server_state::stopped && out_.now() - ran_at_ >= return_patience &&
+           (seen_.left || out_.now() >= reads_wal_until_);
 }
 
 bool own_server::recovers() const {

@@ -159,6 +159,7 @@ private:
     boot_time left_to_person_until_{}, stays_down_until_{}, votes_until_{}, advanced_at_{};
     boot_time task_begun_at_{}, start_advanced_at_{}, disk_full_until_{};
     boot_time ran_at_ = out_.now();
+    boot_time reads_wal_until_{};  // after a hang: the time allowed for finding the end of its WAL
     std::optional<std::string> foreign_;  // why its data is not this cluster's
     std::optional<wal_position> last_worth_;
     std::string note_;

@@ -209,6 +209,7 @@ bool local_server::state::classify_connect_error(const error& failure,
     } else {
         // While the server is starting no client can write, and the control file still shows its
         // last life.
+        seen.core.hangs = status != postmaster_status::ready && failure.code == errc::timed_out;
         return status != postmaster_status::ready;
     }
     return true;
@@ -357,6 +358,7 @@ task<observation> local_server::state::observe_server(boot_time deadline, bool& 
     // If the postmaster is stopped, the kept connection still works, but no new one is accepted.
     if (datadir->postmaster->held) {
         seen.core = {};
+        seen.core.hangs = true;
         seen.core.reason = "the postmaster is stopped by a signal or a debugger";
         seen.core.position_unknown = "PostgreSQL is not accepting connections";
     }

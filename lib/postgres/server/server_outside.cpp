@@ -363,6 +363,7 @@ task<observation> outside_view::look(postmaster_process alive, error failure, bo
     }
     observation hangs;
     hangs.postmaster = alive.file.pid;
+    hangs.core.hangs = true;
     hangs.core.reason = fmt::format("{} ({})", verdict.why, failure.message);
     hangs.core.position_unknown = "PostgreSQL is not responding";
     co_return hangs;

@@ -37,6 +37,34 @@ TEST_CASE("R15 a standby whose server cannot start gives its vote") {
     }));
 }
 
+TEST_CASE("R15 a standby that hangs is killed if an election waits for it, and only then") {
+    script w({.data = 3});
+    begin_with_standbys(w, GENERATE(0U, 1U));
+    w.at(3).pg.hung_until = w.now() + 1h;
+    SECTION("the primary is lost") {
+        w.power_off(1);
+        w.run_for(10s);
+        const remedy advised = recommend(2, {{2, w.core(2).report()}, {3, w.core(3).report()}});
+        CHECK(advised.what == remedy::step::wait);
+        CHECK(w.run_until([&] { return w.leader() == 2; }, 10s));
+        CHECK(w.count_said("server_stop", 3) == 1);
+    }
+    SECTION("it is left alone") {
+        enum circumstance { primary_runs, paused, isolated, drained };
+        const circumstance now = GENERATE(primary_runs, paused, isolated, drained);
+        const change_member drain{.id = 3, .drained = true};
+        if (now == drained) REQUIRE(wait_for(w, w.ask(1, drain)).has_value());
+        if (now == paused) REQUIRE(wait_for(w, w.ask(1, pause_cluster{})).has_value());
+        w.run_for(1s);
+        if (now == drained) break_server(w, 2);
+        if (now == paused || now == drained) w.power_off(1);
+        if (now == isolated) w.cut(3);
+        w.run_for(60s);
+        CHECK(w.count_said("server_stop", 3) == 0);
+    }
+    CHECK_SAFE(w);
+}
+
 TEST_CASE("R15 the vote of the only other holder elects nobody while its server is down") {
     const rule_off unaided(rule::confirmed_wal_required);
     CHECK(holds_and_is_needed(rule::holder_needs_position, [] {
