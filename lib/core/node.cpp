@@ -423,7 +423,8 @@ node_report node::report() const {
         s != nullptr && !s->sync && s->leader == config_.id && !seen.left && postgres_.recovers();
     const bool hangs = seen.state == server_state::starting && postgres_.is_out_of_order();
     r.held_is_read = r.held && r.abstains && !hangs && (awaits_kill || postgres_.stored_position());
-    r.serves_held = r.held && (eligibility_.unsent() || will_serve || r.held_is_read);
+    r.serves_held =
+        r.held && (eligibility_.unsent() || will_serve || (r.held_is_read && !awaits_kill));
     r.shrunk_from = postgres_.shrunk_from();
     r.salvage_failed = !standing_.is_asked() &&
                        (!standing_.fetches() || (others_.unsent() && others_.unsent()->tried));
