@@ -32,7 +32,8 @@ void own_server::see(const server_observation& seen, bool leads) {
         left_to_person_until_ = out_.now() + restart_patience;
     const bool starts = seen.state == server_state::starting && seen_.state != seen.state;
     if (seen.advances || starts || (seen.left && !seen_.left)) advanced_at_ = out_.now();
-    if (seen.advances || seen_.state != seen.state) start_advanced_at_ = out_.now();
+    if (seen.advances || seen_.state != seen.state || seen_.hangs != seen.hangs)
+        start_advanced_at_ = out_.now();
     const bool finds_gap = seen.confirmed_past_gap && !seen_.confirmed_past_gap;
     std::vector<standby_seen> streamed = std::exchange(seen_, seen).standbys;
     if (seen_.fault == error_kind::data_damaged) seen_.fit = fitness::unfit;  // R37

@@ -1,7 +1,7 @@
 // R15: a node whose server stays down votes, but vouches for no WAL.
 #include "catch.hpp"
 #include "core/forecast.hpp"
-#include "scripted.hpp"
+#include "lone_node.hpp"
 
 using namespace repld;
 using namespace repld::test;
@@ -63,6 +63,36 @@ TEST_CASE("R15 a standby that hangs is killed if an election waits for it, and o
         CHECK(w.count_said("server_stop", 3) == 0);
     }
     CHECK_SAFE(w);
+}
+
+TEST_CASE("R15 a standby that hangs may have more WAL than it last showed") {
+    script w({.data = 3});
+    begin_with_standbys(w, 0);
+    REQUIRE(w.set("failover", "manual"));
+    w.run_for(1s);
+    w.at(3).pg.hung_until = w.now() + 1h;
+    w.power_off(1);
+    w.run_for(10s);
+    const remedy advised = recommend(2, {{2, w.core(2).report()}, {3, w.core(3).report()}});
+    CHECK(advised.what == remedy::step::promote);
+    CHECK(advised.may_have_more.contains(3));
+}
+
+TEST_CASE("R15 the time before the first sign of a hang does not count toward a kill") {
+    lone_node n(stored(2));
+    const auto is_killed_after = [&n](duration wait) {
+        n.pass(wait);
+        n.receive(4, prevote_request{7, at_lsn(5000)});
+        n.pass(100ms);
+        return n.last_task<fence_server>() != nullptr;
+    };
+    server_observation seen;
+    n.see(seen);
+    CHECK_FALSE(is_killed_after(20s));
+    seen.hangs = true;
+    n.see(seen);
+    CHECK_FALSE(is_killed_after(1s));
+    CHECK(is_killed_after(25s));
 }
 
 TEST_CASE("R15 the vote of the only other holder elects nobody while its server is down") {
