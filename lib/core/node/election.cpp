@@ -501,9 +501,9 @@ void election::go_first_or_defer(candidacy& c, const cluster_state& known, bool 
     if (in_force(rule::prevote)) {
         if (const auto better = preference_.better_candidate(c)) {
             standing_.defer();
-            return standing_.fail(
-                "waiting for a better candidate", *better,
-                std::chrono::milliseconds(100) + out_.jitter(std::chrono::milliseconds(60)));
+            // Together, the deferrals outlast the longest backoff of the other node.
+            return standing_.fail("waiting for a better candidate", *better,
+                                  std::chrono::milliseconds(150));
         }
     }
     // Includes the reports of the others about the last primary. A node that has not answered yet

@@ -23,7 +23,7 @@ void standing::give_way() {
 void standing::fail(std::string reason, const std::string& details, duration wait) {
     follow();
     // R19: the waiting grows with every failed attempt, up to a second.
-    const unsigned doublings = std::min(failed_, 4U);
+    const unsigned doublings = std::min(failed_, 3U);
     ++failed_;
     not_before_ = out_.now() + (wait + out_.jitter(wait)) * (1U << doublings);
     const bool news = reason != failure_;

@@ -127,6 +127,18 @@ TEST_CASE("R46: a drain that would block commits needs force, and the primary is
     CHECK_FALSE(with_change(state, {.id = 3, .drained = true}).has_value());
 }
 
+TEST_CASE("R37: the preferred node wins although it has long been backing off") {
+    script w({3, 0, {}, GENERATE(range<std::uint64_t>(1, 101))});
+    w.create_and_join_all();
+    w.run_for(2s);
+    w.power_off(1);
+    w.power_off(3);
+    w.run_for(20s);
+    w.power_on(3);
+    REQUIRE(w.run_until([&] { return w.leader() != 0; }));
+    CHECK(w.leader() == 2);
+}
+
 TEST_CASE("R37: a priority that was changed while the node was down counts") {
     script w({3, 2, {}, 1});
     w.create_and_join_all();
