@@ -102,7 +102,11 @@ def test_created_strict(new_lab):
     primary.power_off()
     new = wait_for(lambda: lab.primary([second, third]), 40, "a standby takes over")
     assert new.value("select count(*) from first") == 0
-    assert new.value("show synchronous_standby_names").startswith("ANY 2 (")
+
+    def rule():
+        names = new.value("show synchronous_standby_names")
+        return "_repld_hold" not in names and [names]
+    assert wait_for(rule, 10, "the commit hold of the promotion has ended")[0].startswith("ANY 2 (")
 
 
 def test_a_failing_task_is_reported(trio):
