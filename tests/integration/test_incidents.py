@@ -61,7 +61,6 @@ def shown(host):
     lines = []
     for line in outcome.out.replace(host.lab.dir, "<dir>").splitlines():
         if " | " in line:
-            line = re.sub("- stopped|! starting", "! rewinding", line)  # a node that retries a rewind alternates between them
             lines.append(" | ".join(f"{cell.strip():{width}}" for cell, width in zip(line.split("|"), (2, 4, 14, 13))).rstrip())
         elif line and not line.startswith(("--", "Quorum:", "Last seen by", "Paused:")):
             for pattern, mask in MASKS:
