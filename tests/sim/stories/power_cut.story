@@ -19,13 +19,13 @@ expect leader n1 at 5500ms
    4.061s  n2    not promoting this node yet: no majority (1 of 3 voters agree): "n1": it was restarted and will not vote for another 878 ms; "n3": it was restarted and will not vote for another 50 ms
    4.113s  n3    not promoting this node yet: waiting for a better candidate: "n1" is preferred
    4.962s  n1    requesting votes for term 2 with WAL up to 0/3040E56 on timeline 1
-   4.990s  n1    "n1" was elected primary for term 2 because the cluster had no primary
+   4.991s  n1    "n1" was elected primary for term 2 because the cluster had no primary
    4.995s  n1    promoting PostgreSQL to timeline 2
    5.025s  n1    PostgreSQL accepts writes on 0/3040EA6 on timeline 2
    5.025s  n1    this node is now the primary on timeline 2, which begins at 0/3040E56
    5.035s  n1    archives 00000002.history
-   5.050s  n3    now following "n1"
-   5.057s  n2    now following "n1"
+   5.054s  n3    now following "n1"
+   5.058s  n2    now following "n1"
    6.000s  world all faults end
    7.600s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 0

@@ -29,7 +29,7 @@ expect lost 0
    4.067s  n2    this node is now the primary on timeline 2, which begins at 0/30751B5
    4.077s  n2    archives 00000002.history
    4.260s  n1    now following "n2"
-   7.741s  n3    now following "n2"
+   7.736s  n3    now following "n2"
    8.000s  world all faults end
    9.600s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 0
