@@ -340,7 +340,10 @@ void switchover::start_when_answered() {
     if (!rules_.may_acknowledge(work_.undone_at))
         return rounds_.send_next_round_by(now_ + majority_interval);
     work_.undone_at = {};
-    postgres_.run(restart_server{now_ + undo_limit});
+    // Whatever has blocked the shutdown may block the start too, and a standby could take over.
+    const bool is_stuck = postgres_.seen().state != server_state::stopped;
+    const duration limit = is_stuck ? stop_stall_limit + out_.speeds().for_own_disk() : undo_limit;
+    postgres_.run(restart_server{now_ + limit});
 }
 
 bool switchover::stopped_by_plan() const {
