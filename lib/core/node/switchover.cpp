@@ -149,7 +149,7 @@ void switchover::request(std::uint64_t id, const abort_switchover& r) {
     out_.put(reply{id, {}});
     const std::string why = fmt::format("aborted by {}", r.by.empty() ? "an operator" : r.by);
     if (work_.stopped) return start_again(why);
-    if (work_.undone.empty()) work_.deadline = now_ + aborted_stop_limit;
+    if (work_.undone.empty()) work_.latest = work_.deadline = now_ + aborted_stop_limit;
     work_.undone = why;
     drive();
 }
@@ -341,7 +341,9 @@ void switchover::start_when_answered() {
         return rounds_.send_next_round_by(now_ + majority_interval);
     work_.undone_at = {};
     // Whatever has blocked the shutdown may block the start too, and a standby could take over.
-    const bool is_stuck = postgres_.seen().state != server_state::stopped;
+    const bool is_stuck = postgres_.seen().state != server_state::stopped &&
+                          work_.latest == boot_time::max() &&
+                          rounds_.sent_value().settings.failover == failover_mode::automatic;
     const duration limit = is_stuck ? stop_stall_limit + out_.speeds().for_own_disk() : undo_limit;
     postgres_.run(restart_server{now_ + limit});
 }

@@ -117,6 +117,33 @@ TEST_CASE("R15: a prepare that arrives before the postmaster has exited waits fo
     CHECK(h.n.last<promise_answer>(1)->promised);
 }
 
+TEST_CASE("R42: a rollback has less time to start only if a failover can replace a stalled stop") {
+    enum cause { stalls, aborted, times_out, manual_failover };
+    const cause why = GENERATE(stalls, aborted, times_out, manual_failover);
+    lone_node n(stored(2));
+    const auto agree = [&n] {
+        for (const node_id voter : {1U, 3U}) n.grant_as(voter);
+    };
+    n.lead({1, 2, 3});
+    server_observation seen = n.daemon.server();
+    seen.standbys = {{1, lsn{5000}, 1}};
+    n.see(std::move(seen));
+    agree();
+    if (why == manual_failover)
+        n.feed(operator_request{6, change_settings{{{"failover", "manual"}}}});
+    agree();
+    n.feed(operator_request{7, switch_over{1, why == times_out ? 1s : 0s}});
+    agree();
+    n.task_done();
+    agree();
+    REQUIRE(n.last_task<stop_server>() != nullptr);
+    if (why == aborted) n.feed(operator_request{8, abort_switchover{}});
+    n.task_done(false);
+    agree();
+    REQUIRE(n.last_task<restart_server>() != nullptr);
+    CHECK((n.last_task<restart_server>()->deadline - n.now < 20s) == (why == stalls));
+}
+
 TEST_CASE("R38: a server that cannot be sealed is started again as the primary") {
     handing_over h;
     h.answer(true, 6120);
