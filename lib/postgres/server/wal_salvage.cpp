@@ -251,6 +251,7 @@ result<void> drop_unknown_timelines(const fs::path& data_directory, timeline_id 
         if (!segment || segment->timeline <= known) continue;
         if (auto gone = platform::remove_file_durably(it->path()); !gone) return gone;
     }
+    if (failed) return platform::path_error("read directory", data_directory / "pg_wal", failed);
     return {};
 }
 

@@ -180,3 +180,9 @@ TEST_CASE("a record at a fork is erased only if it is invalid, and its segment i
     CHECK(after_erasing() == zeros);
     CHECK(archive_state_of(data, segment) == archive_state::done);
 }
+
+TEST_CASE("incomplete segments do not count as removed if pg_wal cannot be listed") {
+    const auto dropped = postgres::drop_unknown_timelines("/dev/null", 1, 16U << 20U);
+    REQUIRE_FALSE(dropped);
+    CHECK(dropped.error().code == errc::io);
+}
