@@ -1,4 +1,9 @@
 // The ends of a server's processes that are reported without a look.
+#include <sched.h>
+#include <sys/shm.h>
+
+#include <cstring>
+
 #include "catch.hpp"
 #include "held_process.hpp"
 #include "postgres/server/server_kill.hpp"
@@ -51,7 +56,7 @@ TEST_CASE("a fence need not wait until the kernel has freed the memory of the or
     CHECK(a->observe().core.state == server_state::stopped);
 }
 
-TEST_CASE("R29 a process that cannot finish its exit counts as ended only where that is enough") {
+TEST_CASE("R29 a process that is blocked in its exit counts as ended") {
     const slow_to_exit orphan;
     if (orphan.pid() <= 0) {
         WARN("skipped: this user can make no namespace for processes");
@@ -69,9 +74,33 @@ TEST_CASE("R29 a process that cannot finish its exit counts as ended only where 
                                                    postgres::second_look::own, ended));
     };
     CHECK(kill(postgres::ended_when::exiting, 10s).has_value());
-    const auto waited = kill(postgres::ended_when::gone, 1s);
-    REQUIRE_FALSE(waited.has_value());
-    CHECK(waited.error().code == errc::timed_out);
+    CHECK(kill(postgres::ended_when::gone, 10s).has_value());
+    CHECK(::kill(orphan.pid(), 0) == 0);
+}
+
+TEST_CASE("R29 a process is not gone until it has released its shared memory") {
+    // PostgreSQL refuses to start while the old segment is attached.
+    constexpr std::size_t size = 256U << 20U;
+    const int segment = ::shmget(IPC_PRIVATE, size, 0600);
+    REQUIRE(segment >= 0);
+    void* const memory = ::shmat(segment, nullptr, 0);
+    REQUIRE(::shmctl(segment, IPC_RMID, nullptr) == 0);
+    const pid_t child = ::fork();
+    REQUIRE(child >= 0);
+    if (child == 0) {
+        std::memset(memory, 1, size);
+        ::kill(::getpid(), SIGSTOP);
+        ::_exit(0);
+    }
+    ::waitpid(child, nullptr, WUNTRACED);
+    const postgres::server_process noted{child, process::look_up(child).value().start_ticks};
+    ::kill(child, SIGKILL);
+    while (!postgres::has_ended(noted, postgres::ended_when::gone)) ::sched_yield();
+    shmid_ds status{};
+    CHECK(::shmctl(segment, IPC_STAT, &status) == 0);
+    CHECK(status.shm_nattch == 1);  // This process.
+    ::waitpid(child, nullptr, 0);
+    ::shmdt(memory);
 }
 
 TEST_CASE("the end of a standby's stream is told without a look") {
