@@ -116,6 +116,9 @@ def play():
                 shell(f"podman healthcheck run docker_{name}_1")
             assert shell("podman run --rm --network none repld echo hello").stdout == "hello\n"
             check_restart_with_arguments()
+        except (AssertionError, TimeoutError):
+            print(shell("docker compose -f docker/compose.yaml logs --no-color --tail 150", check=False).stdout)
+            raise
         finally:
             shell("docker compose -f docker/compose.yaml down -v -t 5", check=False)
             service.terminate()

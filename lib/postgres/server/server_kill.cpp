@@ -33,6 +33,15 @@ bool is_orphaned_logger(const server_process& p) {
            short_title(words.front()) == "logger";
 }
 
+// Also true for a thread. After a reboot, and especially in a restarted container, one of repld's
+// threads may have the ID of the last postmaster, and PostgreSQL would mistake it for that server.
+bool is_repld(pid_t pid) {
+    const auto words = process::command_line(pid);
+    if (words.empty()) return false;
+    const auto program = std::filesystem::path(words.front()).filename();
+    return program == "repld" || program == "repld-guard";
+}
+
 // The kernel frees their memory first, which may take tens of milliseconds.
 task<void> wait_for_killed(std::vector<server_process> killed, ended_when ended) {
     const auto executor = co_await asio::this_coro::executor;
@@ -187,7 +196,7 @@ result<bool> drop_stale_pid_file(const std::filesystem::path& data_directory) {
     if (!process) return false;
     // A process that exits loses its arguments first, then its working directory, and only then
     // becomes a zombie.
-    if (process->state != process::process_state::zombie)
+    if (process->state != process::process_state::zombie && !is_repld(file->pid))
         return process::command_line(file->pid).empty();
     const auto living = living_server_processes(data_directory);
     if (!living || !living->empty()) return living.has_value();

@@ -1,5 +1,6 @@
 #include "postgres/server/postmaster.hpp"
 
+#include <sched.h>
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -155,6 +156,22 @@ TEST_CASE(
     };
     CHECK_FALSE(lock_stays(dir.path()));
     CHECK(lock_stays(elsewhere.path()));  // the socket is another server's now
+}
+
+TEST_CASE("postmaster.pid is removed if one of repld's programs has taken the process ID") {
+    const testing::temporary_directory dir;
+    const testing::temporary_directory programs;
+    const auto program = programs.path() / GENERATE("repld", "repld-guard");
+    std::filesystem::create_symlink("/bin/sleep", program);
+    process::child::parts parts;
+    parts.argv = {program.string(), "60"};
+    const auto started = process::child::spawn(parts);
+    REQUIRE(started);
+    while (process::command_line(started->pid()) != parts.argv) ::sched_yield();
+    put_pid_file(dir.path(),
+                 std::to_string(started->pid()) + "\n" + dir.path().string() + "\n1\n5432\n");
+    REQUIRE(drop_stale_pid_file(dir.path()));
+    CHECK_FALSE(std::filesystem::exists(dir.path() / "postmaster.pid"));
 }
 
 TEST_CASE("an empty postmaster.pid, which prevents a start, is removed") {
