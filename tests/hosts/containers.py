@@ -94,7 +94,9 @@ def check_restart_with_arguments():
         json.dump({"services": dict.fromkeys(("n1", "n2", "n3"), command)}, more)
         more.flush()
         shell(f"docker compose -f docker/compose.yaml down; docker compose -f docker/compose.yaml -f {more.name} up -d")
-    wait_for(lambda: primary("select sum(n), current_setting('work_mem') from orders") == "15|7MB", "the data and the argument", 120)
+    # Until its first check of a server, HAProxy may route to a standby.
+    query = "select sum(n), current_setting('work_mem'), pg_is_in_recovery() from orders"
+    wait_for(lambda: primary(query) == "15|7MB|f", "the data and the argument on a primary", 120)
     assert primary("select setting from pg_file_settings where name = 'application_name'") == "it's \\here"
 
 
