@@ -3,6 +3,7 @@ import contextlib
 import os
 import pathlib
 import signal
+import subprocess
 
 import psycopg2
 import pytest
@@ -224,14 +225,28 @@ def test_a_slot_copy_that_the_configuration_rejects_is_removed_but_not_the_origi
     assert_same_orders(lab)
 
 
+def reboot_with_reused_pid(lab, node, pid):
+    node.power_off()
+    lock = pathlib.Path(node.data, "postmaster.pid")
+    lock.write_text("\n".join([str(pid), *lock.read_text(encoding="utf-8").split("\n")[1:]]), encoding="utf-8")
+    lab.start_daemon(node)
+    return lock
+
+
 def test_a_reused_pid_is_named_as_the_reason_for_a_failed_start(duo):
     primary, standby = paired.roles(duo)
-    standby.power_off()
-    lock = pathlib.Path(standby.data, "postmaster.pid")
-    lock.write_text("\n".join([str(duo["w"].daemon.pid), *lock.read_text(encoding="utf-8").split("\n")[1:]]), encoding="utf-8")
-    duo.start_daemon(standby)
-    hints.hint_of(primary, "start", standby.name, str(lock))
-    lock.unlink()
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, user=os.stat(standby.data).st_uid) as other:
+        lock = reboot_with_reused_pid(duo, standby, other.pid)
+        hints.hint_of(primary, "start", standby.name, str(lock))
+        lock.unlink()
+        assert duo.wait_healthy(90) is primary
+
+
+def test_a_pid_reused_by_a_thread_of_repld_does_not_prevent_a_start(duo):
+    primary, standby = paired.roles(duo)
+    daemon = duo["w"].daemon.pid
+    thread = next(int(name) for name in os.listdir(f"/proc/{daemon}/task") if int(name) != daemon)
+    reboot_with_reused_pid(duo, standby, thread)
     assert duo.wait_healthy(90) is primary
 
 
