@@ -137,6 +137,9 @@ struct server_observation {
     error_kind fault = error_kind::other;  // why it refuses sessions or does not replay, if known
     bool cannot_rewind = false;            // it has neither wal_log_hints nor data checksums
     bool hangs = false;                    // its postmaster exists, but shows no sign of life
+    // R42: it does not answer because it waits for its disk, or for a lock whose holder does. Never
+    // set together with `hangs`.
+    bool stalled = false;
 };
 
 // As messages carry it.

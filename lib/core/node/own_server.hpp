@@ -49,6 +49,8 @@ public:
     [[nodiscard]] duration task_age() const { return out_.now() - task_begun_at_; }
     // Of a server that is starting: since its recovery has last advanced.
     [[nodiscard]] duration start_stalled_for() const { return out_.now() - start_advanced_at_; }
+    // Since it was last seen as a standby or a primary.
+    [[nodiscard]] duration unavailable_for() const { return out_.now() - ran_at_; }
     // The task that has ended; nothing when a newer task had already replaced it.
     [[nodiscard]] std::optional<server_task> end(const server_task_done& e);
     void abandon();

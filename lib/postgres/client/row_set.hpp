@@ -14,7 +14,8 @@ struct row_set {
 
     std::vector<std::string> columns{};
     std::vector<std::vector<value>> rows{};
-    std::string command_tag{};  // "SELECT 1", "INSERT 0 1"
+    std::string command_tag{};             // "SELECT 1", "INSERT 0 1"
+    std::vector<unsigned> column_types{};  // OIDs
 
     [[nodiscard]] bool empty() const noexcept { return rows.empty(); }
     [[nodiscard]] std::size_t size() const noexcept { return rows.size(); }
