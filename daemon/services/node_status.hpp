@@ -112,6 +112,7 @@ struct node_status {
     std::size_t confirming_spare = 0;
     // In synchronous mode: for whom synchronous_commit is below "on". Empty: for nobody.
     std::string weak_commits;
+    bool continues_alone = false;  // in a pause, where the cluster state does not show it
     bool operator==(const node_status&) const = default;
 
     // The values of `state`, `guard` and `poolers` that other nodes act on.
@@ -190,7 +191,7 @@ struct node_status {
         field.if_set("commit_obstacles", commits);
         field.if_set("takeover_obstacles", takeover);
         API_FIELDS_IF_SET(notices, replay_delay_seconds, replay_held, server_started_at, repair,
-                          rolling_restart, planned);
+                          rolling_restart, planned, continues_alone);
     }
 };
 

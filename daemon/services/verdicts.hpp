@@ -21,6 +21,10 @@ struct verdict_facts {
     std::uint64_t missing_bytes = 0;  // of the primary's WAL
 };
 
+// The number of standbys that confirm each commit on the primary, by repld's rule.
+[[nodiscard]] unsigned confirming_standbys(const cluster_state& state,
+                                           const server_observation& seen);
+
 // Of the leader: at most one, the gravest.
 [[nodiscard]] api::obstacles why_no_commits(const verdict_facts& facts);
 // Its part that concerns synchronous standbys.

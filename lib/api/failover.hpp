@@ -33,13 +33,16 @@ struct failover_summary {
     timeline_id timeline = 0;
     std::string cause{};   // a clause: how the old primary's lease ended
     std::string choice{};  // a clause: why this standby was elected
-    double outage_seconds = 0;
-    bool outage_is_minimum = false;  // it began before the new primary's daemon started
+    double outage_seconds = 0;  // until commits were acknowledged again
+    // It began before the new primary's daemon started, or its end has not been seen.
+    bool outage_is_minimum = false;
     failover_loss loss = failover_loss::unknown;
     std::uint64_t lost_bytes = 0;
     std::optional<double> loss_window_seconds{};
-    // From the same beginning, until commits were acknowledged again. Nothing: not yet, or unknown.
+    // The outage, once it has ended.
     std::optional<double> commit_outage_seconds{};
+    // Its part until the promotion. Releases up to 0.6 send that as `outage_seconds`.
+    std::optional<double> promotion_seconds{};
     // As of the answer.
     double age_seconds = 0;
     bool resolved = false;  // the failed node has rejoined, or was removed
@@ -49,7 +52,7 @@ struct failover_summary {
         API_FIELDS(failed_id, failed, promoted, timeline, cause, choice, outage_seconds,
                    outage_is_minimum, loss, lost_bytes, loss_window_seconds, age_seconds, resolved,
                    sentences);
-        API_FIELDS_IF_SET(commit_outage_seconds);
+        API_FIELDS_IF_SET(commit_outage_seconds, promotion_seconds);
     }
 };
 
@@ -62,6 +65,18 @@ struct last_failover_response {
 struct last_failover_request : no_fields {
     static constexpr command_spec command{.name = "last failover", .callers = caller::member};
     using response = last_failover_response;
+};
+
+struct await_commits_response {
+    std::optional<std::chrono::milliseconds> waited{};  // nothing: commits are still blocked
+
+    void fields(auto& field) { field.if_set("waited_ms", waited); }
+};
+
+// To a new primary. It responds when it acknowledges commits, or after a short time.
+struct await_commits_request : no_fields {
+    static constexpr command_spec command{.name = "await commits", .callers = caller::member};
+    using response = await_commits_response;
 };
 
 struct decision {

@@ -146,8 +146,12 @@ struct synchronous_report {
     unsigned required = 0;  // of `standbys`, as agreed now
     bool strict = false;
     std::vector<std::string> standbys{};
+    bool own_list = false;  // the server's own synchronous_standby_names is still in force
 
-    void fields(auto& field) { API_FIELDS(wanted, required, strict, standbys); }
+    void fields(auto& field) {
+        API_FIELDS(wanted, required, strict, standbys);
+        API_FIELDS_IF_SET(own_list);
+    }
 };
 
 struct cluster_report : cluster_summary {
