@@ -356,9 +356,9 @@ std::string settings_page(const std::string& example_file, const edition& of) {
         "VALUE\", or set initial values with \"replctl cluster create --set KEY=VALUE\". Durations "
         "and sizes require a unit: 6s, 200ms, 16MB.");
     for (const auto& row : list_settings(cluster_settings{}))
-        p.entry(row.key, row.default_value.empty()
+        p.entry(row.key, row.initial_value.empty()
                              ? row.meaning + "."
-                             : fmt::format("{}. Default: {}.", row.meaning, row.default_value));
+                             : fmt::format("{}. Default: {}.", row.meaning, row.initial_value));
     p.heading("EXAMPLE");
     p.literal(example_file);
     p.heading("SEE ALSO");

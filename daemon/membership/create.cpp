@@ -58,10 +58,10 @@ std::optional<error> why_no_cluster_on(const postgres::observation& seen,
     return std::nullopt;
 }
 
-result<cluster_settings> first_settings(const api::create_request& request) {
-    cluster_settings settings;
-    settings.slot_failover = true;
-    settings.slot_hold = true;
+// R57: a server's own list of synchronous standbys is taken over only on request.
+result<cluster_settings> first_settings(const api::create_request& request, bool has_own_list) {
+    cluster_settings settings = new_cluster_settings();
+    if (has_own_list) settings.synchronous = 0;
     for (const auto& [key, value] : request.settings) {
         auto changed = with_setting(settings, key, value);
         if (!changed) return changed.error();
@@ -86,13 +86,15 @@ std::optional<error> why_not_named(const std::string& name, const durable_state&
 std::string about_synchronous_names(const std::string& names, const cluster_settings& settings) {
     if (settings.synchronous > 0)
         return fmt::format(
-            "synchronous_standby_names is '{}'; repld manages it from now on because "
-            "\"synchronous\" is {}",
-            names, settings.synchronous);
+            "synchronous_standby_names is '{}' and stays in force until standbys have joined and "
+            "caught up; until then, no other node can be promoted. After that, commits wait for {} "
+            "of them{}",
+            names, settings.synchronous,
+            settings.strict ? "" : ", but only for degrade_delay if none responds (strict is off)");
     return fmt::format(
-        "synchronous_standby_names is '{}' and is left unchanged because \"synchronous\" is 0; "
+        "synchronous_standby_names is '{}' and is left to you, so \"synchronous\" is 0; "
         "commits wait for those standbys, and after a failover the new primary's own configuration "
-        "applies",
+        "applies. To let repld manage the list, run \"replctl cluster settings synchronous 1\"",
         names);
 }
 
@@ -101,7 +103,8 @@ task<result<void>> await_strict_rule(const node_services& ctx, cluster_settings 
     if (!settings.strict || settings.synchronous == 0) co_return result<void>();
     const auto in_effect = [&ctx] {
         const postgres::observation& seen = ctx.server->last();
-        return seen.core.commits_wait && !postgres::is_hold(seen.synchronous_standby_names);
+        return seen.core.owners_needed > 0 ||
+               (seen.core.commits_wait && !postgres::is_hold(seen.synchronous_standby_names));
     };
     const bool enforced =
         co_await ctx.cluster.changes.until(in_effect, platform::boot_now() + strict_rule_patience);
@@ -120,18 +123,17 @@ std::string about_missing_standbys(const cluster_settings& settings) {
                          "strict is on: commits will wait until {} standbys have joined and are "
                          "streaming",
                          settings.synchronous);
-    return fmt::format("synchronous is {}, but commits are asynchronous until a standby has joined",
-                       settings.synchronous);
+    return "commits will be synchronous as soon as a standby has joined and caught up";
 }
 
 std::vector<std::string> replication_notices(const postgres::observation& seen,
                                              const cluster_settings& settings) {
     std::vector<std::string> notices;
     // A list that repld wrote for an earlier cluster is replaced in either mode.
-    if (!seen.synchronous_standby_names.empty() &&
-        !postgres::is_own_rule(seen.synchronous_standby_names))
+    if (seen.core.owners_needed > 0)
         notices.push_back(about_synchronous_names(seen.synchronous_standby_names, settings));
-    if (settings.synchronous > 0) notices.push_back(about_missing_standbys(settings));
+    else if (settings.synchronous > 0)
+        notices.push_back(about_missing_standbys(settings));
     if (!seen.wal_log_hints && !seen.data_checksums)
         notices.emplace_back(
             "wal_log_hints is not in effect, so this server cannot be rewound after a failover; "
@@ -140,9 +142,10 @@ std::vector<std::string> replication_notices(const postgres::observation& seen,
 }
 
 // Names those that decide what a failover may lose.
-std::string about_reset_settings(const api::create_request& request) {
+std::string about_reset_settings(const api::create_request& request,
+                                 const cluster_settings& settings) {
     std::vector<std::string> reset;
-    for (const setting_row& row : list_settings(cluster_settings{}))
+    for (const setting_row& row : list_settings(settings))
         for (const char* key :
              {"synchronous", "strict", "failover", "max_lag", "survive", "rejoin"})
             if (row.key == key && !request.settings.contains(row.key))
@@ -380,7 +383,7 @@ task<result<void>> may_create_cluster(const node_services& ctx, std::string name
 }
 
 task<create_reply> found_cluster(const create_context& ctx, api::create_request request) {
-    const auto settings = first_settings(request);
+    auto settings = first_settings(request, false);
     if (!settings) co_return settings.error();
     if (auto done = created_before(ctx, request, *settings)) co_return std::move(*done);
     const std::string name = request.name.value_or("main");
@@ -396,9 +399,11 @@ task<create_reply> found_cluster(const create_context& ctx, api::create_request 
     if (marked) {
         auto adopted = co_await adopt_marked(ctx, seen, request, notices);
         if (!adopted) co_return adopted.error();
-        notices.push_back(about_reset_settings(request));
         seen = std::move(*adopted);
     }
+    settings = first_settings(request, seen.core.owners_needed > 0);
+    if (!settings) co_return settings.error();
+    if (marked) notices.push_back(about_reset_settings(request, *settings));
     api::create_response response{name, fmt::to_string(seen.system_identifier)};
     response.dry_run = request.dry_run;
     // On a standby only the promotion can be planned.

@@ -14,7 +14,7 @@ result<api::settings_response> show_settings(const cluster_settings& settings,
     api::settings_response shown;
     for (const setting_row& row : list_settings(settings))
         if (key.empty() || key == row.key)
-            shown.settings.push_back({row.key, row.value, row.default_value, row.meaning});
+            shown.settings.push_back({row.key, row.value, row.initial_value, row.meaning});
     if (!shown.settings.empty()) return shown;
     const auto unknown = with_setting(settings, key, "");
     return unknown ? error{errc::usage, "unknown setting"} : unknown.error();

@@ -19,7 +19,9 @@ add_library(repld_core STATIC
   restored.cpp
   server_copy.cpp
   settings.cpp
+  standby_progress.cpp
   sync_set.cpp
+  sync_verdict.cpp
   types.cpp
   spans.cpp
   units.cpp
@@ -39,6 +41,7 @@ add_library(repld_core STATIC
   node/identity.cpp
   node/eras.cpp
   node/next_ballot.cpp
+  node/standby_watch.cpp
   node/commit_rules.cpp
   node/switchover.cpp
   node/changes.cpp

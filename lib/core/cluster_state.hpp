@@ -87,6 +87,8 @@ struct synchronous_set {
     unsigned quorum = 0;  // q, 1 .. |S|: how many of S must promise a new leader
     // R25: members whose data went back, with the number of that loss. q was raised for each.
     std::map<node_id, nonce> readmitted;
+    // R57: the server's own synchronous_standby_names is still in force, and S is the primary.
+    bool keeps_owners_list = false;
     bool operator==(const synchronous_set&) const = default;
     [[nodiscard]] unsigned slack() const { return static_cast<unsigned>(members.size()) - quorum; }
 };

@@ -143,6 +143,8 @@ struct grant_answer {
     fitness fit = fitness::unknown;      // as in server_observation
     bool withholds = false;              // as in server_observation
     wal_position lost{};                 // R55: it knows that WAL beyond a fork was confirmed
+    bool is_standby = false;             // R56: its server is running as a standby
+    bool cannot_confirm = false;         // R56: its server cannot start, or has to be repaired
 };
 
 // R10: the sender's PostgreSQL is certainly dead under this ballot, and never again writes under

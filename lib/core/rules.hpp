@@ -111,6 +111,16 @@ enum class rule {
     loss_stops_repair,             // R55 Evidence of a loss
     unused_fork_void,              // R26 Timelines: a fork without a promotion excludes nobody
     stopped_wal_read,              // R15 Position known: also from the disk of a stopped server
+    admits_caught_up,              // R56 Who is waited for: no standby with a backlog
+    pace_admits,                   // R56 Who is waited for: but one that keeps pace
+    unable_not_awaited,            // R56 Who is waited for: no node that reports that it is unable
+    failed_primary_not_awaited,    // R56 Who is waited for: nor a primary that has failed
+    replacement_awaited,           // R56 Who is waited for: never alone while another can confirm
+    switchover_awaits_primary,     // R56 Who is waited for: the former primary of a switchover
+    slow_standby_stays,            // R56 Who is waited for: load removes no standby
+    pause_asks_all,                // R34 Pause: it takes the first step of R21
+    paused_continues_alone,        // R34 Pause: so that the second one needs no majority
+    owners_list_kept,              // R57 Adoption never weakens a server
     learns_committed_only,  // R9 Wait after a start: meanwhile it takes only committed values
     count_
 };

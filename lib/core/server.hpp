@@ -73,6 +73,8 @@ struct server_observation {
     // R20: what a primary's synchronous_standby_names says; `owners` for a list that repld would
     // not write. Nothing: it could not be read.
     std::optional<commit_rule> rule;
+    // R57: the number of standbys that a list of the server's owner waits for; 0: there is none.
+    unsigned owners_needed = 0;
     // How long the oldest commit that waits for standbys has been waiting, to within one look.
     duration longest_commit_wait{};
     // R42: how long a primary has been writing or syncing WAL without flushing any.

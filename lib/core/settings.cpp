@@ -366,12 +366,22 @@ duration cluster_settings::time_to_renew() const {
     return std::min<duration>(lease_duration / 4, (usable(lease_duration) - demote_margin()) / 2);
 }
 
+cluster_settings new_cluster_settings() {
+    cluster_settings settings;
+    settings.synchronous = 1;
+    settings.degrade_delay = std::chrono::seconds(5);
+    settings.slot_failover = true;
+    settings.slot_hold = true;
+    return settings;
+}
+
 std::vector<setting_row> list_settings(const cluster_settings& settings) {
     const cluster_settings defaults;
+    const cluster_settings initial = new_cluster_settings();
     std::vector<setting_row> rows;
     for (const auto& entry : keys())
-        rows.push_back(
-            {entry.key, entry.show(settings), entry.show(defaults), entry.meaning, entry.since});
+        rows.push_back({entry.key, entry.show(settings), entry.show(defaults), entry.meaning,
+                        entry.since, entry.show(initial)});
     return rows;
 }
 

@@ -55,8 +55,8 @@ struct cluster_settings {
     std::uint64_t slot_retention_bytes = 10ULL << 30U;
     bool history = false;
     duration history_retention = std::chrono::hours(24 * 7);
-    bool slot_failover = false;  // `cluster create` turns it on
-    bool slot_hold = false;      // likewise; R48
+    bool slot_failover = false;
+    bool slot_hold = false;      // R48
     std::string slot_exclude{};  // slot names, separated by commas; * is a wildcard
     failure_domain survive = failure_domain::host;  // R44, R45
     std::uint32_t gap_acknowledged = 0;  // the timeline up to which gaps cause no warning
@@ -73,6 +73,10 @@ struct cluster_settings {
     [[nodiscard]] duration time_to_renew() const;
 };
 
+// The settings of `cluster create`. The member initializers above are what an absent setting means
+// in a stored value, so they never change.
+[[nodiscard]] cluster_settings new_cluster_settings();
+
 // "on", "true" or "yes", and their opposites.
 [[nodiscard]] std::optional<bool> parse_bool(std::string_view typed);
 
@@ -80,9 +84,10 @@ struct cluster_settings {
 struct setting_row {
     std::string key;
     std::string value;
-    std::string default_value;
+    std::string default_value;  // if a stored value lacks it
     std::string meaning;
     release_id since = release_id::v0_1;  // an older one resets it when it leads
+    std::string initial_value{};          // in a new cluster
 };
 
 [[nodiscard]] std::vector<setting_row> list_settings(const cluster_settings& settings);

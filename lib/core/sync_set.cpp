@@ -86,6 +86,17 @@ bool covers(const synchronous_set& set, const commit_rule& rule, node_id primary
     return set.quorum + needed >= count(all);
 }
 
+bool may_continue_alone(const cluster_state& state) {
+    return state.sync && state.paused && state.paused->work == 0 && !state.paused->dissolves &&
+           !state.settings.strict;
+}
+
+unsigned required_standbys(const cluster_state& state) {
+    if (!state.sync) return 0;
+    if (!may_continue_alone(state)) return state.sync->slack();
+    return std::min(state.settings.synchronous, count(state.sync->members) - 1);
+}
+
 tally count_sync(const synchronous_set& set, const std::function<ballot_answer(node_id)>& answer) {
     unsigned yes = 0;
     unsigned open = 0;
@@ -114,7 +125,8 @@ sync_step next_step(const synchronous_set& set, const commit_rule& in_effect,
     last.members = target.members;
     // With `strict` a target may ask for more standbys than there are. Only the existing ones are
     // certain.
-    const unsigned certain_then = std::min(target.needed, count(wanted.standbys));
+    const unsigned promised = target.asks_all ? 0 : target.needed;
+    const unsigned certain_then = std::min(promised, count(wanted.standbys));
     last.quorum = count(target.members) - certain_then;
     std::erase_if(last.readmitted,
                   [&](const auto& entry) { return !target.members.contains(entry.first); });
@@ -127,7 +139,7 @@ sync_step next_step(const synchronous_set& set, const commit_rule& in_effect,
     first.members = united(united(set.members, in_effect.standbys), target.members);
     first.members.insert(primary);
     // A rule that holds or asks for more than its list has acknowledges nothing new.
-    unsigned certain = std::min(in_effect.hold ? 0U : in_effect.needed, target.needed);
+    unsigned certain = std::min(in_effect.hold ? 0U : in_effect.needed, promised);
     certain = std::min(certain, count(in_effect.standbys));
     // The slack is the number of standbys that certainly hold the earlier commits. After a change
     // that was interrupted behind its second step, the rule in effect promises more than that.
@@ -208,31 +220,6 @@ std::string describe(const commit_rule& rule, const cluster_state& state) {
     if (rule.needed == 0) return "no standby";
     if (rule.standbys.empty()) return "a standby to join";
     return needed_of(rule.needed, rule.standbys, state);
-}
-
-void flush_progress::see(lsn flushed, lsn end, boot_time at, duration waited) {
-    const bool first = seen_at_ == boot_time{};
-    const bool moved = first || flushed > flushed_;
-    stalled_ = flushed < end && !moved && owes_since_;
-    if (flushed >= end)
-        owes_since_.reset();
-    else if (!stalled_)
-        owes_since_ = first ? at : std::max(seen_at_, at - waited);
-    // A new connection shows no position at first; the old one after that is no progress.
-    if (flushed.valid()) flushed_ = flushed;
-    seen_at_ = at;
-}
-
-void lag_watch::see(lsn reached, lsn end, boot_time at) {
-    // A standby that has only now reached an old sample still lags by the age of that sample.
-    lag_ = reached >= end || !owed_.valid() ? duration::zero() : at - since_;
-    if (reached < owed_) return;
-    owed_ = end;
-    since_ = at;
-}
-
-bool flush_progress::silent_for(duration limit) const {
-    return stalled_ && seen_at_ - *owes_since_ >= limit;
 }
 
 }  // namespace repld

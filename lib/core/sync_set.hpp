@@ -13,7 +13,6 @@
 #include "core/cluster_state.hpp"
 #include "core/quorum.hpp"
 #include "core/server.hpp"
-#include "core/time.hpp"
 
 namespace repld {
 
@@ -21,11 +20,18 @@ namespace repld {
 struct sync_target {
     node_set members;
     unsigned needed = 0;
+    bool asks_all = false;  // q stays at |S| (R34)
     bool operator==(const sync_target&) const = default;
 };
 
 // R20 as a formula. A hold acknowledges nothing, so it covers every set.
 [[nodiscard]] bool covers(const synchronous_set& set, const commit_rule& rule, node_id primary);
+
+// R34: an operator's pause is in effect and `strict` is off. Elections then need all of S, so the
+// primary may stop waiting for its standbys without a majority.
+[[nodiscard]] bool may_continue_alone(const cluster_state& state);
+// The number of standbys that commits wait for, according to the register.
+[[nodiscard]] unsigned required_standbys(const cluster_state& state);
 
 // The outcome of asking S: won with q, lost when q can no longer be reached.
 [[nodiscard]] tally count_sync(const synchronous_set& set,
@@ -50,46 +56,11 @@ struct sync_step {
 struct standby_choice {
     node_id id = 0;
     int priority = 100;
-    bool streaming = false;  // one walsender of it is connected, and its data counts (R25)
-    bool gone = false;       // away for degrade_delay, or its host is shutting down
+    bool streaming = false;  // sync_verdict::confirms
+    bool gone = false;       // sync_verdict::left_out
     bool cascades = false;   // it is to stream from another standby (R27)
     bool remote = false;     // R45: `survive = location`, and it is not in the primary's location
     bool lags = false;       // it streams more than max_lag behind
-};
-
-// Does a connected standby still confirm? After its host falls silent PostgreSQL shows the
-// walsender for another wal_sender_timeout (a minute), and commits wait. So progress counts, not
-// the connection.
-class flush_progress {
-public:
-    // One look at pg_stat_replication: the standby's flushed position, and the end of the primary's
-    // WAL. `waited`: how long commits have been waiting, which dates a stall between two looks.
-    void see(lsn flushed, lsn end, boot_time at, duration waited = {});
-    // Since when it has lacked WAL without progress; nothing: it lacks none.
-    [[nodiscard]] std::optional<boot_time> owes_since() const { return owes_since_; }
-    // It lacks WAL and has not moved between the last two looks.
-    [[nodiscard]] bool is_stalled() const { return stalled_; }
-    // True if it has lacked WAL for this long without any progress. Only the time between looks
-    // counts: a primary that does not answer says nothing about its standbys.
-    [[nodiscard]] bool silent_for(duration limit) const;
-
-private:
-    lsn flushed_{};
-    std::optional<boot_time> owes_since_;
-    boot_time seen_at_{};
-    bool stalled_ = false;
-};
-
-// How long ago the primary was where a standby is now, by samples.
-class lag_watch {
-public:
-    void see(lsn reached, lsn end, boot_time at);
-    [[nodiscard]] duration lag() const { return lag_; }
-
-private:
-    lsn owed_{};  // the primary's end at `since_`
-    boot_time since_{};
-    duration lag_{};
 };
 
 // The standbys that should be synchronous now, for `synchronous = wanted` (> 0). Members of the

@@ -173,6 +173,8 @@ void fields(Codec c, typename Codec::template of<grant_answer>& m) {
     c.if_set("operation_runs", m.operation_runs);
     c.if_set("withholds", m.withholds);
     c.if_set("lost", m.lost);
+    c.if_set("is_standby", m.is_standby);
+    c.if_set("cannot_confirm", m.cannot_confirm);
 }
 
 template <class Codec>

@@ -55,6 +55,7 @@ void fields(Codec c, typename Codec::template of<synchronous_set>& set) {
     c("quorum", set.quorum);
     c.by_id("readmitted", set.readmitted, members_max,
             [](auto entry, auto& voided) { entry("voided", voided); });
+    c.if_set("keeps_owners_list", set.keeps_owners_list);
     c.require(set.quorum != 0 && set.quorum <= set.members.size(),
               "field \"quorum\" does not fit the synchronous set");
 }

@@ -363,6 +363,8 @@ void changes::request(std::uint64_t id, const pause_cluster& r) {
             id, error{errc::refused, "cannot pause the cluster", "A switchover is in progress."}});
     cluster_state next = *rounds_.committed();
     next.paused = r.note;
+    if (may_continue_alone(next) && in_force(rule::pause_asks_all))
+        next.sync->quorum = static_cast<unsigned>(next.sync->members.size());
     const std::string limit =
         r.note.for_at_most > duration::zero()
             ? fmt::format("for at most {}", format_duration(r.note.for_at_most))
@@ -391,7 +393,7 @@ void changes::request(std::uint64_t id, const adopt_upgrade& r) {
     cluster_state next = agreed;
     next.upgraded = r.data;
     if (!listed) next.timelines.push_back({r.data.since, 0, lsn{}, rounds_.under(), true});
-    if (next.sync) next.sync = synchronous_set{{config_.id}, 1, {}};
+    if (next.sync) next.sync = synchronous_set{{config_.id}, 1, {}, next.sync->keeps_owners_list};
     out_.say(severity::warning, "upgraded",
              fmt::format("the cluster now runs PostgreSQL {} on timeline {}; a standby cannot be "
                          "promoted until it has the upgraded data",

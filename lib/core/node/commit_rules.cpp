@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "core/placement.hpp"
-#include "core/upstream.hpp"
 
 namespace repld {
 
@@ -17,7 +16,6 @@ constexpr duration rule_retry = std::chrono::milliseconds(200);
 constexpr duration repeated_rule_retry = std::chrono::seconds(1);
 // Time for late answers to the second round without a majority.
 constexpr duration hold_grace = std::chrono::milliseconds(25);
-constexpr duration look_slack = std::chrono::milliseconds(5);
 
 // In asynchronous mode the names are the owner's.
 commit_rule asynchronous_rule(bool hold) {
@@ -25,6 +23,10 @@ commit_rule asynchronous_rule(bool hold) {
     rule.hold = hold;
     rule.owners = !hold;
     return rule;
+}
+
+bool is_single_node(const cluster_state& state) {
+    return std::ranges::count(state.members, node_role::data, &member::role) == 1;
 }
 
 }  // namespace
@@ -37,21 +39,17 @@ commit_rules::commit_rules(const node_config& config, outbox& out, own_server& p
       durable_(out.durable()),
       postgres_(postgres),
       server_(postgres.seen()),
-      others_(heard),
       rounds_(rounds),
-      reign_(reign) {}
+      reign_(reign),
+      standbys_(config, out, postgres, heard, rounds) {}
 
 void commit_rules::begin(bool uncertain) {
     in_effect_.reset();
     uncertain_ = uncertain;
     seen_since_ = local_told_ = false;
     degraded_to_.reset();
-    lags_.clear();
-    commit_due_ = {};
     since_ = {};
-    away_since_.clear();
-    inherited_.clear();
-    progress_.clear();
+    standbys_.begin();
     not_before_ = {};
     fails_ = false;
     stuck_.reset();
@@ -59,20 +57,9 @@ void commit_rules::begin(bool uncertain) {
     listing_.clear();
 }
 
-void commit_rules::take_over_delays() {
-    const std::optional<synchronous_set>& set = rounds_.sent_value().sync;
-    if (!set || !in_force(rule::delay_spans_failover)) return;
-    for (const node_id id : set->members) inherited_[id] = others_.primary_heard_at();
-}
-
 void commit_rules::wake(alarm& next) const {
     next.at(not_before_);
-    next.at(commit_due_);
-    for (const auto& [id, since] : away_since_) next.at(gone_at(id, since));
-    if (rounds_.sent_value().sync)
-        for (const auto& [id, progress] : progress_)
-            if (progress.is_stalled())
-                next.at(*progress.owes_since() + rounds_.sent_value().settings.degrade_delay);
+    standbys_.wake(next);
     if (holds_without_majority()) next.at(hold_due());
 }
 
@@ -99,12 +86,12 @@ void commit_rules::begin_change(const commit_rule& rule) {
 
 bool commit_rules::fits_promotion() {
     const cluster_state& value = *rounds_.committed();
-    const commit_rule wanted = value.sync
-                                   ? matching_rule(*value.sync, config_.id, least_needed(value))
-                                   : asynchronous_rule(false);
+    const bool manages = value.sync && !value.sync->keeps_owners_list;
+    const commit_rule wanted = manages ? matching_rule(*value.sync, config_.id, least_needed(value))
+                                       : asynchronous_rule(false);
     if (!in_force(rule::rule_before_promotion)) return true;
     if (in_effect_ == wanted) return true;
-    if (!value.sync && !uncertain_) {
+    if (!manages && !uncertain_) {
         // Only a server that has answered tells its configuration.
         if (server_.state != server_state::standby) return false;
         if (!server_.commits_wait) {
@@ -113,7 +100,7 @@ bool commit_rules::fits_promotion() {
         }
     }
     if (postgres_.is_busy() || now_ < not_before_) return false;
-    if (value.sync) announce_degradation(wanted);
+    if (manages) announce_degradation(wanted);
     begin_change(wanted);
     return false;
 }
@@ -217,88 +204,14 @@ bool commit_rules::readmit_voided() {
 
 // --- R21 ----------------------------------------------------------------------------------------
 
-std::vector<standby_choice> commit_rules::standby_choices() {
-    const cluster_state& agreed = *rounds_.committed();
-    std::vector<standby_choice> others;
-    for (const member& m : agreed.members) {
-        if (m.id == config_.id || !m.may_be_synchronous()) continue;
-        const auto seen = std::find_if(server_.standbys.begin(), server_.standbys.end(),
-                                       [&](const auto& s) { return s.id == m.id; });
-        standby_choice c{m.id, m.priority, false, false};
-        c.cascades = wished_upstream(agreed, m.id) != 0;
-        c.streaming = seen != server_.standbys.end() && seen->connections == 1 &&
-                      seen->flushed.valid() && rounds_.data_counts(m.id);
-        c.remote = agreed.settings.survive == failure_domain::location && is_remote(agreed, m);
-        c.lags = c.streaming && server_.position &&
-                 server_.position->end.value > seen->flushed.value + agreed.settings.max_lag_bytes;
-        const auto progress = progress_.find(m.id);
-        const bool silent = c.streaming && progress != progress_.end() &&
-                            progress->second.silent_for(agreed.settings.degrade_delay);
-        const bool blocks = lags_.contains(m.id) && lags_.at(m.id).blocks;
-        if (c.streaming) inherited_.erase(m.id);
-        if (silent || blocks || server_.shutting_down.contains(m.id)) {
-            c.streaming = false;
-            c.gone = true;
-        } else if (c.streaming) {
-            away_since_.erase(m.id);
-            if (progress != progress_.end() && progress->second.is_stalled())
-                look_at(*progress->second.owes_since() + agreed.settings.degrade_delay);
-        } else if (rounds_.report_of(m.id).withholds && rounds_.answered_lately(m.id)) {
-            away_since_[m.id] = now_;  // R20: that is no reason to weaken the rule
-        } else {
-            const auto [it, first] = away_since_.emplace(m.id, absent_since(m.id));
-            c.gone = now_ >= gone_at(m.id, it->second);
-        }
-        others.push_back(c);
-    }
-    look_at(commit_due_);
-    return others;
-}
-
-// Only a look can show that a standby is silent, and commits should not wait for the regular one.
-void commit_rules::look_at(boot_time due) {
-    if (now_ < due || look_requested_ >= due) return;
-    look_requested_ = now_;
-    out_.put(observe_now{});
-}
-
-// One clock runs for a standby from its last confirmation, with or without a connection: the end of
-// a walsender by wal_sender_timeout does not restart it.
-boot_time commit_rules::absent_since(node_id standby) const {
-    const auto progress = progress_.find(standby);
-    if (progress != progress_.end() && progress->second.is_stalled())
-        return *progress->second.owes_since();
-    return now_ -
-           std::min(server_.longest_commit_wait, rounds_.committed()->settings.heartbeat_interval);
-}
-
-// Nor does a failover restart it, unless the node's daemon answers and may bring the server back.
-boot_time commit_rules::gone_at(node_id standby, boot_time away_since) const {
-    const cluster_settings& settings = rounds_.sent_value().settings;
-    const auto inherited = inherited_.find(standby);
-    if (inherited == inherited_.end() || settings.strict || rounds_.answered_lately(standby))
-        return away_since + settings.degrade_delay;
-    boot_time heard = inherited->second;
-    if (const auto silent = others_.silent_for(standby)) heard = std::max(heard, now_ - *silent);
-    return std::min(away_since, heard) + settings.degrade_delay;
-}
-
 // How far the standbys are, by this look.
 void commit_rules::look() {
     seen_since_ = true;
-    std::map<node_id, flush_progress> present;
     watch_stuck();
     if (server_.state != server_state::primary) return;
     rounds_.see_rule(rounds_.sent_value().sync && server_.rule && !is_edited());
     if (!server_.position) return;
-    for (const auto& [id, progress] : progress_)
-        if (progress.is_stalled()) present[id] = progress;
-    for (const standby_seen& s : server_.standbys) {
-        auto& p = present[s.id] = progress_[s.id];
-        p.see(s.flushed, server_.position->end, now_, server_.longest_commit_wait);
-    }
-    progress_ = std::move(present);
-    find_blocked_replay();
+    standbys_.look(in_effect_);
     find_confirmed();
 }
 
@@ -333,30 +246,6 @@ void commit_rules::find_confirmed() {
     std::erase_if(sound, [this](const standby_seen& s) { return !rounds_.data_counts(s.id); });
     const lsn end = confirmed_by(*in_effect_, sound);
     if (end > agreed->timelines.back().fork) rounds_.see_confirmed({agreed->last_timeline(), end});
-}
-
-// With remote_apply a commit waits for replay. PostgreSQL does not tell what a commit waits for, so
-// replay is blamed only if enough standbys keep up with flushing.
-void commit_rules::find_blocked_replay() {
-    const duration delay = rounds_.sent_value().settings.degrade_delay;
-    const duration waited = server_.longest_commit_wait;
-    const duration slow = std::max<duration>(delay / 2, look_slack);
-    commit_due_ = waited > duration::zero() && waited < delay ? now_ + delay - waited + look_slack
-                                                              : boot_time{};
-    std::map<node_id, lags> present;
-    unsigned flushing = 0;
-    for (const standby_seen& s : server_.standbys) {
-        lags& its = present[s.id] = lags_[s.id];
-        its.flush.see(s.flushed, server_.position->end, now_);
-        its.replay.see(s.replayed, server_.position->end, now_);
-        if (in_effect_ && in_effect_->standbys.contains(s.id) && its.flush.lag() < slow) ++flushing;
-    }
-    const bool by_replay = in_effect_ && !in_effect_->hold && waited > duration::zero() &&
-                           waited >= delay && flushing >= in_effect_->needed;
-    for (auto& [id, its] : present)
-        its.blocks = its.replay.lag() >= slow &&
-                     (its.blocks || (by_replay && in_effect_->standbys.contains(id)));
-    lags_ = std::move(present);
 }
 
 bool commit_rules::target_has_flushed(const sync_target& target) const {
@@ -435,11 +324,14 @@ bool commit_rules::undo_edit() {
     return true;
 }
 
+bool commit_rules::may_change_rule() const {
+    return rounds_.is_writable() && server_.state == server_state::primary &&
+           !postgres_.is_busy() && rounds_.committed() && !rounds_.committed()->switchover &&
+           now_ >= not_before_;
+}
+
 void commit_rules::keep() {
-    if (!rounds_.is_writable() || server_.state != server_state::primary || postgres_.is_busy() ||
-        rounds_.proposal() || !rounds_.committed() || rounds_.committed()->switchover ||
-        now_ < not_before_)
-        return;
+    if (!may_change_rule() || rounds_.proposal()) return;
     const cluster_state& agreed = *rounds_.committed();
     const unsigned wanted = agreed.settings.synchronous;
     if (!agreed.sync && wanted == 0) return;
@@ -451,25 +343,89 @@ void commit_rules::keep() {
         return rounds_.propose(std::move(next), {});
     }
     if (agreed.sync && (undo_edit() || readmit_voided())) return;
-    const synchronous_set alone{{config_.id}, 1, {}};
-    const synchronous_set& set = agreed.sync ? *agreed.sync : alone;
+    const bool adopts = !agreed.sync || agreed.sync->keeps_owners_list;
+    synchronous_set set = agreed.sync.value_or(synchronous_set{{config_.id}, 1, {}});
     if (!in_effect_ || has_outdated_names()) {
-        if (!agreed.sync) return begin_change(asynchronous_rule(false));
+        if (adopts) return begin_change(asynchronous_rule(false));
         const commit_rule rule = matching_rule(set, config_.id, least_needed(agreed));
         if (server_.rule && rule.needed < server_.rule->needed) announce_degradation(rule);
         return begin_change(rule);
     }
-    const sync_target target =
-        choose_target(config_.id, wanted, agreed.settings.strict, standby_choices(), agreed.sync);
+    const std::vector<standby_choice> choices = standbys_.judge(*in_effect_);
+    if (adopts && keep_owners_list(choices)) return;
+    set.keeps_owners_list = false;
+    sync_target target =
+        choose_target(config_.id, wanted, agreed.settings.strict, choices, agreed.sync);
+    target.asks_all = may_continue_alone(agreed) && in_force(rule::pause_asks_all);
     const sync_step step = next_step(set, *in_effect_, target, config_.id);
+    // The register takes over before the list does.
+    if (adopts && step.what != sync_step::kind::change_register) {
+        cluster_state next = agreed;
+        next.sync = set;
+        return rounds_.propose(std::move(next), {});
+    }
     take_step(step, target);
+}
+
+// R57. True while the list of the server's owner has to stay in force.
+bool commit_rules::keep_owners_list(const std::vector<standby_choice>& choices) {
+    if (!in_force(rule::owners_list_kept)) return false;
+    if (!seen_since_ || !server_.rule || in_effect_->hold) return true;
+    const cluster_state& agreed = *rounds_.committed();
+    const unsigned needed = std::min(server_.owners_needed, agreed.settings.synchronous);
+    if (std::cmp_greater_equal(std::ranges::count(choices, true, &standby_choice::streaming),
+                               needed))
+        return false;
+    if (agreed.sync) return true;
+    cluster_state next = agreed;
+    next.sync = synchronous_set{{config_.id}, 1, {}, true};
+    out_.say(severity::notice, "synchronous_change",
+             "the server's own synchronous_standby_names stays in force until standbys have joined "
+             "and caught up; until then, no other node can be promoted");
+    rounds_.propose(std::move(next), {});
+    return true;
+}
+
+// R34. keep() takes the steps of R21 in order, so it stops at a proposal that finds no majority.
+// While q = |S| in every value that could be adopted, any rule within S is safe without one.
+void commit_rules::keep_without_majority() {
+    if (!may_change_rule() || !reign_.is_unenforced() || reign_.is_reclaiming() ||
+        !in_force(rule::paused_continues_alone))
+        return;
+    const cluster_state& agreed = *rounds_.committed();
+    const cluster_state& sent = rounds_.sent_value();
+    if ((!rounds_.proposal() && !agreed.next_voters) || !may_continue_alone(agreed) ||
+        agreed.sync->keeps_owners_list || !sent.paused || sent.settings.strict ||
+        now_ - rounds_.majority_answered_at() < agreed.settings.heartbeat_interval)
+        return;
+    const synchronous_set& proposed = sent.sync ? *sent.sync : *agreed.sync;
+    if (agreed.sync->slack() + proposed.slack() > 0 && in_force(rule::pause_asks_all)) return;
+    std::vector<standby_choice> choices = standbys_.judge(in_effect_.value_or(commit_rule{}));
+    std::erase_if(choices, [&](const standby_choice& c) {
+        return !agreed.sync->members.contains(c.id) || !proposed.members.contains(c.id);
+    });
+    sync_target target =
+        choose_target(config_.id, agreed.settings.synchronous, false, choices, agreed.sync);
+    target.members.erase(config_.id);
+    if (const commit_rule rule{target.members, target.needed}; in_effect_ != rule)
+        change_rule(rule);
+}
+
+void commit_rules::change_rule(const commit_rule& rule) {
+    const cluster_state& agreed = *rounds_.committed();
+    if (rule.needed < std::max(in_effect_ ? in_effect_->needed : 0, least_needed(agreed)))
+        announce_degradation(rule);
+    out_.say(severity::info, "synchronous_change",
+             fmt::format("commits wait for {}", describe(rule, agreed)));
+    begin_change(rule);
 }
 
 // Before `rule` comes into effect.
 void commit_rules::announce_degradation(const commit_rule& rule) {
     const cluster_state& agreed = *rounds_.committed();
     const unsigned wanted = agreed.settings.synchronous;
-    if (rule.needed >= wanted) return degraded_to_.reset();
+    // A single node has nothing to lose.
+    if (rule.needed >= wanted || is_single_node(agreed)) return degraded_to_.reset();
     if (std::exchange(degraded_to_, rule.needed).value_or(wanted) <= rule.needed) return;
     out_.say(
         severity::warning, "synchronous_degraded",
@@ -483,32 +439,16 @@ void commit_rules::announce_degradation(const commit_rule& rule) {
 void commit_rules::take_step(const sync_step& step, const sync_target& target) {
     if (step.what == sync_step::kind::done || step.what == sync_step::kind::wait_for_flush)
         fails_ = false;
-    // Judged after each answer of each member: the value is copied only to be changed.
-    if (step.what == sync_step::kind::done && rounds_.committed()->sync) return;
+    if (step.what == sync_step::kind::done) return;
+    if (step.what == sync_step::kind::change_rule) return change_rule(step.rule);
+    if (step.what == sync_step::kind::wait_for_flush && !target_has_flushed(target)) return;
     cluster_state next = *rounds_.committed();
-    switch (step.what) {
-        case sync_step::kind::done:
-            next.sync = step.set;
-            return rounds_.propose(std::move(next), {});
-        case sync_step::kind::change_register:
-            next.sync = step.set;
-            out_.say(severity::info, "synchronous_change",
-                     fmt::format("failover needs {} to respond", describe(*next.sync, next)));
-            return rounds_.propose(std::move(next), {});
-        case sync_step::kind::change_rule:
-            if (!next.sync) {
-                next.sync = step.set;
-                return rounds_.propose(std::move(next), {});
-            }
-            if (step.rule.needed < std::max(in_effect_->needed, least_needed(next)))
-                announce_degradation(step.rule);
-            out_.say(severity::info, "synchronous_change",
-                     fmt::format("commits wait for {}", describe(step.rule, next)));
-            return begin_change(step.rule);
-        case sync_step::kind::wait_for_flush: break;
-    }
-    if (!target_has_flushed(target)) return;
     next.sync = step.set;
+    if (step.what == sync_step::kind::change_register) {
+        out_.say(severity::info, "synchronous_change",
+                 fmt::format("failover needs {} to respond", describe(*next.sync, next)));
+        return rounds_.propose(std::move(next), {});
+    }
     const bool fewer = target.needed < next.settings.synchronous;
     announce_degradation(*in_effect_);
     // R45. Where no other location could take over, `cluster show` says what is missing.

@@ -8,6 +8,7 @@
 
 #include "core/node/others.hpp"
 #include "core/node/reign.hpp"
+#include "core/node/standby_watch.hpp"
 #include "core/sync_set.hpp"
 
 namespace repld {
@@ -19,16 +20,13 @@ public:
 
     // A lead begins. `uncertain`: the previous daemon may have left a change half-done.
     void begin(bool uncertain);
-    // After begin(), if the lead was won in an election.
-    void take_over_delays();
+    // After begin(), if the lead was won in an election that adopted the value `previous`.
+    void succeed(const cluster_state& previous) { standbys_.succeed(previous); }
     // The server was started again: the rule is read anew.
     void forget() { in_effect_.reset(); }
     // After each look at the server: how far the standbys are.
     void look();
-    [[nodiscard]] bool is_stalled(node_id standby) const {
-        const auto progress = progress_.find(standby);
-        return progress != progress_.end() && progress->second.is_stalled();
-    }
+    [[nodiscard]] bool is_stalled(node_id standby) const { return standbys_.is_stalled(standby); }
     // R42: how long commits have waited for absent standbys under a rule that cannot be changed.
     [[nodiscard]] duration stuck_for() const { return stuck_ ? now_ - stuck_->since : duration(); }
 
@@ -41,6 +39,8 @@ public:
     void keep_asynchronous();
     // The next step towards the rule that fits the settings and the present standbys.
     void keep();
+    // R34: the same for a paused primary that cannot change the register.
+    void keep_without_majority();
     // Whether PostgreSQL's list may have this name for another node than `id`.
     [[nodiscard]] bool lists_as_another(const std::string& name, node_id id) const;
     // R28: two rounds in a row have found no majority.
@@ -59,14 +59,12 @@ private:
     [[nodiscard]] bool has_outdated_names() const;
     [[nodiscard]] bool is_edited() const;
     bool undo_edit();
-    void find_blocked_replay();
     void watch_stuck();
     void find_confirmed();
     void announce_degradation(const commit_rule& rule);
-    [[nodiscard]] std::vector<standby_choice> standby_choices();
-    void look_at(boot_time due);
-    [[nodiscard]] boot_time absent_since(node_id standby) const;
-    [[nodiscard]] boot_time gone_at(node_id standby, boot_time away_since) const;
+    [[nodiscard]] bool may_change_rule() const;
+    bool keep_owners_list(const std::vector<standby_choice>& choices);
+    void change_rule(const commit_rule& rule);
     [[nodiscard]] bool target_has_flushed(const sync_target& target) const;
     void take_step(const sync_step& step, const sync_target& target);
 
@@ -76,26 +74,14 @@ private:
     const durable_state& durable_;
     own_server& postgres_;
     const server_observation& server_;
-    const others& others_;
     rounds& rounds_;
     reign& reign_;
+    standby_watch standbys_;
 
     std::optional<commit_rule> in_effect_;  // nothing: not known, as in a new reign
     bool uncertain_ = false;   // a change was begun, or another daemon may have begun one
     bool seen_since_ = false;  // PostgreSQL was looked at after it came into effect
     lsn since_{};              // WAL end, read after it came into effect (L0)
-    std::map<node_id, boot_time> away_since_;  // data nodes that do not stream
-    // Members of S that have not streamed since the election, and until when they may have
-    // confirmed the previous primary's commits.
-    std::map<node_id, boot_time> inherited_;
-    std::map<node_id, flush_progress> progress_;
-    struct lags {
-        lag_watch flush, replay;
-        bool blocks = false;  // a commit has waited for its replay for degrade_delay
-    };
-    std::map<node_id, lags> lags_;
-    boot_time commit_due_{};  // when the oldest commit will have waited that long; 0: none waits
-    boot_time look_requested_{};
     boot_time not_before_{};               // after a failed change
     std::optional<unsigned> degraded_to_;  // announced last; nothing: it is not degraded
     bool local_told_ = false;              // R45

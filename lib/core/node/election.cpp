@@ -688,7 +688,7 @@ void election::win(const candidacy& c, const accepted_value& basis) {
         evidence.emplace_back("lost_bytes", std::to_string(lost));
     }
     out_.say(severity::notice, "elected", std::move(text), std::move(evidence));
-    leader_.be_elected(c.under, c.attempt, std::move(value), reach);
+    leader_.be_elected(c.under, c.attempt, std::move(value), reach, basis.value);
     mandate_.end();  // only now: the promotion notes whether an operator chose this node (R42)
 }
 

@@ -61,6 +61,14 @@ void keeper::look() {
     if (standing_.leads()) failed_rejoin_.reset();
     distrust_strayed();
     rejoin_.look();
+    postgres_.see_unable(cannot_confirm());
+}
+
+bool keeper::cannot_confirm() const {
+    if (standing_.leads() || durable_.state() == nullptr || server_.streaming) return false;
+    if (failed_start_ && !server_.start_deferred) return true;
+    const step_action next = decide_next_step(gather_facts(nullptr)).action;
+    return next == step_action::rewind || next == step_action::clone;
 }
 
 void keeper::wake(alarm& next) const {

@@ -66,6 +66,7 @@ private:
     void distrust_strayed();
     bool fence_marked();
     [[nodiscard]] bool is_starting() const;
+    [[nodiscard]] bool cannot_confirm() const;
     [[nodiscard]] std::optional<std::string> why_not_rejoin() const;
 
     const node_config& config_;

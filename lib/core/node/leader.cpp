@@ -58,10 +58,10 @@ void leader::begin(reign::phase at, const ballot& under, nonce attempt, cluster_
 }
 
 void leader::be_elected(const ballot& under, nonce attempt, cluster_state first_value,
-                        std::optional<lsn> reach) {
+                        std::optional<lsn> reach, const cluster_state& previous) {
     begin(reign::phase::electing, under, attempt, std::move(first_value));
     primary_.replay_up_to(reach);
-    rules_.take_over_delays();
+    rules_.succeed(previous);
     rounds_.send_round_to_all();
 }
 
@@ -162,6 +162,7 @@ void leader::time_passes() {
     if (!reign_.is(reign::phase::leading)) return;
     finish_end_of_pause();
     rules_.keep_asynchronous();
+    rules_.keep_without_majority();
     switchover_.drive();
     if (!reign_.is(reign::phase::leading) || !rounds_.committed() || !rounds_.committed()->paused ||
         rounds_.proposal() || pause_.is_ending())

@@ -132,6 +132,10 @@ public:
     // The data is known to be of the current era.
     void leave_old_era();
 
+    // R56: it cannot start or has to be repaired, so no commit should wait for it.
+    void see_unable(bool unable) { unable_ = unable; }
+    [[nodiscard]] bool cannot_confirm() const { return unable_ || durable_.rejoining; }
+
     // The explanation for people.
     void explain(std::string text) { note_ = std::move(text); }
     [[nodiscard]] const std::string& explanation() const { return note_; }
@@ -167,6 +171,7 @@ private:
     std::string note_;
     bool joining_ = false;
     bool has_data_ = true;
+    bool unable_ = false;
 };
 
 }  // namespace repld

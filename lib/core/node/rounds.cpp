@@ -46,6 +46,7 @@ void rounds::begin(const ballot& under, nonce attempt, cluster_state first_value
     left_out_.clear();
     next_round_ = {};
     may_stop_.clear();
+    failing_.clear();
     confirmed_ = {};
     leads_ = writable_ = fork_listed_ = verified_ = false;
 }
@@ -141,7 +142,9 @@ bool rounds::hear(node_id from, const grant_answer& m) {
                       m.cannot_promise,
                       m.operation_runs,
                       m.withholds,
-                      m.lost};
+                      m.lost,
+                      m.is_standby,
+                      m.cannot_confirm};
     if (!m.stops) may_stop_.erase(from);
     if (!left_out_.empty() && majority_answered_at() >= lease_.sent_at()) left_out_.clear();
     // A node that refuses gets the value again with the next round, not at once: it would refuse
@@ -335,6 +338,12 @@ void rounds::confirm_stops() {
         if (report.stops && may_stop_.insert(id).second) send_round({id});
 }
 
+void rounds::see_failing(node_set standbys) {
+    const bool lacked = lacks_standbys();
+    failing_ = std::move(standbys);
+    if (!lacked && lacks_standbys()) send_next_round_by(now_);
+}
+
 bool rounds::data_counts(node_id id) const {
     if (!in_force(rule::void_in_s)) return true;
     const nonce voided = lease_.voided(id);
@@ -358,7 +367,8 @@ bool rounds::lacks_standbys() const {
     };
     for (const auto& s : server_.standbys) {
         // PostgreSQL shows the walsender of a host that lost power for a while.
-        if (!agreed.sync->members.contains(s.id) || !data_counts(s.id) || !answered_lately(s.id))
+        if (!agreed.sync->members.contains(s.id) || !data_counts(s.id) || !answered_lately(s.id) ||
+            failing_.contains(s.id))
             continue;
         ++confirming;
         const member* m = agreed.find(s.id);

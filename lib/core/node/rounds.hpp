@@ -102,6 +102,8 @@ public:
         bool operation_runs = false;
         bool withholds = false;
         wal_position lost{};
+        bool is_standby = false;
+        bool cannot_confirm = false;
     };
     [[nodiscard]] standby_report report_of(node_id id) const;
     [[nodiscard]] bool has_answered(node_id id) const { return reports_.contains(id); }
@@ -110,6 +112,8 @@ public:
 
     // --- R20, R28: the commit rule
     void see_rule(bool verified) { verified_ = verified; }
+    // R27: standbys that no longer count as confirming, although their walsenders may remain.
+    void see_failing(node_set standbys);
     void see_confirmed(const wal_position& end) { confirmed_ = std::max(confirmed_, end); }  // R54
     // No majority will be left when the voters have carried out their announced stops.
     [[nodiscard]] bool stops_cost_majority() const;
@@ -148,7 +152,7 @@ private:
     std::vector<node_id> left_out_;  // until it has a majority
     boot_time left_out_until_{};
     bool leads_ = false, writable_ = false, fork_listed_ = false, verified_ = false;
-    node_set may_stop_;
+    node_set may_stop_, failing_;
     wal_position confirmed_{};
 };
 

@@ -645,6 +645,8 @@ void voter::fill_grant(grant_answer& answer, const ballot& under, round_number r
         config_.role == node_role::data && !server_.position && !needs_no_position();
     answer.operation_runs = server_.operation_runs;
     answer.withholds = server_.withholds;
+    answer.is_standby = server_.state == server_state::standby;
+    answer.cannot_confirm = postgres_.cannot_confirm();
     if (postgres_.strayed()) answer.strayed = server_.strayed;
     if (server_.state == server_state::standby && server_.held_back.empty() &&
         server_.start_again.empty() && !standing_.steps_back() && !postgres_.unproven())

@@ -14,6 +14,7 @@
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/format/standby_names.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/server_state.hpp"
@@ -338,6 +339,8 @@ task<observation> local_server::state::observe_server(boot_time deadline, bool& 
     seen.postmaster = life.pid;
     seen.core.commits_wait =
         co_await rule.is_own_list(seen.synchronous_standby_names, until(deadline));
+    if (!seen.core.commits_wait)
+        seen.core.owners_needed = standbys_awaited(seen.synchronous_standby_names);
     rule.note_lists_soon(seen.synchronous_standby_names);
     seen.core.streaming = seen.walreceiver != 0 && seen.walreceiver_status == "streaming" &&
                           is_from_its_upstream(seen, upstreams);
