@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -20,6 +21,10 @@ namespace repld::postgres {
 // (not in time), configuration, unreachable, postgres.
 [[nodiscard]] task<result<timeline_id>> wait_for_timeline(std::string conninfo_text,
                                                           timeline_id timeline, boot_time deadline);
+// `report` gets the reason for waiting after each attempt. It may be empty.
+[[nodiscard]] task<result<timeline_id>> wait_for_timeline(
+    std::string conninfo_text, timeline_id timeline, boot_time deadline,
+    std::function<void(const std::string&)> report);
 
 // The source's history of that timeline; empty for timeline 1. Needs a role with REPLICATION.
 [[nodiscard]] task<result<std::vector<timeline_switch>>> read_history(std::string conninfo_text,
