@@ -96,6 +96,7 @@ SELECT pg_catalog.json_build_object(
   'hot_standby', current_setting('hot_standby') = 'on',
   'full_page_writes', current_setting('full_page_writes') = 'on',
   'fsync', current_setting('fsync') = 'on',
+  'synchronous_standby_names', current_setting('synchronous_standby_names'),
   'repmgr_roles', (SELECT coalesce(json_agg(rolname), '[]') FROM pg_roles
      WHERE rolname = 'repmgr' AND rolsuper AND rolcanlogin),
   'repmgr_preloaded', current_setting('shared_preload_libraries') ~ '\mrepmgr\M',

@@ -206,11 +206,12 @@ struct config_facts {
     // Settings that repld has changed temporarily; nothing from an older daemon.
     std::optional<std::vector<std::string>> held_settings{};
     config_file_errors file_errors{};
+    std::optional<std::string> synchronous_standby_names{};  // nothing from an older daemon
 
     void fields(auto& field) {
         API_FIELDS(version, role, hot_standby, full_page_writes, fsync, repmgr_roles,
                    repmgr_preloaded, tablespaces, pending_restart, subscriptions, local_commits);
-        API_FIELDS_IF_SET(held_settings);
+        API_FIELDS_IF_SET(held_settings, synchronous_standby_names);
         field.required("wal_level", wal_level);
         file_errors.fields(field);
     }
