@@ -23,6 +23,10 @@ SETTINGS = {"lease_duration": "2s", "heartbeat_interval": "400ms", "failover_lim
 # The default timings, where the primary's daemon restarts: time enough to come back, also on a slow machine.
 PATIENT = {"lease_duration": "6s", "heartbeat_interval": "1s", "failover_limit": "off"}
 PATIENT_LEASE = 6.0
+ASYNCHRONOUS = {**SETTINGS, "synchronous": "0"}
+DEGRADE_DELAY = 5.0   # of a new cluster
+# The values of the setting "synchronous", for a test of both modes.
+MODES = {"sync": 1, "async": 0}
 WITH_PASSWORD = {"hba": "host all,replication repld {net} scram-sha-256\n"}
 with open(os.path.join(os.path.dirname(__file__), "default_tier.yaml"), encoding="utf-8") as _file:
     DEFAULT_TIER = yaml.safe_load(_file)
@@ -134,6 +138,7 @@ class Shelf:
             self._lab = Lab("lab")
             _labs.append(self._lab)
             self._build(self._lab)
+        self._lab.restore_synchronous()
         return self._lab
 
     def drop(self):
@@ -171,6 +176,13 @@ def trio(trio_shelf, request):
     except NotInTime:
         session.broken = True
         raise
+
+
+@pytest.fixture(params=MODES)
+def mode(trio, request):
+    """Runs a test of `trio` in both modes."""
+    trio.set_synchronous(MODES[request.param])
+    return request.param
 
 
 @pytest.fixture(scope="module")

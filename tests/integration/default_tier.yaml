@@ -15,7 +15,8 @@ failover:
   - test_failover.py::test_a_primary_that_is_lost_with_unsent_wal_is_rewound
   - test_failover.py::test_primary_host_loses_power
   # Two writers: a primary that is cut off, or has lost its majority.
-  - test_partition.py::test_primary_is_cut_off_and_comes_back[drop]
+  - test_partition.py::test_primary_is_cut_off_and_comes_back[sync-drop]
+  - test_partition.py::test_primary_is_cut_off_and_comes_back[async-drop]
   - test_partition.py::test_one_way_cut
   - test_partition.py::test_lost_quorum
 logical_slots:

@@ -66,7 +66,8 @@ def elsewhere(record, old, after=0):
 
 
 def no_overlap(record, old, new):
-    """The old primary's last acknowledgement came before the new one's first."""
+    """The old primary's last acknowledgement came before the new one's first, and synchronous mode has lost nothing."""
     assert [reign.node for reign in record.reigns()] == [old.name, new.name]
     assert record.last(old.name) < record.first(new.name)
+    assert record.wrongly_lost(new, lambda write: write.node == old.name) == []
     print(f"\nlongest gap {record.longest_gap().seconds:.2f} s, lost {len(record.lost(new))}")

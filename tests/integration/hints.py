@@ -17,7 +17,7 @@ from lab.lab import wait_for
 
 OPTIONS = {"hba": "host all,replication repld {net} scram-sha-256\n",
            "postgres": {**consumers.SERVER, "archive_mode": "on", "archive_command": "'test ! -e ../archive.broken'"}}
-DEFAULTS = {"synchronous": "0", "strict": "off", "degrade_delay": "10s", "failover": "automatic", "failover_limit": "off",
+DEFAULTS = {"synchronous": "1", "strict": "off", "degrade_delay": "5s", "failover": "automatic", "failover_limit": "off",
             "slot_retention": "10GB", "slot_failover": "on", "survive": "host", "lease_duration": SETTINGS["lease_duration"]}
 cause = contextlib.contextmanager
 
@@ -94,7 +94,7 @@ def follow_explain(host, action, hint='"replctl cluster explain"'):
 # ---- causes ---------------------------------------------------------------------------------------------
 
 def write_wal(host):
-    host.sql("select pg_logical_emit_message(true, 'test', ''), pg_switch_wal()")
+    host.sql("select pg_logical_emit_message(true, 'test', ''), pg_switch_wal()", deadline=30)
 
 
 def reconnect(lab):

@@ -57,6 +57,7 @@ def test_a_restore_finds_every_archived_row(trio, archive):
 def test_a_former_primary_archives_what_it_had_not(trio, archive):
     """Segments that wait for a broken archive when the primary dies. The last of them nobody else has, and a rewind takes
     them."""
+    trio.set_synchronous(0)
     archive.add_row()
     archive.stop()
     old = trio.primary()
@@ -87,6 +88,7 @@ def test_a_restore_after_a_promotion_that_fails(trio, archive):
 
 
 def test_a_slow_archive_gets_diverged_wal_before_the_rewind(trio, archive):
+    trio.set_synchronous(0)
     archive.add_row()
     archive.stop()
     old = trio.primary()

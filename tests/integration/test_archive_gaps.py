@@ -17,7 +17,7 @@ def build(lab, data=2, **server):
     """An archive that overwrites. Each host first runs its own file `hook`, if it has one."""
     path = folder(lab, "archive")
     command = f"test ! -f ../hook || . ../hook; cp %p {path}/tmp$$ && mv {path}/tmp$$ {path}/%f && echo %f >> {path}.log"
-    lab.build(data=data, settings_={**SETTINGS, "synchronous": "1", "degrade_delay": "1s"}, options={"initdb": ["--wal-segsize=1"], "postgres": {
+    lab.build(data=data, settings_={**SETTINGS, "degrade_delay": "1s"}, options={"initdb": ["--wal-segsize=1"], "postgres": {
         "archive_mode": "on", "archive_command": f"'{command}'", "restore_command": f"'cp {path}/%f %p'",
         "min_wal_size": "2MB", **server}})
     primary = lab["n1"]

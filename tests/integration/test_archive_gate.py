@@ -8,7 +8,7 @@ import pytest
 
 import archived
 from archived import Archive, break_stream, history_is_archived, standby_of
-from conftest import Shelf, needs_postgres, needs_product
+from conftest import MODES, Shelf, needs_postgres, needs_product
 from hosts import events, others
 from lab import bad_archive, processes
 from lab.lab import PATIENCE, holds_for, wait_for
@@ -37,12 +37,6 @@ def behave(trio):
     commands_of(trio).behave("")
 
 
-def set_mode(lab, standbys):
-    primary = lab.primary()
-    primary.replctl("cluster", "settings", "synchronous", str(standbys))
-    wait_for(lambda: bool(primary.value("show synchronous_standby_names")) == bool(standbys), 30, "the mode is in force")
-
-
 def crash(_, old):
     old.kill_postmaster()
 
@@ -62,7 +56,7 @@ def cold_start(lab, _):
 
 
 EVENTS = (crash, lost_host, switchover, cold_start)
-TABLE = [(behaviour, event, mode) for behaviour in bad_archive.BEHAVIOURS for event in EVENTS for mode in ("sync", "async")]
+TABLE = [(behaviour, event, mode) for behaviour in bad_archive.BEHAVIOURS for event in EVENTS for mode in MODES]
 
 
 def test_the_members_hear_of_an_archived_segment_although_a_history_file_followed_it(trio):
@@ -87,7 +81,7 @@ def test_the_members_hear_of_an_archived_segment_although_a_history_file_followe
 
 @pytest.mark.parametrize("behaviour, event, mode", TABLE)
 def test_no_failover_depends_on_the_archive(trio, behave, behaviour, event, mode):
-    set_mode(trio, int(mode == "sync"))
+    trio.set_synchronous(MODES[mode])
     Archive(trio).add_row()
     old = trio.primary()
     term, timeline = trio.show(old)["term"], archived.timeline_of(old)
@@ -118,7 +112,6 @@ def test_no_failover_depends_on_the_archive(trio, behave, behaviour, event, mode
 
 @needs_postgres(14)
 def test_a_command_that_began_without_the_gate_does_not_hold_up_a_failover(trio, behave):
-    set_mode(trio, 0)
     old = trio.primary()
     trio.wait_replicated(old)
     behave("hang")
@@ -179,7 +172,7 @@ def test_abandoned_commands_do_not_pile_up(trio, behave):
 
 @pytest.mark.parametrize("seconds, segments", [(1, 3), (60, 1)])
 def test_a_standby_gets_wal_from_a_slow_command_while_its_daemon_is_down(trio, behave, seconds, segments):
-    set_mode(trio, 0)
+    trio.set_synchronous(0)
     standby = standby_of(trio)
     standby.stop_daemon()
     behave(f"slow={seconds}")
@@ -194,7 +187,7 @@ def test_a_standby_gets_wal_from_a_slow_command_while_its_daemon_is_down(trio, b
 
 @pytest.mark.parametrize("behaviour", ["", "slow=4"], ids=["healthy", "slow"])
 def test_an_asynchronous_failover_uses_wal_that_only_the_archive_has(trio, behave, behaviour):
-    set_mode(trio, 0)
+    trio.set_synchronous(0)
     old = trio.primary()
     old.replctl("cluster", "settings", "max_lag", "1GB")
     for pid in old.walsenders():
@@ -214,7 +207,7 @@ def test_an_asynchronous_failover_uses_wal_that_only_the_archive_has(trio, behav
 def test_a_standby_that_missed_a_failover_does_not_replay_the_discarded_wal(new_lab, first, behaviour):
     """The old primary's last segment reaches the archive after the failover. `first` starts first on the standby's host."""
     lab = new_lab()
-    archived.build(lab, data=4, wrap=commands_of(lab).install().wrap)
+    archived.build(lab, data=4, wrap=commands_of(lab).install().wrap, synchronous=0)
     archive, old, away = Archive(lab), lab["n1"], lab["n4"]
     away.power_off()
     archive.add_row()
@@ -246,7 +239,7 @@ def test_a_standby_that_missed_a_failover_does_not_replay_the_discarded_wal(new_
 def test_a_promotion_survives_one_bad_copy_of_a_segment_that_was_reported(new_lab):
     lab, spoiled = new_lab(), "$PWD/../spoiled"
     once = f'case %p in *RECOVERY*) test -e {spoiled}.armed || exit 1; mkdir {spoiled} && truncate -s 1M %p;; esac; true'
-    archived.build(lab, data=2, wrap=lambda command: f"{command} && {{ {once}; }}")
+    archived.build(lab, data=2, wrap=lambda command: f"{command} && {{ {once}; }}", synchronous=0)
     old, new = lab.data_hosts()
     old.replctl("cluster", "settings", "max_lag", "1GB")
     processes.send(old.walsenders()[0], signal.SIGSTOP)
@@ -298,7 +291,6 @@ def test_an_idle_synchronous_cluster_does_not_poll_the_archive(new_lab):
     lab = new_lab()
     calls = os.path.join(lab.dir, "calls")
     archived.build(lab, data=2, wrap=lambda command: f"echo %f >> {calls}; {command}")
-    set_mode(lab, 1)
     Archive(lab).add_row()
     wait_for(lambda: time.time() - os.path.getmtime(calls) > 30, 100, "half a minute without a call")
     size = os.path.getsize(calls)

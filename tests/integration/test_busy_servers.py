@@ -123,7 +123,7 @@ def test_a_join_that_cannot_stream_ends_although_the_archive_feeds_it(new_lab):
 def test_the_checkpoint_after_a_promotion_does_not_delay_degrading(new_lab):
     lab = new_lab()
     slow_disk.install(lab)
-    lab.build(data=2, settings_={**SETTINGS, "synchronous": "1", "degrade_delay": "3s"}, options={"postgres": slow_disk.SERVER})
+    lab.build(data=2, settings_={**SETTINGS, "degrade_delay": "3s"}, options={"postgres": slow_disk.SERVER})
     old, new = lab.data_hosts()
     wait_for(lambda: old.value("show synchronous_standby_names").startswith('ANY 1 ("n2"'), 30, "commits wait for the standby")
     # Its pages take a minute to write.
@@ -141,7 +141,7 @@ def test_a_former_primary_is_not_rewound_once_the_wal_after_the_fork_is_gone(new
     old, new = lab.data_hosts()
     old.sql("checkpoint")
     lab.network.cut_port(old.name, new.name, old.port)
-    old.sql("create table diverged ()")
+    old.sql("set synchronous_commit = local; create table diverged ()")
     old.power_off()
     wait_for(lambda: lab.primaries([new]), 60, "the standby takes over")
     first = new.value("select pg_walfile_name(pg_current_wal_lsn())")

@@ -76,6 +76,7 @@ def whole(lab, expected, limit):
     """Everybody streams from the right upstream, and a fresh row gets everywhere."""
     wait_for(lambda: {name: upstream(lab, name) for name in expected} == expected, limit, f"streaming {expected}")
     arrives(lab, expected)
+    lab.wait_synchronous(members=[host for host in lab.hosts.values() if host.daemon_runs()])
 
 
 def arrives(lab, names, limit=20):
@@ -136,7 +137,7 @@ def test_primary_dies(four):
         followers = {"n2": new, "n3": new, "n4": "n3"}
         followers.pop(new)
         whole(four, followers, 30)
-    assert not [write for write in record.lost(four[new]) if write.node != "n1"]
+    assert not record.lost(four[new])
     four.start_daemon(four["n1"])
     whole(four, {"n1": new, **followers}, 90)
 
@@ -167,7 +168,7 @@ def test_helps_in_synchronous_mode(four):
         wait_for(lambda: "n2" in names() and "n4" not in names(), 90, "n2 confirms again")
         whole(four, {"n2": "n1", "n3": "n1", "n4": "n3"}, 60)
     finally:
-        four.primary().replctl("cluster", "settings", "synchronous", "0")
+        four.primary().replctl("cluster", "settings", "synchronous", "1")
 
 
 def test_a_standby_that_synchronous_mode_needs_is_not_cascaded(new_lab):

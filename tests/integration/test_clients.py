@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from conftest import Shelf, needs_product
+from conftest import DEGRADE_DELAY, Shelf, needs_product
 from lab import drivers, network, outage
 from lab.lab import wait_for
 from lab.manual import example, examples, missing_lines
@@ -71,14 +71,12 @@ def test_a_long_query_is_not_cut_off(lab, programs):
 
 
 def test_a_commit_that_waits_for_degrade_delay_succeeds(lab, programs):
-    lab.wait_healthy(90).replctl("cluster", "settings", "synchronous", "1")
     outage.lead_with(lab, "n1")
     wait_for(lambda: lab["n1"].sql("select 1 from pg_stat_replication where sync_state <> 'async'"), 30, "commits wait for n2")
     with outage.applications(lab, programs, ["haproxy", *DIRECT]) as running:
         _, waits = outage.play(lab, "lost_standby", running)
         assert {name: each.errors for name, each in running.items() if each.errors} == {}
-    assert min(waits.values()) > 5
-    lab.wait_healthy(90).replctl("cluster", "settings", "synchronous", "0")
+    assert min(waits.values()) > DEGRADE_DELAY - 1
 
 
 def test_the_timeouts_follow_the_cluster(lab):
@@ -86,7 +84,7 @@ def test_the_timeouts_follow_the_cluster(lab):
     for key, value in (("lease_duration", "12s"), ("degrade_delay", "30s")):
         primary.replctl("cluster", "settings", key, value)
     printed = drivers.dsn(lab)
-    for key, value in (("lease_duration", "6s"), ("degrade_delay", "10s")):
+    for key, value in (("lease_duration", "6s"), ("degrade_delay", "5s")):
         primary.replctl("cluster", "settings", key, value)
     assert {"connect_timeout=4", "tcp_user_timeout=6000"} <= set(printed["writes"]["libpq"].split())
     assert "socketTimeout=54&" in printed["writes"]["jdbc"] and "socketTimeout=59&" in printed["pooled"]["jdbc"]

@@ -369,7 +369,7 @@ def test_removed_wal_is_recognised_less_than_a_segment_behind(duo):
 
 
 def test_the_only_standby_is_cloned_while_commits_wait_for_it(new_lab):
-    lab = new_lab().build(data=2, settings_={**PATIENT, "synchronous": "1", "strict": "on"})
+    lab = new_lab().build(data=2, settings_={**PATIENT, "strict": "on"})
     primary, standby = roles(lab)
     standby.stop_daemon()
     standby.stop_server()

@@ -10,7 +10,7 @@ from lab.consumers import Archiver
 from lab.lab import wait_for
 from lab.sql import TimedOut
 
-STRICT = {**SETTINGS, "synchronous": "1", "strict": "on"}
+STRICT = {**SETTINGS, "strict": "on"}
 
 
 def wait_for_quorum(primary, standbys):
@@ -78,7 +78,7 @@ def test_a_restore_command_that_returns_unfinished_segments_is_reported(new_lab,
 
 def test_many_commits_of_one_statement_are_not_one_long_wait(new_lab):
     lab = new_lab()
-    primary, standby = lab.build(data=2, settings_={**PATIENT, "synchronous": "1", "degrade_delay": "3s"}).data_hosts()
+    primary, standby = lab.build(data=2, settings_={**PATIENT, "degrade_delay": "3s"}).data_hosts()
     wait_for_quorum(primary, 1)
     slow_link.set_distance(lab, 0.02)
     standby.sql("select pg_wal_replay_pause()")

@@ -71,7 +71,7 @@ def survives_a_rewind(lab):
     standby, = others(lab, old)
     standby.replctl("cluster", "crosscheck")
     lab.network.cut(old.name, "drop")
-    old.sql("create table lost ()")
+    old.sql("set synchronous_commit = local; create table lost ()")
     new = lose_and_return(lab, old, lab.network.heal)
     assert new is standby and old.value("select to_regclass('lost')") is None
     old.replctl("standby", "switchover", limit=120)

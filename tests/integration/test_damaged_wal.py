@@ -6,12 +6,12 @@ import signal
 
 import pytest
 
-from conftest import SETTINGS
+from conftest import ASYNCHRONOUS, SETTINGS
 from hosts import events
 from lab.lab import holds_for, wait_for
 from lab.manual import example
 
-STRICT = {**SETTINGS, "synchronous": "1", "strict": "on"}
+STRICT = {**SETTINGS, "strict": "on"}
 ORDERS = 60
 
 
@@ -71,7 +71,7 @@ def follow_advice(lab, host):
 
 
 @pytest.mark.parametrize("replay", ["paused", "delayed"])
-@pytest.mark.parametrize("data, settings", [(3, None), (2, None), (3, SETTINGS)], ids=["three", "pair", "asynchronous"])
+@pytest.mark.parametrize("data, settings", [(3, None), (2, None), (3, ASYNCHRONOUS)], ids=["three", "pair", "asynchronous"])
 def test_a_winner_with_damaged_wal_gives_way_to_an_intact_copy(new_lab, data, settings, replay):
     lab = build(new_lab, data, settings)
     old, damaged, *intact = lab.data_hosts()

@@ -151,7 +151,7 @@ def test_a_base_backup_that_was_put_there_by_hand_becomes_a_standby(trio):
         file.write(f"unix_socket_directories = '{standby.run_dir}'\n")
     pathlib.Path(standby.data, "by-hand").touch()
     sandbox.give(f"{standby.data}/by-hand")
-    primary.sql("create table after_the_backup as select 1")
+    primary.sql("create table after_the_backup as select 1", deadline=30)
     trio.start_daemon(standby)
     assert trio.wait_healthy(60) is primary
     wait_for(lambda: standby.value("table after_the_backup"), 20, "it has the later rows")

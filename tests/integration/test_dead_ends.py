@@ -85,7 +85,7 @@ def test_a_diverged_standby_starts_although_the_archive_has_other_wal_at_its_che
     archived.expect_a_dead_end(trio)
     rogue.stop_daemon()
     rogue.value("select pg_promote()")
-    rogue.sql("select pg_logical_emit_message(true, 'lab', repeat('x', 100000)); checkpoint")
+    rogue.sql("set synchronous_commit = local; select pg_logical_emit_message(true, 'lab', repeat('x', 100000)); checkpoint")
     rogue.stop_server("immediate")   # a shutdown checkpoint would begin a segment, where every timeline has a record
     rogue.run("touch", os.path.join(rogue.data, "standby.signal"))
     rogue.start_server(60)
@@ -111,6 +111,7 @@ def await_election(host):
 
 def test_wal_that_is_archived_after_an_election_reaches_the_next_promotion(trio, archive):
     """No promotion starts while the guards hang. Meanwhile the last segment of the lost primary reaches the archive."""
+    trio.set_synchronous(0)
     old = trio.primary()
     standbys = [host for host in trio.data_hosts() if host is not old]
     archive.add_row()
@@ -330,6 +331,7 @@ def test_a_node_that_leaves_is_told_of_the_archive(trio):
 @pytest.mark.parametrize("archive_works", [True, False])
 def test_the_primary_fails_in_the_middle_of_a_record(trio, archive, archive_works):
     """Every host has the segment with the first part of the record, and nobody has the rest."""
+    trio.set_synchronous(0)
     old = trio.primary()
     standbys = [host for host in trio.data_hosts() if host is not old]
     old.replctl("cluster", "settings", "max_lag", "1GB")

@@ -35,7 +35,7 @@ def lose_row_2(lab):
 def test_a_restore_ends_on_the_new_timeline_of_a_quiet_cluster(new_lab):
     """The former primary is cut off, but still reaches the archive."""
     lab = new_lab()
-    archived.build(lab, data=2)
+    archived.build(lab, data=2, synchronous=0)
     archive, discarded = Archive(lab), lose_row_2(lab)
     late = pathlib.Path(archive.path, discarded)
     late.write_bytes(pathlib.Path(lab["n1"].data, "pg_wal", discarded).read_bytes())
@@ -47,7 +47,7 @@ def test_a_restore_ends_on_the_new_timeline_of_a_quiet_cluster(new_lab):
 
 def test_a_former_primary_withholds_discarded_wal_and_rejoins(new_lab):
     lab = new_lab()
-    archived.build(lab, data=2)
+    archived.build(lab, data=2, synchronous=0)
     archive_with(lab["n2"], "false")
     archive, discarded = Archive(lab), lose_row_2(lab)
     lab.start_daemon(lab["n1"])

@@ -11,7 +11,6 @@ from lab import consumers, crash_points, http, settings
 from lab.lab import holds_for, wait_for, writes_continue
 
 OPTIONS = {"hba": "host all repld {net} scram-sha-256\nhost replication repld {net} scram-sha-256\n", "postgres": consumers.SERVER}
-SYNCHRONOUS = dict(PATIENT, synchronous=1)
 
 
 @pytest.fixture(name="lab")
@@ -19,7 +18,7 @@ def lab_fixture(new_lab):
     needs_product()
     lab = new_lab()
     crash_points.install(lab)
-    return lab.build(data=3, settings_=SYNCHRONOUS, options=OPTIONS)
+    return lab.build(data=3, settings_=PATIENT, options=OPTIONS)
 
 
 def dissolve(host, *words, check=True):
@@ -31,7 +30,7 @@ def wait_synchronous(primary):
 
 
 def create_again(lab):
-    lab.create("n1", **SYNCHRONOUS)
+    lab.create("n1", **PATIENT)
     for name in ("n2", "n3", "w"):
         lab.join(lab[name], lab["n1"])
     assert lab.wait_healthy(60) is lab["n1"]
@@ -152,7 +151,7 @@ def test_a_former_member_joins_the_next_cluster_while_it_is_polled(lab):
     """The node has no cluster state between its admission and the first heartbeat."""
     n1, n2, _ = lab.data_hosts()
     dissolve(n1)
-    lab.create("n1", **SYNCHRONOUS)
+    lab.create("n1", **PATIENT)
     lab.network.spoil(0.1, 0, 0)
     joined = threading.Event()
 

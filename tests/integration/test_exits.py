@@ -3,7 +3,9 @@ import os
 import re
 import shutil
 
-from conftest import LEASE, SETTINGS
+import pytest
+
+from conftest import ASYNCHRONOUS, LEASE, MODES, SETTINGS
 from lab import sandbox
 from lab.lab import holds_for, wait_for
 from lab.pki import Site
@@ -118,18 +120,20 @@ def test_both_sides_are_forced(new_lab):
     wait_for(lambda: orders(n1) == ["n2"], 20, "n1 has the chosen data")
 
 
-def test_a_paused_primary_is_lost_with_manual_failover(new_lab):
-    lab = new_lab().build(data=2, witness=True, settings_={**SETTINGS, "failover": "manual"})
+@pytest.mark.parametrize("synchronous, action", [(1, "accept_data_loss"), (0, "promote")], ids=["sync", "async"])
+def test_a_paused_primary_is_lost_with_manual_failover(new_lab, synchronous, action):
+    """A paused synchronous primary may have continued alone."""
+    lab = new_lab().build(data=2, witness=True, settings_={**SETTINGS, "failover": "manual", "synchronous": synchronous})
     lab["n1"].replctl("cluster", "pause")
     lab["n1"].power_off()
     follow(lab, recommendation(lab["w"], "resume_force"), "--yes")
-    follow(lab, recommendation(lab["w"], "promote"))
+    follow(lab, recommendation(lab["w"], action), *["--yes"] * synchronous)
     assert lab.primaries([lab["n2"]]) == [lab["n2"]]
 
 
 def test_a_standby_that_lacks_commits(new_lab):
-    """After a power cut it waits for the primary. In synchronous mode it needs --accept-data-loss."""
-    lab = new_lab().build(data=2, witness=True, settings_=SETTINGS)
+    """In asynchronous mode it waits for the primary after a power cut. In synchronous mode it needs --accept-data-loss."""
+    lab = new_lab().build(data=2, witness=True, settings_=ASYNCHRONOUS)
     n1, n2, witness = lab["n1"], lab["n2"], lab["w"]
     n2.power_off()
     n1.sql("create table orders as select 'kept'::text as note from generate_series(1, 20000)")
@@ -148,6 +152,7 @@ def test_a_standby_that_lacks_commits(new_lab):
     for key, value in (("degrade_delay", "1s"), ("synchronous", "1")):
         primary.replctl("cluster", "settings", key, value)
     wait_for(lambda: standby.name in primary.value("show synchronous_standby_names"), 20, "synchronous mode")
+    lab.wait_healthy()
     standby.power_off()
     order(primary, "lost")
     primary.power_off()
@@ -185,8 +190,10 @@ def test_accepting_data_loss_does_not_wait_for_wal_that_cannot_be_fetched(new_la
     assert lab.primaries([n2, n3]) == [n2]
 
 
-def test_a_promotion_does_not_discard_the_commits_of_a_server_that_is_down(new_lab):
-    lab = new_lab().build(data=3, witness=False, settings_={**SETTINGS, "failover": "manual", "file_edits": "off"})   # n2 cannot copy them
+@pytest.mark.parametrize("synchronous", MODES.values(), ids=MODES)
+def test_a_promotion_does_not_discard_the_commits_of_a_server_that_is_down(new_lab, synchronous):
+    values = {"failover": "manual", "file_edits": "off", "synchronous": synchronous}   # n2 cannot copy them
+    lab = new_lab().build(data=3, witness=False, settings_={**SETTINGS, **values})
     n1, n2, n3 = lab.data_hosts()
     lab.network.cut_port(n1.name, n2.name, n1.port)
     n1.sql("create table orders as select 'kept'::text as note")

@@ -12,32 +12,21 @@ from lab.lab import PATIENCE, holds_for, wait_for
 from lab.settings import repld_text, write_file, write_repld
 
 
-def crash(lab, record):
-    """(old, new, a moment just before the kill up to which all writes were replicated)"""
-    primary = lab.primary()
-    wait_for(lambda: len(record.acknowledged(primary.name)) > 100, 20, "writes on the primary")
-    replicated = lab.wait_replicated(primary)
-    old, new, _ = lab.crash_primary(record)
-    return old, new, replicated
-
-
 def judge(record, kills, new):
-    """No overlap, and nothing lost but the last writes of a killed primary, which it had not yet sent."""
+    """No overlap, and nothing lost."""
     chain = [kills[0][0].name]
     for old, elected, _ in kills:
         if elected is not old:
             chain.append(elected.name)
     assert [reign.node for reign in record.reigns()] == chain
-    for write in record.lost(new):
-        assert any(old is not elected and write.node == old.name and moment < write.end < record.first(elected.name, after=moment)
-                   for old, elected, moment in kills), write
+    assert record.lost(new) == []
 
 
 @pytest.mark.main
 def test_crash_failover(trio):
     term = trio.show()["term"]
     with trio.writers() as record:
-        kills = [crash(trio, record)]
+        kills = [trio.crash_primary(record)]
     old, new, moment = kills[0]
     judge(record, kills, new)
     print(f"{old.name} to {new.name}: longest gap {record.longest_gap(since=moment).seconds * 1000:.0f} ms, "
@@ -56,7 +45,7 @@ def test_a_large_demote_margin_allows_a_promotion(new_lab):
 
 def test_three_in_a_row(trio):
     with trio.writers() as record:
-        kills = [crash(trio, record) for _ in range(3)]
+        kills = [trio.crash_primary(record) for _ in range(3)]
     judge(record, kills, kills[-1][1])
     # The servers themselves were judged above; the view of them is up to an interval older.
     wait_for(lambda: len({node["timeline"] for node in trio.show()["nodes"]
@@ -90,7 +79,7 @@ def test_a_primary_that_is_lost_with_unsent_wal_is_rewound(trio):
     wait_for(lambda: all(host.sql("select n from rewound") for host in standbys), 30, "the standbys have the first row")
     for host in standbys:
         trio.network.cut_port(old.name, host.name, old.port)
-    old.sql("insert into rewound values (2)")
+    old.sql("set synchronous_commit = local; insert into rewound values (2)")
     # pg_rewind changes files in place; a clone makes new ones.
     path = os.path.join(old.data, old.value("select pg_relation_filepath('rewound')"))
     with open(path, "rb") as table:
@@ -127,6 +116,7 @@ def test_primary_host_loses_power(trio):
         new = trio.wait_healthy(60)
     assert new is not old
     assert [reign.node for reign in record.reigns()] == [old.name, new.name]
+    assert record.lost(new) == []
     print(f"longest gap {record.longest_gap(since=moment).seconds:.2f} s")
 
 
@@ -162,6 +152,7 @@ def _next_primary(lab, members):
 def test_the_source_of_a_rewind_is_lost(trio):
     """The old primary was rewound and waits for WAL that its source has written meanwhile. Then that host dies, and the next
     primary never had this WAL: no start and no second rewind brings the old one back, a clone does."""
+    trio.set_synchronous(0)
     old = trio.primary()
     old.replctl("cluster", "settings", "rejoin", "clone")
     told = len(old.log_text())

@@ -83,6 +83,7 @@ def crash_with_unsent_rows(lab, rows):
 
 
 def test_unsent_wal_is_lost_as_predicted_but_never_more_than_max_lag(lab):
+    lab.set_synchronous(0)
     row, details = whatif_details(lab)
     assert row["data_loss"] == "possible" and "file_edits" in details
     old = lab.primary()
@@ -99,13 +100,11 @@ def test_unsent_wal_is_lost_as_predicted_but_never_more_than_max_lag(lab):
 
 
 def test_synchronous_mode_loses_nothing(lab):
-    configure(lab, synchronous="1")
     wait_for(lambda: whatif_details(lab)[0]["data_loss"] == "none", 30, "a standby is synchronous")
     assert "file_edits" not in whatif_details(lab)[1]
     with lab.writers(pace=0) as record:
         lab.crash_primary(record)
     assert record.lost(lab.wait_healthy(60)) == []
-    configure(lab, synchronous="0")
 
 
 def test_a_slot_without_a_copy_is_not_ready_and_an_existing_copy_stays_ready(lab):
@@ -186,6 +185,7 @@ def test_an_interrupted_rewind_ends_with_a_clone(lab):
 
 def test_a_torn_record_stays_until_a_printed_command_is_run(lab):
     """Every host has the segment with the first part of the record, and nobody has the rest."""
+    lab.set_synchronous(0)
     old = lab.primary()
     standbys = others(lab, old)
     configure(lab, max_lag="1GB", primary_wait="0s")

@@ -6,7 +6,7 @@ import pytest
 
 import archived
 from archived import Archive, register_has, timeline_of
-from hosts import events, lose_and_return, others
+from hosts import lose_and_return, others
 from lab.lab import holds_for, wait_for
 
 
@@ -14,8 +14,6 @@ from lab.lab import holds_for, wait_for
 def lab(new_lab):
     made = new_lab()
     archived.build(made, data=2)
-    made["n1"].replctl("cluster", "settings", "synchronous", "1")
-    wait_for(lambda: events(made["n1"], "synchronous"), 30, "synchronous mode")
     Archive(made).add_row()
     return made
 
@@ -124,7 +122,7 @@ def test_standbys_read_the_archive_again_once_it_is_clean(lab):
     for file in rest:
         file.unlink()
     wait_for(lambda: not register_has(lab["n2"], "tainted"), 90, "the archive is clean")
-    lab["n1"].replctl("cluster", "settings", "synchronous", "0")
+    lab.set_synchronous(0)
     lab.network.cut_port("n2", "n1", lab["n1"].port)
     archived.break_stream(lab["n2"])
     row, _ = Archive(lab).add_row()

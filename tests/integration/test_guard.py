@@ -49,7 +49,7 @@ def test_daemon_does_not_come_back(trio, number):
 
 def test_an_orderly_stop_loses_no_commit(new_lab):
     """The walsender is held up until the server stops accepting connections, so there is always unsent WAL."""
-    lab = new_lab().build(data=2, settings_={**PATIENT, "demote_margin": "50%"})
+    lab = new_lab().build(data=2, settings_={**PATIENT, "demote_margin": "50%", "synchronous": "0"})
     old = lab.primary()
     with lab.writers() as record:
         wait_writes(record, old)

@@ -69,13 +69,12 @@ def appended(host, text):
 
 @pytest.fixture
 def synchronous_trio(trio):
-    settings(trio, synchronous=1)
     for host in standbys(trio):
         wait_synchronous(trio, host)
     yield trio
     trio.network.heal()
     trio.wait_healthy(90)
-    settings(trio, synchronous=0, degrade_delay="10s")
+    settings(trio, degrade_delay="5s")
     expect_no_problem(trio)
 
 
@@ -111,6 +110,7 @@ def test_created_strict(new_lab):
 
 def test_a_failing_task_is_reported(trio):
     """repld may not edit the file, so the commit rule cannot be set."""
+    trio.set_synchronous(0)
     primary = trio.primary()
     with appended(primary, "wal_keep_segments = 8\n") as path:
         os.chmod(path, 0o400)
@@ -120,7 +120,6 @@ def test_a_failing_task_is_reported(trio):
         expect_problem(trio, primary, "could not change synchronous_standby_names: PostgreSQL cannot reload its configuration")
     expect_no_problem(trio)
     assert primary.value("show synchronous_standby_names").startswith("ANY 1 (")
-    settings(trio, synchronous=0)
 
 
 def test_subscription_and_local_commits_are_reported(synchronous_trio):

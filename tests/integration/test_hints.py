@@ -65,10 +65,9 @@ def gone_for_good(name):
 def without_synchronous_standby(**values):
     @cause
     def lost(lab):
-        with cluster_settings(lab, degrade_delay="1s", synchronous="1", **values):
-            wait_for(lambda: "n2" in lab["n1"].value("show synchronous_standby_names"), 30, "n2 is synchronous")
-            with powered_off(lab["n2"]):
-                yield
+        # The hint changes "synchronous", which is then restored too.
+        with cluster_settings(lab, degrade_delay="1s", synchronous="1", **values), powered_off(lab["n2"]):
+            yield
     return lost
 
 
@@ -138,8 +137,7 @@ def asynchronous_subscription(lab):
     n1 = lab["n1"]
     n1.sql(f"create subscription feed connection 'host={n1.dir}/none' publication p with (connect = false)")
     n1.sql("alter subscription feed enable")
-    with cluster_settings(lab, synchronous="1"):
-        yield
+    yield
     for statement in ("alter subscription feed disable", "alter subscription feed set (slot_name = none)", "drop subscription feed"):
         n1.sql(statement)
 
@@ -445,13 +443,6 @@ def pending_restart(lab):
     assert {host.value("show max_files_per_process") for host in lab.data_hosts()} == {value}
 
 
-@cause
-def synchronous(lab):
-    with cluster_settings(lab, synchronous="1"):
-        wait_for(lambda: "n2" in lab["n1"].value("show synchronous_standby_names"), 30, "n2 is synchronous")
-        yield
-
-
 def next_command(lab):
     """The first command that `doctor` advises, as (host, words); True if it finds nothing."""
     findings = lab["w"].replctl("doctor", form="json", check=False, limit=60).json["findings"]
@@ -468,7 +459,7 @@ def next_command(lab):
 
 @pytest.mark.parametrize("states", [
     case("restart_with_paused_replay", [pending_restart, after("n2", "standby replay pause")]),
-    case("restart_in_a_pause", [synchronous, pending_restart, after("n2", "standby replay pause"), after("n1", "cluster pause")]),
+    case("restart_in_a_pause", [pending_restart, after("n2", "standby replay pause"), after("n1", "cluster pause")]),
     case("restart_with_a_drained_standby", [pending_restart, after("n1", "node drain n2")]),
     case("restart_with_a_stopped_standby", [pending_restart, stopped_in_a_pause]),
     case("missing_directory", [missing_data_directory]),

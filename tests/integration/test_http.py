@@ -22,8 +22,9 @@ CODES = {
     "/replica": (503, 200, 503),
     "/replica?lag=16MB": (503, 200, 503),
     "/read-only": (200, 200, 503),
-    "/synchronous": (503, 503, 503),
-    "/asynchronous": (503, 200, 503),
+    "/synchronous": (503, 200, 503),
+    "/read-only-sync": (200, 200, 503),
+    "/asynchronous": (503, 503, 503),
     "/health": (200, 200, 200),
     "/liveness": (200, 200, 200),
     "/readiness": (200, 200, 200),
@@ -88,17 +89,11 @@ def test_codes(trio):
     assert told["role"] == "standby" and told["leader"] == primary.node_name and told["streaming"], told
 
 
-def test_synchronous_standby(trio):
+def test_asynchronous_standbys(trio):
     primary = trio.primary()
-    primary.replctl("cluster", "settings", "synchronous", "1")
-    try:
-        # With one confirmation asked for, both standbys may be the ones that confirm.
-        wait_for(lambda: 200 in codes(trio, primary, "/synchronous")[1:3], 30, "a synchronous standby")
-        assert codes(trio, primary, "/synchronous")[0] == 503
-        assert codes(trio, primary, "/read-only-sync")[0] == 200
-    finally:
-        primary.replctl("cluster", "settings", "synchronous", "0")
-    wait_for(lambda: codes(trio, primary, "/synchronous") == [503] * 4, 30, "none any more")
+    trio.set_synchronous(0)
+    wait_for(lambda: codes(trio, primary, "/synchronous") == [503] * 4, 30, "no standby is synchronous")
+    assert codes(trio, primary, "/asynchronous") == [503, 200, 200, 503]
 
 
 def test_cluster_and_metrics(trio):

@@ -13,8 +13,6 @@ def build(new_lab, data=2, **values):
     lab = new_lab()
     slow_disk.install(lab)
     lab.build(data=data, witness=data == 2, settings_={**PATIENT, **values}, options={"postgres": slow_disk.SERVER})
-    if "synchronous" in values:
-        wait_for(lambda: all(name in lab["n1"].value("show synchronous_standby_names") for name in ("n2", "n3")), 30, "synchronous mode")
     lab["n1"].sql("create table kept as select 1 as n; checkpoint; select pg_switch_wal()", deadline=60)
     for host in lab.data_hosts():
         wait_for(lambda host=host: host.sql("table kept"), 30, f"{host.name} has the row")
@@ -76,7 +74,7 @@ def test_a_node_joins_while_the_deciding_voter_has_a_slow_disk(new_lab):
 
 
 def test_a_node_joins_a_slow_primary_and_becomes_synchronous(new_lab):
-    lab = build(new_lab)
+    lab = build(new_lab, synchronous="0")
     primary, joiner = lab["n1"], lab.add("n3", 3)
     server = primary.postmaster()
     slow_disk.slow_fsync(primary, 2)
@@ -121,7 +119,7 @@ def test_a_failover_is_possible_as_soon_as_a_slow_witness_has_joined(new_lab):
 
 @pytest.mark.parametrize("event", ["lost_host", "crash", "switchover"])
 @pytest.mark.parametrize("slow", ["n1", "n2", "n3"])
-@pytest.mark.parametrize("values", [{}, {"synchronous": "1"}], ids=["async", "sync"])
+@pytest.mark.parametrize("values", [{"synchronous": "0"}, {"synchronous": "1"}], ids=["async", "sync"])
 def test_a_data_node_has_a_slow_disk(new_lab, values, slow, event):
     lab = build(new_lab, data=3, **values)
     old, new, _ = lab.data_hosts()
@@ -140,7 +138,7 @@ def test_a_data_node_has_a_slow_disk(new_lab, values, slow, event):
     holds_for(20, lambda: new.postmaster() == server, "it stays the primary")
 
 
-@pytest.mark.parametrize("values", [{}, {"synchronous": "1"}], ids=["async", "sync"])
+@pytest.mark.parametrize("values", [{"synchronous": "0"}, {"synchronous": "1"}], ids=["async", "sync"])
 def test_hosts_are_half_a_second_apart(new_lab, values):
     lab = build(new_lab, data=3, **values)
     first, second, third = lab.data_hosts()
@@ -168,7 +166,7 @@ def test_a_join_and_a_forced_promotion_over_long_links(new_lab):
 
 
 def test_a_candidate_catches_up_over_a_long_link(new_lab):
-    lab = build(new_lab, data=3, synchronous="1")
+    lab = build(new_lab, data=3)
     old, new, _ = lab.data_hosts()
     old.replctl("node", "set", "n3", "priority=0")
     old.sql("insert into kept select 1 from generate_series(1, 50000)")
@@ -181,7 +179,7 @@ def test_a_candidate_catches_up_over_a_long_link(new_lab):
 
 
 def test_a_standby_that_gives_no_wal_does_not_block_an_asynchronous_failover(new_lab):
-    lab = build(new_lab, data=3)
+    lab = build(new_lab, data=3, synchronous="0")
     old, new, ahead = lab.data_hosts()
     old.replctl("node", "set", "n3", "priority=0")
     for source in (old, ahead):
@@ -194,7 +192,7 @@ def test_a_standby_that_gives_no_wal_does_not_block_an_asynchronous_failover(new
 
 
 def test_unsent_wal_arrives_over_a_lossy_link(new_lab):
-    lab = build(new_lab)
+    lab = build(new_lab, synchronous="0")
     old, new = lab.data_hosts()
     slow_link.set_distance(lab, 0.3, 0.01)
     lab.network.cut_port("n1", "n2", old.port)
@@ -205,7 +203,7 @@ def test_unsent_wal_arrives_over_a_lossy_link(new_lab):
     assert new.value("select count(*) from kept") == 15002
 
 
-@pytest.mark.parametrize(("values", "can_fetch"), [({"synchronous": "1"}, True), ({}, True), ({}, False)],
+@pytest.mark.parametrize(("values", "can_fetch"), [({"synchronous": "1"}, True), ({"synchronous": "0"}, True), ({"synchronous": "0"}, False)],
                          ids=["sync", "async", "fetch_fails"])
 def test_a_ready_standby_fetches_the_lead_of_a_slow_one(new_lab, values, can_fetch):
     lab = build(new_lab, data=3, **values)

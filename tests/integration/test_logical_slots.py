@@ -411,7 +411,7 @@ def test_a_consumer_that_is_ahead_of_the_new_primary_loses_its_slot(lab):
     def lose_unsent_wal(host):
         for (pid,) in host.sql("select pid from pg_stat_replication"):
             processes.send(pid, signal.SIGSTOP)
-        host.sql("insert into items values (-4)")
+        host.sql("set synchronous_commit = local; insert into items values (-4)")
         assert changes(host, "eager") == {-4}
         copies(host)  # sends the position to the standbys
         host.power_off()
@@ -483,7 +483,7 @@ def test_two_clusters_subscribe_to_each_other(new_lab):
         data[0].start_server()
         for host in members:
             lab.start_daemon(host)
-        lab.create(data[0].name, **SETTINGS, synchronous=1)
+        lab.create(data[0].name, **SETTINGS)
         for host in members[1:]:
             lab.join(host, data[0], replace=True)
         lab.wait_healthy(60, members)
@@ -549,7 +549,7 @@ def test_consumers_wait_for_the_standbys_but_not_for_long(new_lab):
 def test_endurance(new_lab):
     """10 switchovers, 5 crashes and 3 lost hosts in synchronous mode. Only a consumer that may be ahead needs an operator."""
     lab = new_lab()
-    primary = build(lab, synchronous=1).primary()
+    primary = build(lab).primary()
     subscriber = start_subscriber(lab)
     consumers.subscribe(subscriber, lab.data_hosts(), "reports")
     with Load(lab.data_hosts()) as load:

@@ -642,7 +642,7 @@ def test_lost_rows_are_saved_after_a_promotion_by_hand(duo):
     standby.power_off()
     standby.start_server()
     standby.sql("select pg_promote()", deadline=60)
-    standby.sql("insert into by_hand values (1)")
+    standby.sql("set synchronous_commit = local; insert into by_hand values (1)")
     standby.stop_server()
     duo.start_daemon(standby)
     primary.replctl("cluster", "resume")
@@ -663,13 +663,13 @@ def test_a_rejoin_that_is_repeated_without_the_primary_adds_no_failed_report(duo
     primary.sql(f"revoke {right} from repld", database="repld")   # pg_rewind needs it
     standby.stop_daemon()
     standby.sql("select pg_promote()", deadline=60)
-    standby.sql("create table repeated as select 1 as n")
+    standby.sql("set synchronous_commit = local; create table repeated as select 1 as n")
     duo.start_daemon(standby)
     wait_for(lambda: "pg_ls_dir" in standby.log_text(), 60, "pg_rewind has failed")
     with server_file(primary, "pg_hba.conf", first=f"host all,replication all {standby.address}/32 reject\n"):
         before = attempts()
         wait_for(lambda: attempts() > before + 1, 90, "an attempt has begun and failed")
-        primary.sql(f"grant {right} to repld", database="repld")
+        primary.sql(f"grant {right} to repld", database="repld", deadline=30)
     assert duo.wait_healthy(90) is primary
     incident, = primary.replctl("cluster", "lost", form="json", check=False).json["incidents"]
     assert incident["status"] != "failed"
@@ -687,7 +687,7 @@ def test_a_rewind_waits_until_the_primary_has_told_the_fork(duo):
         return standby.log_text().count("rejoining this node")
     standby.stop_daemon()
     standby.sql("select pg_promote()", deadline=60)
-    standby.sql("update blink set id = 2")
+    standby.sql("set synchronous_commit = local; update blink set id = 2")
     with server_file(primary, "pg_hba.conf", first=f"host replication all {standby.address}/32 reject\n"):
         before = attempts()
         duo.start_daemon(standby)

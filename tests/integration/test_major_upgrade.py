@@ -227,7 +227,7 @@ def test_a_host_dies(new_lab, dies, moment):
         back = time.monotonic_ns()
         wait_for(lambda: record.first(now.name, after=back), 30, "writes go on")
     assert [reign.node for reign in record.reigns()] == (["n1"] if now is primary else ["n1", "n2"])
-    assert now is not primary or not record.lost(now)   # a failover may lose WAL that was not sent
+    assert not record.lost(now)
     wait_for(lambda: not os.path.exists(journal), 60, "the journal is gone")
     cluster.leaves_nothing()
 

@@ -67,7 +67,7 @@ def test_synchronous(new_lab):
     """Commits wait for a standby again once there is one, and nothing acknowledged is lost."""
     cluster = Cluster(new_lab, data=3)
     lab, primary = cluster.lab, cluster.primary
-    for key, value in (("degrade_delay", "2s"), ("synchronous", "1"), ("strict", "on")):
+    for key, value in (("degrade_delay", "2s"), ("strict", "on")):
         primary.replctl("cluster", "settings", key, value)
 
     def waits():

@@ -25,7 +25,7 @@ def cluster():
                    f"  upgrade: {{to: 17, data_directory: '{standby.data}', stop: '{stop}; {stop}'}}\n")
         standby.options["yaml"] = settings.repld_text(standby).replace("postgres:\n", "postgres:\n" + service, 1)
         settings.write_repld(standby)
-        made.lab.start({**PATIENT, "synchronous": "1", "degrade_delay": "1s"})
+        made.lab.start({**PATIENT, "degrade_delay": "1s"})
         made.fill()
         yield made
     except BaseException:

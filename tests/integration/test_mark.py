@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from conftest import PATIENT, WITH_PASSWORD, Shelf, needs_product
+from conftest import PATIENT, PATIENT_LEASE, WITH_PASSWORD, Shelf, needs_product
 from hints import hint_of
 from guarded import unaided, wait_fenced
 from lab import sandbox
@@ -73,6 +73,7 @@ def made_primary(rogue):
     rogue.stop_daemon()
     rogue.stop_server()
     os.unlink(os.path.join(rogue.data, "standby.signal"))
+    rogue.empty_synchronous_list()
     rogue.start_server()
     rogue.sql("create table stray as select generate_series(1, 20000) as i")
     assert rogue.value("select timeline_id from pg_control_checkpoint()") >= 1
@@ -184,6 +185,7 @@ def test_state_directory_of_a_former_primary_is_lost(trio, checked):
             old.start_server()
             assert old.value("select pg_is_in_recovery()")
         else:
+            old.empty_synchronous_list()
             old.start_server()
             wait_writes(record, old)
         told, server = len(old.log_text()), old.postmaster()
@@ -216,7 +218,7 @@ def swap_data(host):
 
 def pause_with_snapshot(lab):
     """The snapshot of the primary lacks the table `kept`."""
-    primary = lab.build(data=2, settings_={**PATIENT, "synchronous": "1"})["n1"]
+    primary = lab.build(data=2, settings_=PATIENT)["n1"]
     primary.replctl("cluster", "pause")
     primary.stop_server()
     primary.run("cp", "-a", "pgdata", "snapshot")
@@ -229,6 +231,9 @@ def pause_with_snapshot(lab):
 
 def resume_and_clone(lab, winner, loser):
     wait_for(lambda: lab["n1"].replctl("cluster", "resume", check=False).code == 0, 60, "the pause ends")
+    if winner is not lab["n1"]:   # The primary may have continued alone in the pause, and its WAL is gone.
+        holds_for(PATIENT_LEASE, lambda: not lab.primaries(), "nobody is elected")
+        wait_for(lambda: winner.replctl("standby", "promote", "--accept-data-loss", "--yes"), 60, "an operator promotes the standby")
     wait_for(lambda: lab.primaries() == [winner], 60, "one primary")
     loser.replctl("standby", "clone", "--yes", limit=120)
     assert lab.wait_healthy(60) is winner
@@ -300,7 +305,7 @@ def test_other_configuration_and_a_way_out(new_lab, trio_shelf):
 @pytest.mark.parametrize("options", [{}, WITH_PASSWORD], ids=["trusted", "password_lost"])
 def test_a_stale_standby_is_not_adopted_unasked(new_lab, trio_shelf, options):
     trio_shelf.drop()
-    lab = new_lab().build(data=2, settings_={**SETTINGS, "synchronous": "1", "degrade_delay": "1s"}, options=options)
+    lab = new_lab().build(data=2, settings_={**SETTINGS, "degrade_delay": "1s"}, options=options)
     old, stale = lab.data_hosts()
     wait_for(lambda: stale.value("select count(*) from repld.nodes", database="repld") == 3, 20, "the standby knows the members")
     stale.power_off()
@@ -321,7 +326,7 @@ def test_a_stale_standby_is_not_adopted_unasked(new_lab, trio_shelf, options):
     assert adopt(stale).code == 2 and stale.value("select pg_is_in_recovery()") and mark(stale)
     assert adopt(stale, "--accept-data-loss", "--dry-run").code == 0
     made = adopt(old)
-    assert made.code == 0 and "synchronous=0" in made.err, made
+    assert made.code == 0 and "synchronous=1" in made.err, made
     old.sql("insert into kept values (2)", deadline=30)
 
 

@@ -24,7 +24,7 @@ def drill(lab):
         each.sql("select pg_reload_conf()")
     host.replctl("node", "leave")
     host.sql("select pg_promote()", deadline=60)
-    host.sql("create table drill as select generate_series(1, 50000)", deadline=60)
+    host.sql("set synchronous_commit = local; create table drill as select generate_series(1, 50000)", deadline=60)
     host.stop_server()
     return host
 
@@ -73,7 +73,7 @@ def test_an_exchanged_data_directory_is_found(trio, streams_first):
     for name in ("repld.member", "standby.signal"):
         os.unlink(os.path.join(host.data, name))
     host.start_server()
-    host.sql("create table drill ()")
+    host.sql("set synchronous_commit = local; create table drill ()")
     host.stop_server()
     host.run("touch", os.path.join(host.data, "standby.signal"))
     end = primary.value("select max(pg_logical_emit_message(true, 'lab', repeat('x', 100000))) from generate_series(1, 20)")

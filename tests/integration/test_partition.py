@@ -15,6 +15,7 @@ def read(host, name):
 
 
 @pytest.mark.parametrize("how", ["link", "drop"])
+@pytest.mark.usefixtures("mode")
 def test_primary_is_cut_off_and_comes_back(trio, how):
     old = trio.primary()
     old.sql("alter system set work_mem = '5432kB'")
@@ -39,8 +40,7 @@ def test_primary_is_cut_off_and_comes_back(trio, how):
     print(f"longest gap {gap.seconds:.2f} s, last of the old one {(record.last(old.name) - moment) / 1e9:+.2f} s, "
           f"acknowledged and lost {len(record.lost(new))}")
     assert [event["node_name"] for event in events(new, "elected") if event not in elections] == [new.name], "one election"
-    for write in record.lost(new):
-        assert write.node == old.name and write.end > replicated, "only what the cut kept from being sent"
+    assert record.wrongly_lost(new, lambda write: write.node == old.name and write.end > replicated) == []
     for name, text in kept.items():
         assert read(old, name) == text, f"{name} is the host's own"
     assert "work_mem = '5432kB'" in read(old, "postgresql.auto.conf")
@@ -51,6 +51,7 @@ def _rows(host):
     return host.value("select count(*) from lab_written")
 
 
+@pytest.mark.usefixtures("mode")
 def test_standby_is_cut_off(trio):
     primary = trio.primary()
     standby = next(host for host in trio.data_hosts() if host is not primary)
@@ -78,6 +79,7 @@ def test_standby_is_cut_off(trio):
     assert trio.show(primary)["term"] == term, "who comes back from a partition disturbs nobody (R19)"
 
 
+@pytest.mark.usefixtures("mode")
 def test_bridge_partition(trio):
     """Primary and one standby do not see each other, all others see both: nothing must happen."""
     primary = trio.primary()
@@ -95,6 +97,7 @@ def test_bridge_partition(trio):
     assert trio.show(primary)["term"] == term
 
 
+@pytest.mark.usefixtures("mode")
 def test_one_way_cut(trio):
     """Nothing the primary sends arrives: it must not go on because it still hears the others."""
     old = trio.primary()
@@ -109,6 +112,7 @@ def test_one_way_cut(trio):
         new = trio.wait_healthy(90)
     assert [reign.node for reign in record.reigns()] == [old.name, new.name]
     assert record.last(old.name) < moment + LEASE * 1e9
+    assert record.wrongly_lost(new, lambda write: write.node == old.name) == []
 
 
 def test_lost_quorum(trio):

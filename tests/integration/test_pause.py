@@ -9,7 +9,7 @@ import pytest
 
 import hints
 from compat.answers import ask
-from conftest import LEASE
+from conftest import DEGRADE_DELAY, LEASE
 from hosts import others
 from lab import processes
 from lab.lab import holds_for, wait_for, writes_continue
@@ -58,7 +58,7 @@ def test_paused_nobody_is_elected_until_resumed(trio):
     trio.wait_healthy(60)
 
 
-def test_paused_nothing_is_fenced(trio):
+def test_paused_nothing_is_fenced(trio, mode):
     primary = trio.primary()
     postmaster = primary.postmaster()
     primary.replctl("cluster", "pause")
@@ -67,11 +67,15 @@ def test_paused_nothing_is_fenced(trio):
         moment = time.monotonic_ns()
         trio.network.cut(primary.name, "link")
         holds_for(3 * LEASE, lambda: primary.postmaster() == postmaster and trio.primaries() == [primary], "the primary stays")
+        writes_continue(record, 0)
+        if mode == "sync":
+            assert record.longest_gap(since=moment).seconds < DEGRADE_DELAY + 2
+            moment = time.monotonic_ns()
         trio.network.heal()
         assert primary.stop_daemon() == 0
         holds_for(2 * LEASE, lambda: primary.postmaster() == postmaster and trio.primaries() == [primary], "the primary stays")
         writes_continue(record, 0)
-        assert record.interruptions(primary, moment) == []
+        assert (record.failed if mode == "sync" else record.interruptions)(primary, moment) == []
     trio.start_daemon(primary)
     wait_for(lambda: trio.show(primary)["leader"] == primary.node_name, 30, "the paused primary leads again")
     assert paused(primary)
@@ -106,7 +110,7 @@ def test_pause_with_an_end(trio):
     assert refused.code == 1 and "--for" in refused.err, refused
 
 
-def test_resume_by_force(trio):
+def test_resume_by_force(trio, mode):
     primary = trio.primary()
     standby = others(trio, primary)[0]
     primary.replctl("cluster", "pause")
@@ -126,6 +130,9 @@ def test_resume_by_force(trio):
     assert trio.primaries([standby]) == []
     standby.replctl("cluster", "resume", "--force", "--yes")
     rest = others(trio, primary)
+    if mode == "sync":
+        holds_for(2 * LEASE, lambda: not trio.primaries(rest), "nobody is elected: the primary may have continued alone")
+        standby.replctl("standby", "promote", "--accept-data-loss", "--yes")
     wait_for(lambda: len(trio.primaries(rest)) == 1, 40, "a primary without the old one")
     trio.start_daemon(primary)
     trio.wait_healthy(90)
@@ -206,7 +213,7 @@ def test_a_second_primary_is_rewound_when_the_pause_ends(trio, hosts):
     primary, rogue, _ = hosts
     rogue.stop_daemon()
     rogue.value("select pg_promote()", deadline=30)
-    rogue.sql("insert into orders values (1)")
+    rogue.sql("set synchronous_commit = local; insert into orders values (1)")
     primary.sql("insert into orders values (2)")
     trio.start_daemon(rogue)
     wait_for(lambda: not rogue.postmaster(), 20, "it is fenced")

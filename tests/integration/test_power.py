@@ -44,8 +44,9 @@ def one_at_a_time(record, since):
 
 
 @pytest.mark.parametrize("order", list(itertools.permutations(["n1", "n2", "n3"])), ids="-".join)
+@pytest.mark.usefixtures("mode")
 def test_all_hosts_in_every_order(trio, order):
-    """Fault B3, asynchronous: nothing is lost but WAL that had not been sent."""
+    """Fault B3: nothing is lost but, in asynchronous mode, WAL that had not been sent."""
     turn = list(itertools.permutations(["n1", "n2", "n3"])).index(order)
     hosts = [trio[name] for name in order]
     hosts.insert(turn % 4, trio["w"])
@@ -60,10 +61,10 @@ def test_all_hosts_in_every_order(trio, order):
           f"lost {len(record.lost(new))}")
     # All clients were cut off when the power went, so the writes after it are one reign.
     assert {write.node for write in record.begun_after(None, off)} == {new.name}
-    for write in record.lost(new):
-        assert write.node == before.name and replicated < write.end and write.start < off, write
+    assert record.wrongly_lost(new, lambda write: write.node == before.name and replicated < write.end and write.start < off) == []
 
 
+@pytest.mark.usefixtures("mode")
 def test_quick_reboot_of_the_primary(trio):
     """Fault B1: the machine is back before its lease has run out; its server is not writable before it is elected anew."""
     old = trio.primary()
@@ -79,25 +80,12 @@ def test_quick_reboot_of_the_primary(trio):
         new = settled(trio, record)
     assert trio.show(new)["term"] > term
     one_at_a_time(record, replicated)
-    for write in record.lost(new):
-        assert write.node == old.name and replicated < write.end and write.start < off, write
-
-
-@pytest.fixture
-def synchronous(trio):
-    """Every commit is confirmed by a standby."""
-    leader = trio.primary()
-    leader.replctl("cluster", "settings", "synchronous", "1")
-    wait_for(lambda: leader.value("show synchronous_standby_names") != "", 30, "commits wait for a standby")
-    trio.wait_healthy(60)
-    yield trio
-    trio.primary().replctl("cluster", "settings", "synchronous", "0")
+    assert record.wrongly_lost(new, lambda write: write.node == old.name and replicated < write.end and write.start < off) == []
 
 
 @pytest.mark.parametrize("autostart", [False, True], ids=["daemons", "machine"])
-def test_stale_host_comes_first(synchronous, autostart):
+def test_stale_host_comes_first(trio, autostart):
     """Fault B3, synchronous: a node without the last writes may not lead, although a majority is there; nothing is lost."""
-    trio = synchronous
     primary = trio.primary()
     stale = next(host for host in trio.data_hosts() if host is not primary)
     third = next(host for host in trio.data_hosts() if host not in (primary, stale))

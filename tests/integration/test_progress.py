@@ -111,6 +111,7 @@ def test_a_primary_whose_disk_stalls_is_replaced(trio, hosts):
 
 
 def test_crash_recovery_is_not_abandoned_for_standbys_beyond_max_lag(trio, hosts):
+    trio.set_synchronous(0)
     primary, *standbys = hosts
     if not trio.network.can_cut:
         pytest.skip("on loopback addresses WAL cannot be kept from arriving")

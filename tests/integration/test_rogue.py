@@ -121,6 +121,7 @@ def test_old_primary_started_before_its_daemon(trio):
     primary = trio.primary([host for host in rest if host.role == "data"])
     with trio.writers() as record:
         wait_for(lambda: len(record.acknowledged(primary.name)) > 100, 30, "writes on the new primary")
+        old.empty_synchronous_list()
         old.start_server()
         wait_for(lambda: len(record.acknowledged(old.name)) > 50, 30, "writes on the rogue")
         server = old.postmaster()

@@ -5,13 +5,21 @@ import time
 
 import pytest
 
-from conftest import LEASE, SETTINGS
+from conftest import ASYNCHRONOUS, LEASE, Shelf, needs_product
 from hosts import others
 from lab import slow_disk
 from lab.lab import PATIENCE, holds_for, wait_for
 
 CRASHES = 10
 ROWS = 20000
+
+
+@pytest.fixture(scope="module")
+def trio_shelf():
+    needs_product()
+    shelf = Shelf(lambda lab: lab.build(data=3, witness=True, settings_=ASYNCHRONOUS))
+    yield shelf
+    shelf.drop()
 
 
 def test_no_crash_loses_a_write(trio):
@@ -123,7 +131,7 @@ def test_a_standby_on_an_earlier_timeline_waits_for_a_slow_recovery(new_lab):
     """The new primary crashes before any standby follows it, and its daemon misses some requests for votes."""
     lab = new_lab()
     slow_disk.install(lab)
-    lab.build(data=2, witness=True, settings_=SETTINGS)
+    lab.build(data=2, witness=True, settings_=ASYNCHRONOUS)
     first, second = lab.data_hosts()
     write_unsent(lab, first)
     first.kill_postmaster()

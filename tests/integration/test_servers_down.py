@@ -5,19 +5,16 @@ import subprocess
 
 import pytest
 
-from conftest import SETTINGS
+from conftest import ASYNCHRONOUS, SETTINGS
 from hints import full_tablespace
 from hosts import events
 from lab.lab import holds_for, wait_for
 
-MODES = {"sync": {**SETTINGS, "synchronous": "1", "strict": "on"}, "async": SETTINGS}
+MODES = {"sync": {**SETTINGS, "synchronous": "1", "strict": "on"}, "async": ASYNCHRONOUS}
 
 
 def build(new_lab, mode):
-    lab = new_lab().build(data=3, witness=False, settings_=MODES[mode])
-    if mode == "sync":
-        wait_for(lambda: lab["n1"].value("select count(*) from pg_stat_replication where sync_state = 'quorum'") == 2, 30, "standbys confirm")
-    return lab
+    return new_lab().build(data=3, witness=False, settings_=MODES[mode])
 
 
 def commit_only_on(lab, holder, other):
@@ -70,7 +67,7 @@ def test_the_daemon_supplies_the_wal_of_a_timeline_that_the_candidate_has_not_se
 
 
 def test_a_server_that_hangs_in_its_start_costs_no_vote(new_lab):
-    lab = build(new_lab, "async")
+    lab = new_lab().build(data=3, witness=False, settings_=SETTINGS)
     n1, n2, n3 = lab.data_hosts()
     n3.stop_daemon()
     n3.stop_server()

@@ -6,13 +6,9 @@ import time
 import psycopg2
 import pytest
 
-from conftest import LEASE, PATIENT, PATIENT_LEASE, SETTINGS
+from conftest import DEGRADE_DELAY, LEASE, PATIENT, PATIENT_LEASE, SETTINGS
 from hosts import others
 from lab.lab import holds_for, wait_for, writes_continue
-
-
-def set_synchronous(lab, value):
-    lab.primary().replctl("cluster", "settings", "synchronous", str(value))
 
 
 def names(host):
@@ -27,13 +23,9 @@ def synchronous(lab, needed):
 
 @pytest.fixture
 def synchronous_trio(trio):
-    set_synchronous(trio, 1)
-    wait_for(lambda: synchronous(trio, 1), 15, "commits wait for one standby")
     trio.primary().replctl("cluster", "settings", "degrade_delay", "2s")
     yield trio
-    trio.wait_healthy(90)
-    set_synchronous(trio, 0)
-    wait_for(lambda: names(trio.primary()) == "", 15, "commits wait for nobody")
+    trio.wait_healthy(90).replctl("cluster", "settings", "degrade_delay", f"{DEGRADE_DELAY:g}s")
 
 
 @pytest.mark.main
@@ -125,6 +117,7 @@ def test_blocked_replay_holds_up_remote_apply_for_degrade_delay(synchronous_trio
 @pytest.mark.usefixtures("default_timings")
 def test_commit_hold(trio):
     """Asynchronous: a cut-off primary holds its commits before it is fenced, and acknowledges none after that."""
+    trio.set_synchronous(0)
     old = trio.primary()
     assert names(old) == ""
     with trio.writers() as record:
@@ -148,6 +141,7 @@ def test_commit_hold(trio):
 @pytest.mark.usefixtures("default_timings")
 def test_a_blink_of_the_network_fails_no_commit(trio):
     """A lease outlives a blink only if it is long beside two heartbeats and TCP's next attempt."""
+    trio.set_synchronous(0)
     primary = trio.primary()
     term = trio.show(primary)["term"]
     with trio.writers() as record:
@@ -166,7 +160,7 @@ def test_a_blink_of_the_network_fails_no_commit(trio):
 
 def test_a_standby_with_a_recovery_target_is_promoted_with_all_commits(new_lab):
     lab = new_lab()
-    lab.build(data=2, settings_={**SETTINGS, "synchronous": "1"})
+    lab.build(data=2, settings_=SETTINGS)
     primary = lab.primary()
     standby, = others(lab, primary)
     primary.replctl("cluster", "pause")
@@ -218,7 +212,7 @@ def spread_checkpoint(primary, host):
 def test_a_spread_checkpoint_delays_neither_a_failover_nor_a_new_list(new_lab):
     lab = new_lab()
     server = {"log_checkpoints": "on", "checkpoint_timeout": "1h", "max_wal_size": "192MB"}
-    lab.build(data=2, settings_={**SETTINGS, "synchronous": "1", "degrade_delay": "2s"}, options={"postgres": server})
+    lab.build(data=2, settings_={**SETTINGS, "degrade_delay": "2s"}, options={"postgres": server})
     old = lab.primary()
     new, = others(lab, old)
     wait_for(lambda: synchronous(lab, 1), 30, "commits wait for the standby")
@@ -242,9 +236,9 @@ def test_a_spread_checkpoint_delays_neither_a_failover_nor_a_new_list(new_lab):
     assert events(new, "synchronous_change_failed") == []
 
 
-def test_degrade_delay_runs_during_a_failover(new_lab):
-    delay = 8
-    lab = new_lab().build(data=2, settings_={**PATIENT, "synchronous": "1", "degrade_delay": f"{delay}s"})
+def test_a_failover_does_not_wait_for_the_lost_primary(new_lab):
+    delay = 30
+    lab = new_lab().build(data=2, settings_={**PATIENT, "degrade_delay": f"{delay}s"})
     old = lab.primary()
     new, = others(lab, old)
 
@@ -256,8 +250,7 @@ def test_degrade_delay_runs_during_a_failover(new_lab):
         wait_for(lambda: record.acknowledged(old.name), 20, "writes")
         old.power_off()
         wait_for(lambda: record.acknowledged(new.name), 60, "writes resume")
-    # The delay counts from the last heartbeat.
-    assert delay - 1.5 < record.longest_gap().seconds < delay + PATIENT_LEASE / 2
-    assert delay <= downtime < delay + PATIENT_LEASE / 2
+    assert record.longest_gap().seconds < 1.5 * PATIENT_LEASE
+    assert PATIENT_LEASE <= downtime < 1.5 * PATIENT_LEASE
     assert record.lost(new) == []
     wait_for(lambda: events(new, "synchronous_degraded"), 20, "the event")

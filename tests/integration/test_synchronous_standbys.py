@@ -20,7 +20,7 @@ def build(lab):
     for number, name in enumerate(("n1", "any", "first", "n4"), 1):
         lab.add(f"n{number}", number, name=name)
     lab.add("w", 9, role="witness")
-    lab.start(dict(PATIENT, synchronous=1))
+    lab.start(dict(PATIENT, degrade_delay="10s"))   # time for the steps that follow stop_streams()
 
 
 @pytest.fixture(scope="module", name="trio_shelf")

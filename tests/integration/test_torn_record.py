@@ -34,7 +34,7 @@ def fail_inside_a_record(lab, from_archive=False):
     server = {"log_replication_commands": "on", "log_line_prefix": "'%m [%p] <%a> '", "autovacuum": "off"}
     if from_archive:
         server["restore_command"] = f"'cp {archive}/%f %p'"
-    lab.build(data=3, settings_={**SETTINGS, "synchronous": "1", "strict": "on"}, options={"initdb": ["--wal-segsize=1"], "postgres": server})
+    lab.build(data=3, settings_={**SETTINGS, "strict": "on"}, options={"initdb": ["--wal-segsize=1"], "postgres": server})
     old, new, other = lab.data_hosts()
     old.replctl("node", "set", "n3", "priority=0")
     old.sql("create table kept (n int)")
@@ -94,9 +94,8 @@ def test_a_gap_that_was_passed_without_the_daemon_prevents_the_election(new_lab)
 
 
 def test_a_standby_that_cannot_be_checked_for_a_gap_is_not_elected(new_lab):
-    lab = new_lab().build(data=2, settings_={**SETTINGS, "synchronous": "1"})
+    lab = new_lab().build(data=2, settings_=SETTINGS)
     old, standby = lab.data_hosts()
-    wait_for(lambda: events(old, "synchronous"), 30, "synchronous mode")
     term = lab.show(standby)["term"]
     unreadable = os.path.join(standby.data, "pg_wal", "00000009.history")
     standby.run("install", "-m", "0", "/dev/null", unreadable)

@@ -40,6 +40,7 @@ def is_whole(lab):
     wait_for(lambda: all(host.value("select pg_last_wal_replay_lsn() >= %s::pg_lsn", [end])
                          for host in lab.data_hosts() if host is not primary), 90, "every node replays")
     wait_for(lambda: lab["n3"].value("select array_agg(application_name) from pg_stat_replication") == ["n4"], 60, "the cascade")
+    lab.wait_synchronous()
 
 
 @pytest.fixture
@@ -80,7 +81,7 @@ def kill_daemons(lab):
 
 def promote_n3(lab):
     lab["n3"].promote_by_hand()
-    wait_for(lambda: lab["n3"].sql("insert into kept values (-1) returning n"), 30, "n3 accepts writes")
+    wait_for(lambda: lab["n3"].sql("set synchronous_commit = local; insert into kept values (-1) returning n"), 30, "n3 accepts writes")
     wait_for(lambda: -1 in rows_of(lab["n4"]), 30, "n4 has followed it")
 
 
@@ -185,6 +186,7 @@ def test_files_that_the_archive_already_has_are_settled_in_a_quiet_cluster(lab, 
 def test_a_twin_of_a_dead_end_is_rewound(lab, request):
     """The elected twin is lost before any standby follows it, so the cluster continues from the timeline before."""
     request.session.broken = True
+    lab.set_synchronous(0)   # or the twin may have continued alone, and nobody could succeed it
     pair = [lab["n1"], lab["n2"]]
     accepting = {}
     for host in pair:

@@ -148,6 +148,11 @@ class Host:
         with contextlib.suppress(psycopg2.OperationalError):
             self.value("select pg_promote(false)")
 
+    def empty_synchronous_list(self):
+        """As an operator does whose server hangs in every commit. Takes effect at the next start or reload."""
+        with open(os.path.join(self.data, "postgresql.auto.conf"), "a", encoding="utf-8") as file:
+            file.write("synchronous_standby_names = ''\n")
+
     def postmaster(self):
         """The pid of the living postmaster, or None."""
         try:

@@ -47,7 +47,8 @@ def prepare(primary):
 
 
 class Record:
-    def __init__(self):
+    def __init__(self, synchronous=False):
+        self.synchronous = synchronous   # commits waited for a standby when the writers started
         self._clients = []
         self._read = {}
         self._acknowledged = []
@@ -117,8 +118,9 @@ class Record:
         return refused
 
     def interruptions(self, host, since=0):
-        """Empty if an asynchronous primary has neither held a commit nor failed a write."""
-        return self.commit_rules(host) + self.failed(host, since)
+        """Empty if the primary has neither held a commit nor failed a write, nor gone on without a synchronous standby."""
+        rules = [line for line in self.commit_rules(host) if not self.synchronous or "_repld_rule" not in line or "_repld_hold" in line]
+        return rules + self.failed(host, since)
 
     def begun_after(self, node, moment):
         """Acknowledged writes that were sent after `moment`. Unlike the time of an answer, that does not depend on a slow client."""
@@ -162,3 +164,8 @@ class Record:
         acknowledged = self.acknowledged()
         present = {tuple(row) for row in host.sql("select writer, number from lab_written", deadline=30)}
         return [write for write in acknowledged if (write.writer, write.number) not in present]
+
+    def wrongly_lost(self, host, may_be_unsent):
+        """The part of lost() that breaks the promise of the cluster's mode. Only asynchronous mode excuses the writes for which
+        may_be_unsent(write) is true."""
+        return [write for write in self.lost(host) if self.synchronous or not may_be_unsent(write)]

@@ -104,6 +104,7 @@ class Lab:
         self.hosts = {}
         self._clients = []
         self.names = None
+        self._synchronous_before = None
 
     def __enter__(self):
         return self
@@ -257,8 +258,8 @@ class Lab:
                 and rows[0][2] in (primary.address, primary.called) and rows[0][3] == primary.port)
 
     def wait_healthy(self, limit=40, members=None):
-        """One primary, every other member streams from it, and every daemon sees the same. Judged by the servers
-        first: labels come second. Returns the primary."""
+        """One primary, every other member streams from it, the standbys that can be synchronous are so, and every daemon
+        sees the same. Judged by the servers first: labels come second. Returns the primary."""
         members = list(self.hosts.values()) if members is None else members
         data = [host for host in members if host.role == "data"]
 
@@ -279,8 +280,40 @@ class Lab:
                                 "primary" if host is primary else "standby")
                     if not node["reachable"] or node["role"] != expected or node["state"] != "running":
                         return False
+                if not _has_synchronous_standbys(shown, data):
+                    raise RuntimeError(f"synchronous: {shown['synchronous']}")
             return primary
         return wait_for(whole, limit, "one primary, all others stream from it, all daemons agree")
+
+    def wait_synchronous(self, limit=40, members=None):
+        """The part of wait_healthy() without which a failover is refused, for clusters that it rejects, such as cascades."""
+        members = list(self.hosts.values()) if members is None else members
+        data = [host for host in members if host.role == "data"]
+        wait_for(lambda: all(shown["leader"] and _has_synchronous_standbys(shown, data) for shown in self.each(self.glance, members)),
+                 limit, "the standbys that can be synchronous are so")
+
+    def synchronous(self, primary):
+        """The value of the setting."""
+        return (self.glance(primary).get("synchronous") or {}).get("wanted", 0)
+
+    def set_synchronous(self, number):
+        """Changes the setting of a whole cluster, and waits until it is in force."""
+        primary = self.primary()
+        if (before := self.synchronous(primary)) == number:
+            return
+        if self._synchronous_before is None:
+            self._synchronous_before = before
+        primary.replctl("cluster", "settings", "synchronous", str(number))
+        wait_for(lambda: all(self.synchronous(host) == number for host in self.hosts.values()), 30, "every node has the setting")
+        self.wait_synchronous()
+        wait_for(lambda: bool(primary.value("show synchronous_standby_names")) == bool(number), 30, "PostgreSQL has the new list")
+
+    def restore_synchronous(self):
+        """Undoes every set_synchronous(), for the next user of the cluster."""
+        if self._synchronous_before is not None:
+            self.wait_healthy(90)
+            self.set_synchronous(self._synchronous_before)
+            self._synchronous_before = None
 
     def wait_replicated(self, primary):
         """Returns a moment (ns): every standby has all writes that were acknowledged before it, so no failover may lose them."""
@@ -322,10 +355,11 @@ class Lab:
         clients do. Yields a judge.Record; the writers end with the block."""
         hosts = self.data_hosts() if hosts is None else hosts
         places = [(hosts, None)] if outside else [([host], host) for host in hosts]
-        record = judge.Record()
+        primary = self.primary(hosts)
+        record = judge.Record(synchronous="_repld_rule" in primary.value("show synchronous_standby_names"))
         started = []
         try:
-            judge.prepare(self.primary(hosts))
+            judge.prepare(primary)
             for host in hosts:
                 record.watch(host)
             for addresses, inside in places:
@@ -360,6 +394,21 @@ class Lab:
                 except (subprocess.TimeoutExpired, RuntimeError) as error:
                     parts += [f"-- cluster show: {error}"]
         return "\n".join(parts)
+
+
+def _has_synchronous_standbys(shown, data):
+    """Whether the synchronous set in this `cluster show` has as many of the hosts `data` as it can take."""
+    agreed = shown.get("synchronous")
+    if not agreed or agreed.get("own_list"):
+        return True
+    names = {host.node_name for host in data} - {shown["leader"]}
+    able = {node["name"] for node in shown["nodes"] if node["name"] in names and not node.get("drained") and not node.get("no_sync")
+            and node.get("upstream_wished") in (None, "", shown["leader"])}
+    listed = set(agreed["standbys"])
+    needed = min(agreed["wanted"], len(able))
+    # With "survive location", standbys beside the primary are left out.
+    room = needed if len({node["location"] for node in shown["nodes"] if node["role"] != "witness"}) > 1 else 2 * agreed["wanted"]
+    return (able <= listed or len(listed) >= room) and (agreed["required"] >= needed or shown["paused"])
 
 
 def build_directory():

@@ -4,14 +4,16 @@ import shutil
 
 from .lab import wait_for
 
-SETTINGS = {"lease_duration": "2s", "heartbeat_interval": "400ms", "failover_limit": "off", "max_lag": "10GB"}
+SETTINGS = {"lease_duration": "2s", "heartbeat_interval": "400ms", "failover_limit": "off", "max_lag": "10GB", "synchronous": "0"}
 
 
 class Loss:
-    """Stops replication but not the daemons: whatever `old` commits until fail_over() is lost, however long it takes."""
+    """Stops replication but not the daemons: whatever `old` commits until fail_over() is lost, however long it takes.
+    That needs asynchronous mode, so the cluster is switched to it."""
 
     def __init__(self, lab, patience=60):
         self.lab, self.patience = lab, patience
+        lab.set_synchronous(0)
         self.old = lab.primary()
         self.new, = (host for host in lab.data_hosts() if host is not self.old)
         # A commit also flushes the WAL of open transactions.
