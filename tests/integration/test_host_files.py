@@ -142,7 +142,7 @@ def test_a_rewind_keeps_what_the_configuration_refers_to(trio):
         old.run("mkdir", "-p", os.path.join(divergent, f"timeline-0-from-0-{number:X}"))
     for sender in old.walsenders():
         old.run("kill", "-STOP", str(sender))
-    old.sql("create table lost as select 1")
+    old.sql("set synchronous_commit = local; create table lost as select 1")
     written = old.value("select pg_current_wal_lsn() - '0/0'") % (16 << 20)
     lose_and_return(trio, old)
     assert "rewound to" in old.log_text()

@@ -128,15 +128,11 @@ def test_lost_host(lab):
 
 def test_degraded_synchronous_mode(lab):
     n1, n2, w = everywhere(lab)
-    for key, value in (("degrade_delay", "1s"), ("synchronous", "1")):
-        n1.replctl("cluster", "settings", key, value)
-    wait_for(lambda: "n2" in n1.value("show synchronous_standby_names"), 30, "n2 is synchronous")
     n2.power_off()
     expect("degraded_synchronous_mode", [n1, w], "no synchronous standby", "one more voter")
     wait_for(lambda: n1.value("select replication_time_lag > '5 s' from repld.replication_status where standby_name = 'n2'",
                               database="repld"), 20, "the lag of the dead standby grows")
     lab.start_daemon(n2)
-    n1.replctl("cluster", "settings", "synchronous", "0")
 
 
 def test_refused_login(lab):
@@ -221,7 +217,7 @@ def test_a_loss_is_reported_once_across_a_switchover(lab):
 def test_failed_rewind(lab):
     n1, n2, w = everywhere(lab)
     lab.network.cut_port("n1", "n2", n1.port)
-    for statement in ("create table diverged()", "select pg_switch_wal()", "checkpoint"):
+    for statement in ("set synchronous_commit = local; create table diverged()", "select pg_switch_wal()", "checkpoint"):
         n1.sql(statement, deadline=30)
     needed_for_recovery = n1.value("select redo_wal_file from pg_control_checkpoint()")
     n1.power_off()
@@ -251,7 +247,7 @@ def test_full_disk(new_lab):
         lab.wait_healthy()
         subprocess.run(["dd", "if=/dev/zero", f"of={disk}/filler", "bs=1M"], check=False, capture_output=True, timeout=60)
         for _ in range(8):
-            n1.sql("select pg_logical_emit_message(true, 'test', ''), pg_switch_wal()")
+            n1.sql("select pg_logical_emit_message(true, 'test', ''), pg_switch_wal()", deadline=30)
         expect("full_disk", [n1, n2, w], "is full", "No standby is available")
     finally:
         n2.power_off()

@@ -77,7 +77,7 @@ def test_kept_wal_old_reads_and_few_standbys(watched):
     expected = {"RepldSlotGrows", "RepldReplayPaused", "RepldFewSynchronous", "RepldNeedsAPerson", "RepldMemberAway",
                 "RepldNoFailover voters"}
     primary.sql("select pg_create_physical_replication_slot('mine', true)")
-    primary.replctl("cluster", "settings", "synchronous", "2")
+    lab.set_synchronous(2)
     wait_for(lambda: [value for _, value in watcher.ask("repld_synchronous_standbys")] == [2], 60, "two may confirm")
     lab.network.cut(away.name)
     standby.replctl("standby", "replay", "pause")
@@ -102,7 +102,6 @@ def test_kept_wal_old_reads_and_few_standbys(watched):
     primary.sql("alter system reset max_slot_wal_keep_size")
     primary.sql("select pg_reload_conf()")
     primary.sql("select pg_drop_replication_slot('mine')")
-    primary.replctl("cluster", "settings", "synchronous", "0")
     wait_silent(watcher, expected | {"RepldSlotLost"}, 60 * MINUTE)
 
 
@@ -158,6 +157,7 @@ def test_archive_backlog(watched):
 def test_no_failover_and_lost_transactions(watched):
     """No standby gets WAL any more; then the primary's host is lost with its unsent WAL."""
     lab, watcher = watched
+    lab.set_synchronous(0)
     old = lab.primary()
     for standby in others(lab, old):
         lab.network.cut_port(old.name, standby.name, 5432)
@@ -270,7 +270,7 @@ def test_a_discarded_tail_in_synchronous_mode(new_lab, setting):
              == ("possible" if setting else "none"), 40, "the forecast knows the setting")
     watcher = prometheus.Prometheus(lab)
     try:
-        failure = loss.Loss(lab)
+        failure = loss.Loss(lab, keep_mode=True)
         client = Connection(old.local_dsn)
         with contextlib.suppress(TimedOut):
             client.execute("insert into orders select generate_series(1, 2000)", deadline=1)

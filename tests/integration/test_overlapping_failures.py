@@ -59,7 +59,7 @@ def wait_primary(host):
 def write_without(primary, standbys):
     for host in standbys:
         primary.lab.network.cut_port(primary.name, host.name, primary.port)
-    primary.sql("insert into orders values (1)")
+    primary.sql("set synchronous_commit = local; insert into orders values (1)")
 
 
 def isolate_ahead(primary, successor, ahead):
@@ -88,6 +88,7 @@ def test_a_slow_health_query_costs_no_primary_its_role(trio, hosts):
 
 
 def test_an_isolated_standby_is_rewound_although_its_primary_is_the_same_again(trio, hosts):
+    trio.set_synchronous(0)
     primary, successor, ahead = hosts
     isolate_ahead(*hosts)
     wait_primary(successor)
@@ -103,6 +104,7 @@ def test_an_isolated_standby_is_rewound_although_its_primary_is_the_same_again(t
 
 
 def test_a_standby_that_is_ahead_returns_during_a_promotion(trio, hosts):
+    trio.set_synchronous(0)
     primary, successor, ahead = hosts
     # Otherwise the promotion would yield to it.
     primary.replctl("node", "set", ahead.name, "priority=0")
@@ -123,6 +125,7 @@ def test_a_standby_that_is_ahead_returns_during_a_promotion(trio, hosts):
 
 def test_a_standby_has_received_a_timeline_that_it_has_not_replayed(trio, hosts):
     """The cluster then abandons that timeline."""
+    trio.set_synchronous(0)
     primary, successor, late = hosts
     primary.replctl("cluster", "settings", "primary_wait", "1s")
     late.power_off()
@@ -287,7 +290,7 @@ def test_with_an_archive_a_switchover_needs_no_rewind_and_a_standby_fed_by_it_is
         return streams, http.ask(old, "/patroni").json.get("replication_state"), http.ask(old, "/replica?replication_state=streaming").code
     wait_for(lambda: state() == (True, "streaming", 200), 20, "it is shown as streaming")
     with _streams_refused(new):
-        new.sql("insert into kept values (1)")
+        new.sql("insert into kept values (1)", deadline=30)
         new.sql("select pg_switch_wal()")
         wait_for(lambda: old.sql("select 1 from kept"), 60, "the row arrives through the archive")
         wait_for(lambda: state() == (False, "in archive recovery", 503), 20, "it is shown as fed by the archive")

@@ -20,7 +20,7 @@ def test_a_server_that_left_goes_its_own_way(trio):
     assert not os.path.exists(os.path.join(leaving.data, "repld.member"))
     assert leaving.sql("select slot_name from pg_replication_slots") == [], "it keeps WAL for nobody"
     leaving.pg("pg_ctl", "promote", "-D", leaving.data, "-w", "-s")
-    leaving.sql("create table own_way (i int)")
+    leaving.sql("set synchronous_commit = local; create table own_way (i int)")
     postmaster = leaving.postmaster()
     holds_for(2 * LEASE, lambda: leaving.postmaster() == postmaster and not leaving.value("select pg_is_in_recovery()"), "it is left alone")
     for daemon in (True, False):
@@ -81,6 +81,7 @@ def test_a_standby_copied_by_hand_streams_under_its_own_name(trio):
 @pytest.mark.usefixtures("default_timings")
 def test_the_owners_synchronous_names_stay(trio):
     """pg_receivewal or Barman must have a commit before it counts; repld holds commits for a while and gives the name back."""
+    trio.set_synchronous(0)
     primary = trio.primary()
     # A member stands for it: its name is as good as any other.
     name = others(trio, primary)[0].node_name

@@ -73,19 +73,19 @@ def expect_all_in_sight(browser):
 
 
 @pytest.fixture
-def synchronous_with_long_lease(trio):
+def long_lease(trio):
     """The lease is long enough for the page to poll while the lost primary still holds it."""
     def change(**values):
         for name, value in values.items():
             trio.primary().replctl("cluster", "settings", name, value)
-    change(lease_duration="10s", synchronous="1")
+    change(lease_duration="10s")
     yield
     trio.network.heal()
     trio.wait_healthy(60)
-    change(synchronous="0", lease_duration=SETTINGS["lease_duration"])
+    change(lease_duration=SETTINGS["lease_duration"])
 
 
-def test_before_during_and_after_a_failover(trio, browser, synchronous_with_long_lease):
+def test_before_during_and_after_a_failover(trio, browser, long_lease):
     old = trio.primary()
     witness = trio["w"]
     browser.open(witness)

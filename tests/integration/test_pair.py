@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from conftest import Shelf, needs_product
+from conftest import DEGRADE_DELAY, MODES, Shelf, needs_product
 from lab.lab import copy_key, holds_for, wait_for, writes_continue
 from lab.versions import version_of
 
@@ -51,8 +51,11 @@ def test_clone_into_an_empty_directory_by_key_file(pair):
     assert n2.value("select pg_is_in_recovery()")
 
 
-def test_second_data_node_without_witness_does_not_vote(pair):
+@pytest.mark.parametrize("synchronous", MODES.values(), ids=MODES)
+def test_second_data_node_without_witness_does_not_vote(pair, synchronous):
     n1, n2 = pair["n1"], pair["n2"]
+    pair.set_synchronous(synchronous, [n1, n2])
+    postmaster = n1.postmaster()
     nodes = {node["name"]: node for node in pair.show(n1)["nodes"]}
     assert nodes["n1"]["voter"] and not nodes["n2"]["voter"]
     with pair.writers([n1]) as record:
@@ -60,10 +63,13 @@ def test_second_data_node_without_witness_does_not_vote(pair):
         moment = time.monotonic_ns()
         n2.stop_daemon()
         n2.stop_server()
-        writes_continue(record, 3 * LEASE)
+        writes_continue(record, DEGRADE_DELAY + 3 * LEASE)
         pair.start_daemon(n2)
         assert pair.wait_healthy(members=[n1, n2]) is n1
-    assert record.interruptions(n1, moment) == []
+    if synchronous:
+        assert record.longest_gap(since=moment).seconds < DEGRADE_DELAY + 1 and n1.postmaster() == postmaster
+    else:
+        assert record.interruptions(n1, moment) == []
 
 
 def test_a_switchover_does_not_need_the_old_primary_to_start(pair):

@@ -23,18 +23,6 @@ def others(lab, host):
     return [each for each in lab.data_hosts() if each is not host]
 
 
-@pytest.fixture
-def synchronous(trio):
-    """synchronous = 1, so that commits wait for one of the two standbys."""
-    primary = trio.primary()
-    primary.replctl("cluster", "settings", "synchronous", "1")
-    wait_for(lambda: [member["role"] for member in http.ask(trio["w"], "/cluster").json["members"]]
-             .count("quorum_standby") == 2, 30, "both standbys are synchronous")
-    yield trio
-    trio.primary().replctl("cluster", "settings", "synchronous", "0")
-    wait_for(lambda: "quorum_standby" not in http.ask(trio["w"], "/cluster").text, 30, "none is any more")
-
-
 # ---- fields -----------------------------------------------------------------------------------------------------
 
 
@@ -150,10 +138,9 @@ def test_checks_of_a_node(trio, check):
         expect(check(host, "node_is_leader"), OK if host is primary else CRITICAL)
         expect(check(host, "node_is_leader", "--is-standby-leader"), CRITICAL)
         expect(check(host, "node_is_pending_restart"), OK)
-    for words in ([], ["--max-lag", "10MB"], ["--max-lag", "1048576"], ["--is-async"]):
+    for words in ([], ["--max-lag", "10MB"], ["--max-lag", "1048576"], ["--is-sync"]):
         expect(check(standby, "node_is_replica", *words), OK)
         expect(check(primary, "node_is_replica", *words), CRITICAL)
-    expect(check(standby, "node_is_replica", "--is-sync"), CRITICAL)
     timeline = str(http.ask(primary, "/patroni").json["timeline"])
     expect(check(standby, "node_tl_has_changed", "--timeline", timeline), OK)
     expect(check(standby, "node_tl_has_changed", "--timeline", "999"), CRITICAL)
@@ -177,14 +164,17 @@ def test_checks_of_a_cluster(trio, check):
     expect(check(primary, "cluster_config_has_changed", "--state-file", state), OK)
 
 
-def test_checks_of_synchronous_standbys(synchronous, check):
-    primary = synchronous.primary()
-    standby = others(synchronous, primary)[0]
+def test_checks_of_synchronous_and_asynchronous_standbys(trio, check):
+    primary = trio.primary()
+    standby = others(trio, primary)[0]
     expect(check(primary, "cluster_has_replica", "--sync-warning", "2:"), OK)
     expect(check(primary, "cluster_has_replica", "--sync-type", "quorum", "--sync-critical", "2:"), OK)
     expect(check(standby, "node_is_replica", "--is-sync"), OK)
     expect(check(standby, "node_is_replica", "--is-sync", "--sync-type", "quorum"), OK)
     expect(check(standby, "node_is_replica", "--is-async"), CRITICAL)
+    trio.set_synchronous(0)
+    expect(check(standby, "node_is_replica", "--is-async"), OK)
+    expect(check(standby, "node_is_replica", "--is-sync"), CRITICAL)
 
 
 def test_checks_tell_of_a_pause_a_plan_and_a_lost_node(trio, check):

@@ -344,8 +344,7 @@ def test_corrected_data_outlive_a_refusal(archived):
 
 def test_restored_data_outlives_an_archive_that_falls_behind(archived):
     primary = archived["n1"]
-    for name, value in (("synchronous", "1"), ("strict", "on")):
-        primary.replctl("cluster", "settings", name, value)
+    primary.replctl("cluster", "settings", "strict", "on")
     moment = mistake(primary)
     copy = primary.value("show archive_command")
     primary.sql("alter system set archive_command = %s", [f"! grep -qs replacing {primary.dir}/state/restored.json && {copy}"])

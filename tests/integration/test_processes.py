@@ -205,6 +205,7 @@ def test_programs_with_other_names(trio):
 def test_the_error_of_a_single_user_run_is_logged(trio):
     """A primary that is lost before its first checkpoint needs that run before its rewind."""
     primary, standby = roles(trio)
+    trio.set_synchronous(0)
     # A former primary may still have its commit hold, and only the checkpointer can lift that.
     standby.sql("alter system reset synchronous_standby_names")
     standby.sql("select pg_reload_conf()")

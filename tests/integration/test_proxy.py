@@ -86,7 +86,7 @@ def test_haproxy_follows_the_primary(proxy):
     for _ in range(20):
         assert write(len(written)) == new
     kept = {number for number, in primary.sql("select n from through_proxy")}
-    assert {number for number, at in written if at == new} <= kept
+    assert {number for number, _ in written} <= kept
 
 
 # ---- keepalived and vip-manager with the examples of config/ ------------------------------------------------

@@ -323,7 +323,7 @@ def test_pgbackrest_repairs_a_tablespace_and_keeps_the_other_files(new_lab):
     # On one machine the standby cannot replay the creation: its location is taken.
     standby.stop_daemon()
     standby.stop_server()
-    primary.sql(f"create tablespace fast location '{theirs}'")
+    primary.sql(f"create tablespace fast location '{theirs}'", deadline=30)
     for table in ("whole", "damaged"):
         primary.sql(f"create table {table} tablespace fast as select generate_series(1, 10000) n")
     standby.wipe_data()

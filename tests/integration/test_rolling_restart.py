@@ -131,7 +131,7 @@ def test_raised_and_lowered_at_once_with_strict_synchronous_commits(trio):
         assert (values(trio, "max_connections"), values(trio, "max_locks_per_transaction")) == ({connections + 5}, {locks - 5})
     finally:
         primary.replctl("cluster", "settings", "strict", "off")
-        primary.replctl("cluster", "settings", "synchronous", "0")
+        primary.replctl("cluster", "settings", "synchronous", "1")
 
 
 def test_a_cascaded_standby_is_restarted_before_its_upstream(trio):
@@ -182,7 +182,7 @@ def test_a_single_node_is_restarted_in_place_also_if_its_daemon_dies(new_lab):
 
 def test_a_restart_of_more_standbys_than_are_synchronous(new_lab):
     lab = new_lab()
-    lab.build(data=4, settings_={**PATIENT, "synchronous": "1"})
+    lab.build(data=4, settings_=PATIENT)
     old = lab.primary()
     wait_for(lambda: old.value("select count(*) = 2 from pg_stat_replication where sync_state = 'quorum'"), 30, "the set is full")
     before = {host.name: host.postmaster() for host in lab.data_hosts()}

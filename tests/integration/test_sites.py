@@ -24,7 +24,7 @@ def shelf() -> Iterator[Shelf]:
     needs_product()
 
     def build(lab: Lab) -> None:
-        lab.build(data=4, settings_=dict(SETTINGS, synchronous="1", degrade_delay="3s"))
+        lab.build(data=4, settings_=dict(SETTINGS, degrade_delay="3s"))
         for name, location in LOCATIONS.items():
             lab["n1"].replctl("node", "set", name, f"location={location}")
         lab["n1"].replctl("cluster", "settings", "survive", "location")

@@ -63,7 +63,8 @@ def lose_what_the_consumer_has(lab, consumer, number):
         for (pid,) in old.sql("select pid from pg_stat_replication where application_name ~ '^n[0-9]'"):
             processes.send(pid, signal.SIGSTOP)
         old.stop_daemon(signal.SIGKILL)  # or it would tell the standbys how far the consumer is
-        old.sql("select pg_logical_emit_message(false, 'lab', repeat('x', 1000000)); insert into items values (%s)", (number,))
+        old.sql("set synchronous_commit = local;"
+                "select pg_logical_emit_message(false, 'lab', repeat('x', 1000000)); insert into items values (%s)", (number,))
         wait_for(lambda: number in consumer.items, 10, "the consumer is ahead")
         old.power_off()
     return promoted(lab, fault)[0]
@@ -485,7 +486,7 @@ def test_the_report_of_a_standby_outlasts_a_power_cut_of_the_primary(new_lab):
 
 def test_a_slot_is_not_intact_after_a_primary_that_never_reported(new_lab):
     """n1 can still tell where its WAL ends, but the consumer may have read more from n2."""
-    lab = build(new_lab(), max_lag="1GB")
+    lab = build(new_lab(), max_lag="1GB", synchronous=0)
     n1, n2, n3 = lab.data_hosts()
     n1.sql("select pg_create_logical_replication_slot('changes', 'test_decoding')", deadline=30)
     consume_until(n1, "changes", *USABLE)

@@ -94,7 +94,7 @@ def test_pause_failover_and_commits(lab):
     primary.replctl("cluster", "resume")
     primary.replctl("cluster", "settings", "failover", "manual")
     shows(standbys[0], (False, True, None, False))
-    for key, value in (("failover", "automatic"), ("synchronous", "1"), ("strict", "on")):
+    for key, value in (("failover", "automatic"), ("strict", "on")):
         primary.replctl("cluster", "settings", key, value)
     shows(standbys[0], (False, True, None, True))
     for standby in standbys:
@@ -102,8 +102,7 @@ def test_pause_failover_and_commits(lab):
     primary.sql("select pg_terminate_backend(pid) from pg_stat_replication")
     wait_for(lambda: cluster(primary, "commits_possible, commit_obstacle") == (False, "too_few_standbys"), 40, "commits are blocked")
     lab.network.heal()
-    for key, value in (("strict", "off"), ("synchronous", "0")):
-        primary.replctl("cluster", "settings", key, value)
+    primary.replctl("cluster", "settings", "strict", "off")
 
 
 def test_a_standby_behind_a_firewall_does_not_show_a_lag_of_zero(lab):

@@ -47,6 +47,7 @@ def move_primary_twice(lab, receiver):
 def strand_and_repair(lab, receiver, directory):
     """The receiver gets segments that no standby has, and the primary's host is lost. Returns the rows after the repair."""
     old = lab.primary()
+    lab.set_synchronous(0)
     old.replctl("cluster", "settings", "max_lag", "128MB")
     for host in others(lab, old):
         os.kill(old.value("select pid from pg_stat_replication where application_name = %s", [host.name]), signal.SIGSTOP)

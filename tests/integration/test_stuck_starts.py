@@ -10,16 +10,16 @@ import pytest
 
 import hints
 import paired
-from conftest import PATIENT, Shelf, needs_postgres, needs_product
+from conftest import PATIENT, SETTINGS, Shelf, needs_postgres, needs_product
 from lab import consumers, http, processes, settings
 from lab.lab import wait_for
-from lab.loss import SETTINGS, Loss, forget_reports
+from lab.loss import Loss, forget_reports
 
 
 @pytest.fixture(scope="module", name="shelf")
 def shelf_fixture():
     needs_product()
-    standing = Shelf(lambda lab: lab.build(data=2, settings_=SETTINGS, options={"postgres": consumers.SERVER}))
+    standing = Shelf(lambda lab: lab.build(data=2, settings_={**SETTINGS, "max_lag": "10GB"}, options={"postgres": consumers.SERVER}))
     yield standing
     standing.drop()
 
@@ -106,7 +106,7 @@ def test_a_standby_that_does_not_open_streams_and_can_take_over(lab, ending):
         standby.power_off()
         wait_for(lambda: not primary.value("select count(*) from pg_stat_replication"), 30, "its walsender has ended")
         lab.start_daemon(standby)
-        primary.sql("insert into orders values (1)")
+        primary.sql("insert into orders values (1)", deadline=30)
         flushed = "select count(*) from pg_stat_replication where flush_lsn >= %s::pg_lsn"
         end = primary.value("select pg_current_wal_flush_lsn()")
         wait_for(lambda: primary.value(flushed, (end,)), 30, "it streams")
@@ -121,6 +121,7 @@ def test_a_standby_that_does_not_open_streams_and_can_take_over(lab, ending):
             job.commit()
             primary.sql("checkpoint")
         else:
+            lab.wait_synchronous()
             primary.power_off()
             wait_for(lambda: lab.primaries([standby]), 30, "it is promoted")
             assert standby.value("select count(*) from orders") == 1
@@ -257,7 +258,7 @@ def test_a_rewind_that_never_began_does_not_keep_the_server_down(new_lab):
     # Without a checkpoint on the new timeline, the rewind waits.
     os.kill(new.value("select pid from pg_stat_activity where backend_type = 'checkpointer'"), signal.SIGSTOP)
     lab.network.cut_port(old.name, new.name, old.port)
-    old.sql("create table lost ()")
+    old.sql("set synchronous_commit = local; create table lost ()")
     old.power_off()
     wait_for(lambda: lab.primaries([new]), 60, "a failover")
     lab.network.heal()   # any earlier, the kernel would still deliver the WAL

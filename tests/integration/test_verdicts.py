@@ -6,7 +6,7 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from conftest import PATIENT, SETTINGS
+from conftest import ASYNCHRONOUS, PATIENT
 from hints import case, cause, edited, follow, full_tablespace, hint_of, server_file, warnings
 from hosts import events
 from lab import processes, slow_disk
@@ -17,8 +17,6 @@ from paired import roles
 
 def pair(new_lab, **values):
     lab = new_lab().build(data=2, settings_={**PATIENT, **values})
-    if "synchronous" in values:
-        wait_for(lambda: "n2" in lab["n1"].value("show synchronous_standby_names"), 30, "n2 is synchronous")
     lab["n1"].sql("create table kept as select 1 as n")
     wait_for(lambda: lab["n2"].sql("table kept"), 30, "n2 has the row")
     return lab
@@ -67,7 +65,6 @@ def guardless(host):
 @cause
 def strict_alone(host):
     host.replctl("cluster", "settings", "strict", "on")
-    host.replctl("cluster", "settings", "synchronous", "1")
     host.lab["n2"].power_off()
     yield
 
@@ -150,7 +147,7 @@ def test_explain_names_the_command_that_resumes_replay(new_lab):
 # ---- the ways out ---------------------------------------------------------------------------------------
 
 def test_a_damaged_synchronous_standby_is_cloned_as_advised(new_lab):
-    lab = pair(new_lab, synchronous="1")
+    lab = pair(new_lab)
     n2 = lab["n2"]
     damage(n2)
     hint = hint_of(lab["w"], "configuration", "n2", "standby clone")
@@ -223,7 +220,7 @@ def test_a_forced_switchover_leaves_a_broken_primary(new_lab, stop):
 
 
 def test_a_synchronous_pair_is_restarted_as_advised(new_lab):
-    lab = pair(new_lab, synchronous="1")
+    lab = pair(new_lab)
     n1 = lab["n1"]
     refusal = n1.replctl("node", "service", "--action", "restart", check=False).err
     follow(n1, refusal, "standby switchover")
@@ -233,7 +230,7 @@ def test_a_synchronous_pair_is_restarted_as_advised(new_lab):
 
 
 def test_the_metrics_of_a_loss_outlive_a_restart(new_lab):
-    lab = pair(new_lab, **SETTINGS)
+    lab = pair(new_lab, **ASYNCHRONOUS)
     n1, n2 = lab.data_hosts()
     processes.send(n1.walsenders()[0], signal.SIGSTOP)
     n1.sql("insert into kept values (2)")

@@ -54,6 +54,7 @@ def test_every_report_has_the_verdict(trio):
 
 
 def test_a_list_of_synchronous_standbys_that_repld_does_not_manage(trio):
+    trio.set_synchronous(0)
     primary = trio.primary()
     one, two = (host.name for host in trio.data_hosts() if host is not primary)
 
@@ -84,6 +85,7 @@ def test_an_older_writer_leaves_no_stale_verdict(trio):
 
 
 def test_one_summary_on_every_node(trio):
+    trio.set_synchronous(0)   # so that the loss is unknown until the former primary returns
     old = trio.primary()
     rest = [host for host in trio.hosts.values() if host is not old]
     wait_for(lambda: whatif(trio["w"], "--lose", old.name)["rows"][0]["verdict"] == "automatic", 20, "a failover is possible")
@@ -114,11 +116,14 @@ def test_one_summary_on_every_node(trio):
 
 
 def test_the_outage_includes_the_wait_for_a_synchronous_standby(new_lab):
-    lab = new_lab().build(data=2, settings_={**SETTINGS, "synchronous": "1", "degrade_delay": "6s"})
-    n1, n2, w = lab.hosts.values()
+    """The other standby cannot reach the new primary's server."""
+    lab = new_lab().build(data=3, settings_={**SETTINGS, "degrade_delay": "6s"})
+    n1, n2, n3, w = lab.hosts.values()
+    n1.replctl("node", "set", n3.name, "priority=0")
     wait_for(lambda: whatif(w, "--lose", "n1")["rows"][0]["verdict"] == "automatic", 30, "a failover is possible")
     with lab.writers() as record:
         wait_for(lambda: record.acknowledged("n1"), 20, "writes")
+        lab.network.cut_port(n2.name, n3.name, n2.port)
         n1.power_off()
         lost = time.monotonic()
         wait_for(lambda: summary(w), 30, "the witness has the summary")
@@ -141,7 +146,7 @@ def test_explain_does_not_call_blocked_commits_writable(trio):
              "explain reports it")
     trio.start_daemon(standby)
     primary.replctl("cluster", "settings", "strict", "off")
-    primary.replctl("cluster", "settings", "synchronous", "0")
+    primary.replctl("cluster", "settings", "synchronous", "1")
 
 
 def test_a_standby_with_a_full_data_disk_votes(new_lab):
@@ -202,6 +207,7 @@ class Topology(NamedTuple):
 PAIR = {"n1": {}, "n2": {}, "w": {}}
 THREE = {"n1": {}, "n2": {}, "n3": {}}
 SYNC = {"synchronous": 1, "degrade_delay": f"{DEGRADE_DELAY}s"}
+ASYNC = {"synchronous": 0}
 PRIMARY = ["--lose", "n1"]
 EAST = ["--lose-location", "east"]
 
@@ -214,15 +220,17 @@ TOPOLOGIES = {
     "two in the east": Topology(sites(n1="east", n2="east", n3="west", w="third"), SYNC, EAST,
                                 ("manual", "no_majority", "possible")),
     "three sites": Topology(sites(n1="east", n2="west", w="third"), SYNC, EAST, ("automatic", "none", "none")),
-    "two hosts": Topology({"n1": {}, "n2": {}}, {}, PRIMARY, ("manual", "no_majority", "possible")),
+    "two hosts": Topology({"n1": {}, "n2": {}}, ASYNC, PRIMARY, ("manual", "no_majority", "possible")),
     "two hosts, standby lost": Topology({"n1": {}, "n2": {}}, SYNC, ["--lose", "n2"], ("not_needed", "none", "none")),
     "degraded": Topology(PAIR, SYNC, PRIMARY, ("manual", "synchronous_set", "possible"), degrade),
     "strict": Topology(PAIR, {**SYNC, "strict": "on"}, PRIMARY, ("blocked", "too_few_standbys", "none")),
-    "max_lag": Topology(PAIR, {"max_lag": "1MB"}, PRIMARY, ("manual", "no_candidate", "possible"), fall_behind),
-    "manual": Topology(PAIR, {"failover": "manual"}, PRIMARY, ("manual", "no_candidate", "possible")),
-    "witness down": Topology(PAIR, {}, ["--lose", "n2"], ("manual", "no_majority", "none"), lose_witness),
+    "max_lag": Topology(PAIR, {**ASYNC, "max_lag": "1MB"}, PRIMARY, ("manual", "no_candidate", "possible"), fall_behind),
+    "manual": Topology(PAIR, {**SYNC, "failover": "manual"}, PRIMARY, ("manual", "no_candidate", "none")),
+    "manual, asynchronous": Topology(PAIR, {**ASYNC, "failover": "manual"}, PRIMARY, ("manual", "no_candidate", "possible")),
+    "witness down": Topology(PAIR, ASYNC, ["--lose", "n2"], ("manual", "no_majority", "none"), lose_witness),
     "priority 0": Topology({**THREE, "n2": {"priority": 0}}, SYNC, PRIMARY, ("automatic", "none", "none")),
-    "cascade": Topology(THREE, {}, PRIMARY, ("automatic", "none", "possible"), cascade),
+    "cascade": Topology(THREE, SYNC, PRIMARY, ("automatic", "none", "none"), cascade),
+    "cascade, asynchronous": Topology(THREE, ASYNC, PRIMARY, ("automatic", "none", "possible"), cascade),
 }
 
 
@@ -234,7 +242,7 @@ def test_the_prediction_comes_true(new_lab, name):
     for number, (host, options) in enumerate(topology.hosts.items(), 1):
         lab.add(host, number, role="witness" if host == "w" else "data", **options)
     lab.start({**SETTINGS, **topology.settings})
-    if "synchronous" in topology.settings:
+    if topology.settings["synchronous"]:
         wait_for(lambda: not whatif(lab["n1"])["notes"], 30, "commits are synchronous")
 
     def predicted():

@@ -104,7 +104,7 @@ class Lab:
         self.hosts = {}
         self._clients = []
         self.names = None
-        self._synchronous_before = None
+        self._mode_to_restore = None
 
     def __enter__(self):
         return self
@@ -296,24 +296,25 @@ class Lab:
         """The value of the setting."""
         return (self.glance(primary).get("synchronous") or {}).get("wanted", 0)
 
-    def set_synchronous(self, number):
+    def set_synchronous(self, number, members=None):
         """Changes the setting of a whole cluster, and waits until it is in force."""
-        primary = self.primary()
+        members = list(self.hosts.values()) if members is None else members
+        primary = self.primary([host for host in members if host.role == "data"])
         if (before := self.synchronous(primary)) == number:
             return
-        if self._synchronous_before is None:
-            self._synchronous_before = before
+        self._mode_to_restore = self._mode_to_restore or (before, members)
         primary.replctl("cluster", "settings", "synchronous", str(number))
-        wait_for(lambda: all(self.synchronous(host) == number for host in self.hosts.values()), 30, "every node has the setting")
-        self.wait_synchronous()
+        wait_for(lambda: all(self.synchronous(host) == number for host in members), 30, "every node has the setting")
+        self.wait_synchronous(members=members)
         wait_for(lambda: bool(primary.value("show synchronous_standby_names")) == bool(number), 30, "PostgreSQL has the new list")
 
     def restore_synchronous(self):
         """Undoes every set_synchronous(), for the next user of the cluster."""
-        if self._synchronous_before is not None:
-            self.wait_healthy(90)
-            self.set_synchronous(self._synchronous_before)
-            self._synchronous_before = None
+        if self._mode_to_restore:
+            number, members = self._mode_to_restore
+            self.wait_healthy(90, members)
+            self.set_synchronous(number, members)
+            self._mode_to_restore = None
 
     def wait_replicated(self, primary):
         """Returns a moment (ns): every standby has all writes that were acknowledged before it, so no failover may lose them."""

@@ -9,11 +9,12 @@ SETTINGS = {"lease_duration": "2s", "heartbeat_interval": "400ms", "failover_lim
 
 class Loss:
     """Stops replication but not the daemons: whatever `old` commits until fail_over() is lost, however long it takes.
-    That needs asynchronous mode, so the cluster is switched to it."""
+    That needs asynchronous mode, so the cluster is switched to it, except with `keep_mode`."""
 
-    def __init__(self, lab, patience=60):
+    def __init__(self, lab, patience=60, keep_mode=False):
         self.lab, self.patience = lab, patience
-        lab.set_synchronous(0)
+        if not keep_mode:
+            lab.set_synchronous(0)
         self.old = lab.primary()
         self.new, = (host for host in lab.data_hosts() if host is not self.old)
         # A commit also flushes the WAL of open transactions.
