@@ -100,10 +100,11 @@ def people(r):
     wait_for(lambda: one.value("show synchronous_standby_names"), 20, "synchronous mode")
     r.lab.wait_healthy()
     r.keep_register(one, "synchronous")
-    one.replctl("cluster", "settings", "synchronous", "0")
     one.replctl("cluster", "pause", "--reason", "kernel update", "--for", "2h")
     r.keep_register(two, "paused")
     one.replctl("cluster", "resume")
+    one.replctl("cluster", "settings", "synchronous", "0")
+    r.lab.wait_healthy()
     one.replctl("standby", "switchover", "--to", "n2", "--at", "+3h")
     r.keep_register(one, "planned")
     one.replctl("cluster", "abort")
@@ -130,7 +131,7 @@ def faults(r):
     standby.stop_server()
     os.unlink(os.path.join(standby.data, "standby.signal"))
     standby.start_server()
-    standby.sql("create table stray as select 1 as x")
+    standby.sql("set synchronous_commit = local; create table stray as select 1 as x")
     r.lab.start_daemon(standby)
 
     def strayed():

@@ -8,7 +8,8 @@ other by name.
 import importlib
 from typing import NamedTuple
 
-MODES = ("async", "sync")
+MODES = ("sync", "async")
+DEFAULT_MODE = ("sync",)   # for a scenario in which the mode has no part
 TOPOLOGIES = {"pair": (2, True), "trio": (3, True), "three": (3, False), "big": (2, True), "named": (3, True)}
 ROOMS = ("crashes", "programs", "links", "names", "witnesses", "restarts", "storage", "space", "clocks", "database",
          "rejoins", "operators", "mistakes", "life", "life_archive", "life_blind", "life_hooks", "life_owner", "life_ways_out",
@@ -19,8 +20,8 @@ NEEDS_GUARD = "guard"
 NEEDS_BOOT_RULE = "boot rule"
 
 # A few of different kinds, together under three minutes: one ctest entry.
-SELECTION = (("K1", "async"), ("K2", "async"), ("N1.drop", "async"), ("N2", "async"), ("B4.others", "async"),
-             ("L.A2", "async"), ("L.A3.vacuum", "async"), ("N1.drop", "sync"))
+SELECTION = (("K1", "sync"), ("K2", "sync"), ("N1.drop", "sync"), ("N2", "sync"), ("B4.others", "sync"), ("L.A3.vacuum", "sync"),
+             ("N1.drop", "async"), ("L.A2", "async"))
 
 
 class Scenario(NamedTuple):

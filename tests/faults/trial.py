@@ -181,8 +181,8 @@ class Trial:
         return value
 
     def await_successor(self, limit=None):
-        """Another host acknowledges writes. In synchronous mode the successor of two first has to go alone."""
-        limit = limit or 20 + LEASE + (DEGRADE_DELAY if self.mode == "sync" else 0)
+        """Another host acknowledges writes."""
+        limit = limit or 20 + LEASE
         since = self.faults[-1].begin if self.faults else self.begin
 
         def acknowledges():

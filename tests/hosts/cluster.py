@@ -136,11 +136,16 @@ class Cluster:
         return next(host for host in self.data if host is not primary)
 
     def wait_healthy(self, seconds=90):
-        """Returns the primary once all others stream from it and `cluster show` reports no problem."""
+        """Returns the primary once all others stream from it, can be promoted, and `cluster show` reports no problem."""
+        def is_protected(primary):
+            done = primary.run("replctl cluster show --format json", check=False)
+            agreed = done.returncode == 0 and (json.loads(done.stdout).get("synchronous") or {"wanted": 0})
+            return agreed and (not agreed["wanted"] or agreed["required"] and len(agreed["standbys"]) == len(self.data) - 1)
+
         def healthy():
             primary = self.primary()
             streaming = primary and sql(primary, "select count(*) from pg_stat_replication where state = 'streaming'")
-            return streaming == [(len(self.data) - 1,)] and primary.run("replctl cluster show", check=False).returncode == 0 and primary
+            return streaming == [(len(self.data) - 1,)] and is_protected(primary) and primary
         return wait_for(healthy, "a healthy cluster", seconds)
 
     def wait_until_all_vote(self):

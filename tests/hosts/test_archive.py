@@ -35,7 +35,7 @@ def cold_start(cluster):
 
 @pytest.mark.parametrize("behaviour", ["hang", "exit_255", "damaged"])
 def test_no_failover_depends_on_the_archive(new_cluster, behaviour):
-    cluster = new_cluster().install(synchronous=1)
+    cluster = new_cluster().install()
     for host in cluster.data:
         host.write(SCRIPT, bad_archive.SCRIPT)
         host.write(f"{SCRIPT}.behaviour", behaviour)

@@ -16,7 +16,7 @@ WARNINGS = 25
 @pytest.fixture
 def trio(shop):
     if "n3" not in shop.hosts:
-        shop.n1.run("replctl cluster settings synchronous 0; replctl cluster settings failover_limit off")
+        shop.n1.run("replctl cluster settings failover_limit off")
         shop.n3 = shop.hosts["n3"] = shop.new_host("n3")
         shop.add_standby("n3")
         shop.install_pooler("n3")
@@ -99,7 +99,7 @@ def test_synchronous_mode_and_sites(trio):
     trio.follow("sites.md#three-sites")
     wait_for(lambda: re.findall(r"n\d", query(trio.n1, "show synchronous_standby_names")) == ["n3"], "commits wait for the other site")
     trio.follow("whatif.md#what-would-happen-if-a-host-failed-now", tolerated=WARNINGS)
-    trio.n1.run("""for each in 'survive host' 'strict off' 'synchronous 0'; do replctl cluster settings $each; done
+    trio.n1.run("""for each in 'survive host' 'strict off' 'synchronous 1'; do replctl cluster settings $each; done
         for each in n1 n2 n3; do replctl node set $each location=default; done""")
 
 

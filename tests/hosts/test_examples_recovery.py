@@ -29,7 +29,7 @@ def test_a_forced_quorum(new_cluster, section, names):
 
 
 def test_lost_rows(new_cluster):
-    cluster = new_cluster().install(failover="manual")
+    cluster = new_cluster().install(failover="manual", synchronous=0)
     n1, n2, _ = cluster.hosts
     reader = Reader(cluster.hosts)
     sql(n1, "create table orders (id int primary key)")

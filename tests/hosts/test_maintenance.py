@@ -83,7 +83,7 @@ def test_minor_upgrade_of_all_hosts_at_once(cluster):
 @with_all
 @pytest.mark.parametrize("synchronous", [0, 1])
 def test_reboot_of_any_host_hardly_pauses_writes(cluster, synchronous):
-    with setting(cluster, "synchronous", synchronous, 0):
+    with setting(cluster, "synchronous", synchronous, 1):
         outcomes = [outcome_of(cluster, pick().reboot) for pick in (cluster.primary, cluster.standby, lambda: cluster.w)]
     assert all(outcome.lost == 0 and outcome.pause < SWITCHOVER for outcome in outcomes), outcomes
 
@@ -91,7 +91,7 @@ def test_reboot_of_any_host_hardly_pauses_writes(cluster, synchronous):
 @with_all
 @pytest.mark.parametrize("synchronous", [0, 1])
 def test_all_hosts_shut_down_at_once(cluster, synchronous):
-    with setting(cluster, "synchronous", synchronous, 0):
+    with setting(cluster, "synchronous", synchronous, 1):
         old, standby, began = cluster.primary(), cluster.standby(), time.monotonic()
         in_parallel(cluster.hosts, lambda host: host.power_off())
         assert time.monotonic() - began < 15 * PATIENCE
@@ -103,10 +103,9 @@ def test_all_hosts_shut_down_at_once(cluster, synchronous):
 
 @with_all
 def test_minor_upgrade_of_one_host_after_another(cluster):
-    with setting(cluster, "synchronous", 1, 0):
-        for host in (cluster.primary(), cluster.standby()):
-            outcome = outcome_of(cluster, lambda: host.run(UPGRADE))
-            assert outcome.lost == 0 and outcome.pause < SWITCHOVER and runs_installed_binary(host)
+    for host in (cluster.primary(), cluster.standby()):
+        outcome = outcome_of(cluster, lambda: host.run(UPGRADE))
+        assert outcome.lost == 0 and outcome.pause < SWITCHOVER and runs_installed_binary(host)
 
 
 @with_all
@@ -262,7 +261,7 @@ def test_poolers_are_paused_during_a_reboot(new_cluster):
 
 @with_all
 def test_two_hosts_without_a_witness(new_cluster):
-    cluster = new_cluster(["n1", "n2"]).install(INSTALL, synchronous=1)
+    cluster = new_cluster(["n1", "n2"]).install(INSTALL)
     upgrade_both = lambda: in_parallel(cluster.data, lambda host: host.run(UPGRADE))  # noqa: E731
     outcomes = [outcome_of(cluster, action) for action in (cluster.n1.reboot, cluster.n1.reboot, upgrade_both)]
     assert all(outcome.lost == 0 and outcome.pause < SWITCHOVER for outcome in outcomes), outcomes
@@ -270,7 +269,7 @@ def test_two_hosts_without_a_witness(new_cluster):
 
 @with_all
 def test_synchronous_standbys_are_restarted_one_at_a_time(new_cluster):
-    cluster = new_cluster(["n1", "n2", "n3"]).install(INSTALL, synchronous=1, strict="on")
+    cluster = new_cluster(["n1", "n2", "n3"]).install(INSTALL, strict="on")
 
     def replace_binaries():
         in_parallel([cluster.n2, cluster.n3], lambda host: host.run(REPLACE_BINARY))

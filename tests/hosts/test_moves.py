@@ -220,7 +220,7 @@ def test_a_patroni_cluster_is_taken_over_under_load(new_cluster, tmp_path):
 
 @with_all
 def test_replication_survives_dissolve_purge_and_reboot(new_cluster):
-    cluster = new_cluster(["n1", "n2", "n3", "w"]).install(synchronous=1)
+    cluster = new_cluster(["n1", "n2", "n3", "w"]).install()
     began, servers = time.monotonic(), [postmaster(host) for host in cluster.data]
     cluster.n2.run("replctl cluster dissolve --yes")
     in_parallel(cluster.hosts, lambda host: host.run("apt-get purge " + ("repld" if host in cluster.data else "repld-witness")))

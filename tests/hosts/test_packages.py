@@ -67,7 +67,8 @@ def test_a_lost_host_boots_as_a_standby(cluster):
     wait_for(lambda: cluster.primary() is new, "the failover")
     old.boot()
     assert cluster.wait_healthy() is new
-    assert cluster.outcome_since(began).primaries == [old.name, new.name]
+    outcome = cluster.outcome_since(began)
+    assert (outcome.lost, outcome.primaries) == (0, [old.name, new.name])
     assert old.run("systemctl --failed --no-legend").stdout == ""
 
 

@@ -33,7 +33,6 @@ class Hands:
         self.causes = set()    # of all that the step has done so far
         self.harms = {}        # {(cause, node): when it ended}
         self.held_off = set()  # hosts that the operator keeps off until the end of the step
-        self.force = " --force" if len(stage.data) == 2 else ""   # a restart of the only synchronous standby needs it
         self._running, self._hint = [], ""
         self._successors = random.Random(pick)   # a retry draws again, since a standby may not be synchronous
         self._primary = stage.data[0]
@@ -82,7 +81,7 @@ class Hands:
         fields = {**{role: host.name for role, host in roles.items()}, "peer": leader.peer, "backup": self.stage.backup,
                   "postmaster": roles["node"].postmaster() or 1, "lost": " ".join(f"--lost {host.name}" for host in groups["rest"]),
                   "settings": " ".join(f"--set {key}={value}" for key, value in cluster.items()),
-                  "force": self.force, "successor": self._successors.choice(groups["standbys"]).name}
+                  "successor": self._successors.choice(groups["standbys"]).name}
         codes = []
         for host in hosts:
             if "{token}" in words:

@@ -87,8 +87,9 @@ def commit_rule(samples, wanted, strict, events):
                 return
 
 
-def loss_advice(adviser, words, harms, members, data, confirmations):
-    """`harms` are the (cause, node) that are in effect or have just ended. Each commit is on the primary and `confirmations` standbys."""
+def loss_advice(adviser, words, harms, members, data, confirmations, may_go_alone=None):
+    """`harms` are the (cause, node) that are in effect or have just ended. Each commit is on the primary and `confirmations` standbys.
+    `may_go_alone` is the last primary, unless `strict` is on: after an operator's pause, only its own WAL is known to be complete."""
     if not FORCED.search(words) or any((cause, adviser) in harms for cause in CUT_OFF):
         return
 
@@ -103,7 +104,8 @@ def loss_advice(adviser, words, harms, members, data, confirmations):
     elif "clone" in words:
         justified = hit_by({"cluster force-quorum"})
     else:
-        justified = len(unreadable) > (confirmations if "data-loss" in words else 0)
+        justified = (len(unreadable) > (confirmations if "data-loss" in words else 0)
+                     or hit_by({"cluster pause"}) and may_go_alone in unreadable)
     if not justified:
         yield f'{adviser} advises "replctl {words}" with {confirmations} synchronous standbys, after only {sorted(harms)}'
 

@@ -54,6 +54,8 @@ CASES: list[tuple] = [
     (oracles.loss_advice, dict(TRIO, words="cluster force-quorum", harms={("cable", "n2")}), [dict(adviser="n1")]),
     (oracles.loss_advice, dict(TRIO, words="standby promote --accept-data-loss", harms={N1_OFF}, confirmations=0),
      [dict(confirmations=1), dict(harms={("power", "w")}), dict(harms={("archive", "n1")})]),
+    (oracles.loss_advice, dict(TRIO, words="standby promote --accept-data-loss", harms={N1_OFF, ("cluster pause", "w")}, may_go_alone="n1"),
+     [dict(harms={N1_OFF}), dict(harms={("power", "n2"), ("cluster pause", "w")}), dict(may_go_alone=None)]),
     (oracles.loss_advice, dict(TRIO, words="standby promote --force", harms={N1_CRASHED}), [dict(harms=set())]),
     (oracles.loss_advice, dict(TRIO, words="cluster resume --force", harms={N1_OFF, ("cluster pause", "w")}),
      [dict(harms={N1_OFF}), dict(harms={N1_CRASHED, ("cluster pause", "w")})]),

@@ -67,7 +67,7 @@ class Step(NamedTuple):
 def layout(seed, version=None, topology=None, mode=None, overrides=()):
     """An option replaces one choice and leaves the others as they are."""
     dice = random.Random(f"{seed}/layout")
-    drawn = dice.choice(VERSIONS), dice.choice([*TOPOLOGIES, "2+w", "3", "3+w"]), dice.choice(["async", "sync"])
+    drawn = dice.choice(VERSIONS), dice.choice([*TOPOLOGIES, "2+w", "3", "3+w"]), dice.choice(["async", *["sync"] * 3])
     version, topology, mode = version or drawn[0], topology or drawn[1], mode or drawn[2]
     unusual = {"strict": "on", "on_crash": "restart", "rejoin": "clone", "hold_commits": "off", "slot_hold": "off",
                "history": "on", "degrade_delay": "3s", "lease_duration": "4s", "file_edits": "off"}
@@ -91,7 +91,7 @@ def actions(dice, settings):
     key, *values = dice.choice([("synchronous", "0", "1"), ("synchronous", "0", "1"), ("on_crash", "promote", "restart"),
                                 ("rejoin", "follow", "clone")])
     value = next(each for each in values if each != settings[key])
-    limit = [f"any: cluster parameter max_connections {dice.choice([80, 100, 120])}", "any: cluster restart --pending{force}"]
+    limit = [f"any: cluster parameter max_connections {dice.choice([80, 100, 120])}", "any: cluster restart --pending"]
     memory = f"any: cluster parameter work_mem {dice.randint(2, 9)}MB"
     attribute = dice.choice(["priority=0", "priority=150", "synchronous=off", "reads=off", "location=west"])
     source = dice.choice(["", " --from {other}", " --discard", " --verify", " --command 'cp -a {backup}/. %d'"])
@@ -104,8 +104,8 @@ def actions(dice, settings):
     return [
         *[Action("switchover", [switch])] * 4,
         Action("scheduled", [switch + " --at +3s", dice.choice(["any: cluster abort", "any: !wait 3"])], seconds=4, last=True),
-        *[Action("restart", ["any: cluster restart{force}"], seconds=8)] * 2,
-        Action("abort", [dice.choice([switch, "any: cluster restart{force}"]) + " &", f"any: !wait {dice.random():.2f}",
+        *[Action("restart", ["any: cluster restart"], seconds=8)] * 2,
+        Action("abort", [dice.choice([switch, "any: cluster restart"]) + " &", f"any: !wait {dice.random():.2f}",
                          "any: cluster abort"], last=True),
         Action("limit", limit[:dice.randint(1, 2)], limit, 8),
         Action("parameter", [memory, *sometimes("standby: node sync --yes")], [memory]),
@@ -146,16 +146,15 @@ def lost_host():
 
 def outside_actions(dice, cluster):
     """What DBAs do outside repld; see dba.py."""
-    pair, synchronous = TOPOLOGIES[cluster.topology][0] == 2, cluster.settings["synchronous"]
+    pair = TOPOLOGIES[cluster.topology][0] == 2
     # The manual's remedy for a foreign timeline in the archive.
     move_on = ["any: standby switchover --to {successor}"]
     meanwhile = ["primary: standby switchover --to {other}"] * (not pair and dice.random() < 0.7)
     drill = ["standby: node leave", "standby: !drill", *meanwhile, f"standby: {JOIN}" + dice.choice(["", "", " --replace"])]
-    asynchronous = ["any: cluster settings synchronous 0"] * (pair and synchronous != "0")
     replace, join = ["standby: !off", "standby: !wipe", "standby: !on"], f"standby: {JOIN} --replace-member"
     forced = ["any: standby switchover --to {standby} --force", "standby: !expect archiv"] * (dice.random() < 0.5)
     return [
-        Action("drill", asynchronous + drill, [f"members: {JOIN} --if-needed", f"any: cluster settings synchronous {synchronous}"], 5, alone=True),
+        Action("drill", drill, [f"members: {JOIN} --if-needed"], 5, alone=True),
         Action("test restore", ["any: !test_restore", "any: !wait 1"], move_on, alone=True),
         Action("manual promotion", ["standby: !promote " + dice.choice(["up", "down", "down"]), "any: !wait 1"], move_on, alone=True),
         Action("full disk", ["node: !fill_disk", "primary: !burst", "node: !expect_full", "any: !wait 5"], ["node: !free_disk"], 5, alone=True),

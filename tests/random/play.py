@@ -35,6 +35,7 @@ REPAIR = re.compile(r"cluster (resume|force-quorum|password|key|slots --ack|rest
 NOT_STREAMING = ((4, ["standby", "follow"]), (5, ["{join}", "{peer}"]))
 DEGRADED = re.compile(r"^(\S+ \S+) (\S+) \S+ warning: (?:no synchronous standby is available;|only \d+ of \d+ synchronous)", re.M)
 CONFIRMED = re.compile(r"data-loss|force-quorum|resume --force|clone|node sync")
+REMOVES_STANDBY = re.compile(r"node leave|standby unregister|--replace-member")
 # Commands after which the archive may be incomplete, or have another server's files.
 HARM_ARCHIVE = re.compile(r"!(off|test_restore|promote|fill_disk)")
 
@@ -218,8 +219,11 @@ class Play:
         if not oracles.FORCED.search(words) or (adviser, words, True) in self._judged:
             return
         harms = {harm for harm, end in dict(self.hands.harms).items() if time.monotonic() - end < SHOW_LAG * PATIENCE}
-        confirmations = min((server.confirmations for _, server in self.stage.samples[:] if server.writable), default=0)
-        wrong = list(oracles.loss_advice(adviser.name, words, harms, self.lab.hosts, [host.name for host in self.stage.data], confirmations))
+        primaries = [(node, server) for node, server in self.stage.samples[:] if server.writable]
+        confirmations = min((server.confirmations for _, server in primaries), default=0)
+        may_go_alone = primaries[-1][0] if primaries and self.settings["strict"] == "off" else None
+        wrong = list(oracles.loss_advice(adviser.name, words, harms, self.lab.hosts, [host.name for host in self.stage.data], confirmations,
+                                         may_go_alone))
         if (adviser, words, bool(wrong)) not in self._judged:
             self._judged.add((adviser, words, bool(wrong)))
             say(f"{adviser.name} advises: {words}")
@@ -432,8 +436,10 @@ class Play:
         unsalvaged = kinds and (self.settings["file_edits"] == "off" or any(each.name == "salvage_failed" for each in events))
         excuse = not wanted and (kinds - set(plan.HARMLESS) or unsalvaged or "!off" in commands)
         self.complain("one writer", oracles.one_writer(writes, PATIENCE))
-        self.complain("commit rule", oracles.commit_rule(samples, 0 if "dissolve" in commands else wanted,
-                                                         self.settings["strict"] == "on", events))
+        strict = self.settings["strict"] == "on"
+        # A single data node is not degraded, and reports nothing.
+        single = not strict and ("force-quorum" in commands or len(stage.data) == 2 and bool(REMOVES_STANDBY.search(commands)))
+        self.complain("commit rule", oracles.commit_rule(samples, 0 if "dissolve" in commands or single else wanted, strict, events))
         self.complain("loss", oracles.loss(lost, excuse, [each for each in samples if each[0] not in self.hands.touched], forced))
         incidents = [each for each in self.ask("cluster", "lost")["incidents"] if each["id"] not in self._incidents]
         self._incidents |= {each["id"] for each in incidents}

@@ -10,7 +10,7 @@ from lab import processes
 from lab.lab import wait_for
 
 from faults.catalogue import scenario
-from faults.stage import DEGRADE_DELAY, LEASE
+from faults.stage import LEASE
 from faults.trial import set_values
 
 SEGMENT = 16 << 20
@@ -227,8 +227,7 @@ def archiving_fails(trial):
     trial.check("archiv" in refused.err + refused.out, f"it says why: {refused.err.strip()[:200]}", "I7")
     trial.check(trial.lab.primary() is old, f"{old.name} is the primary still", "I4")
     trial.kill_postmaster(old)
-    trial.wait(lambda: trial.record.first(standby.name, after=trial.faults[-1].begin), 10 + LEASE
-               + (DEGRADE_DELAY if trial.mode == "sync" else 0), f"{standby.name} acknowledges")
+    trial.wait(lambda: trial.record.first(standby.name, after=trial.faults[-1].begin), 10 + LEASE, f"{standby.name} acknowledges")
     for host in trial.lab.data_hosts():
         wait_for(lambda host=host: set_values(host, {"archive_command": "/bin/true"}) or True, 60, "the archive works again")
 

@@ -11,7 +11,7 @@ from lab import processes
 from lab.lab import wait_for
 from lab.sql import Connection
 
-from faults.catalogue import scenario
+from faults.catalogue import DEFAULT_MODE, scenario
 from faults.scenarios.life import changed
 
 # Seconds for which the next primary refuses the one before.
@@ -114,7 +114,7 @@ def copy_confirms_nothing(trial):
         primary.replctl("cluster", "settings", "strict", "off")
 
 
-@scenario("L.C7", modes=("async",), failover="yes")
+@scenario("L.C7", modes=DEFAULT_MODE, failover="yes")
 def rewind_is_refused_at_first(trial):
     """The next primary's pg_hba.conf lacks the old one's lines for half a minute, and both recycle WAL: then it is rewound."""
     prepare(trial)
@@ -135,7 +135,7 @@ def rewind_is_refused_at_first(trial):
     rewound(trial, old)
 
 
-@scenario("L.C8", topology="trio", modes=("async",), failover="any")
+@scenario("L.C8", topology="trio", modes=DEFAULT_MODE, failover="any")
 def second_failover_before_a_checkpoint(trial):
     """A busy primary dies, and the next one's host is cut off before it has completed a checkpoint: it is rewound."""
     prepare(trial)

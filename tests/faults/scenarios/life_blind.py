@@ -11,7 +11,7 @@ from lab import sandbox, settings
 from lab.lab import wait_for
 from lab.sql import Connection, TimedOut
 
-from faults.catalogue import scenario
+from faults.catalogue import DEFAULT_MODE, scenario
 from faults.scenarios.life import changed, everywhere, problems, restart_daemons
 from faults.scenarios.storage import fill, small_disk
 from faults.trial import set_values
@@ -167,7 +167,7 @@ def short_timeouts(trial):
         trial.whole()
 
 
-@scenario("L.A5.join", topology="trio", modes=("async",))
+@scenario("L.A5.join", topology="trio", modes=DEFAULT_MODE)
 def join_with_short_timeouts(trial):
     """Statements end after 50 ms, and sessions may not write, unless they ask for it: a node leaves and joins again."""
     guest = trial.standbys[0]
@@ -313,7 +313,7 @@ def database_size(host):
     return host.replctl("node", "status", form="json").json["server"]["database_size"]
 
 
-@scenario("L.A10", modes=("async",), failover="yes")
+@scenario("L.A10", modes=DEFAULT_MODE, failover="yes")
 def size_takes_long_to_find(trial):
     """The databases have so many files that their size takes long to find: checks and a switchover do without it."""
     standby = trial.standbys[0]

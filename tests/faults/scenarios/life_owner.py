@@ -1,5 +1,5 @@
 """Ordinary life: the arrangements of a server's owner stay as they were when repld copies, rewinds or moves that server.
-These are played in asynchronous mode only: the rule for commits has no part in them."""
+These are played in the default mode only: the rule for commits has no part in them."""
 import os
 import shutil
 import subprocess
@@ -7,11 +7,10 @@ import subprocess
 from lab import sandbox, settings
 from lab.lab import copy_key
 
-from faults.catalogue import scenario
+from faults.catalogue import DEFAULT_MODE, scenario
 from faults.scenarios.space import small_wal_disk
 from faults.trial import CONFIGURATION, set_values
 
-ASYNC = ("async",)
 MEGABYTE = 1 << 20
 
 
@@ -32,7 +31,7 @@ def write_wal(host, megabytes):
         host.sql("drop table lab_bulk")
 
 
-@scenario("L.B3", modes=ASYNC, failover="yes", fresh=True)
+@scenario("L.B3", modes=DEFAULT_MODE, failover="yes", fresh=True)
 def wal_has_a_disk_of_its_own(trial):
     """pg_wal of the primary has a disk of its own when the host is cut off: it is there still after the rewind."""
     host = trial.standbys[0]
@@ -46,7 +45,7 @@ def wal_has_a_disk_of_its_own(trial):
                 f"pg_wal is a link to {place} still")
 
 
-@scenario("L.B4", modes=ASYNC, fresh=True)
+@scenario("L.B4", modes=DEFAULT_MODE, fresh=True)
 def joins_in_a_mount_point(trial):
     """A host joins whose data directory is a mount point that its group may read, with pg_wal elsewhere: all of it stays."""
     host = trial.lab.add("n4", 4)
@@ -73,7 +72,7 @@ def joins_in_a_mount_point(trial):
     trial.check(os.readlink(os.path.join(host.data, "pg_wal")) == wal, f"pg_wal is a link to {wal} still")
 
 
-@scenario("L.B6", modes=ASYNC, failover="yes", fresh=True)
+@scenario("L.B6", modes=DEFAULT_MODE, failover="yes", fresh=True)
 def configuration_is_elsewhere(trial):
     """The primary's configuration lies outside of its data directory, as on Debian: it is back after a rewind and a clone."""
     host = trial.old
@@ -100,7 +99,7 @@ def configuration_is_elsewhere(trial):
     trial.check(host.value("show config_file") == conf, f"after a clone it has {host.value('show config_file')}")
 
 
-@scenario("L.B7", topology="trio", modes=ASYNC, failover="yes", fresh=True)
+@scenario("L.B7", topology="trio", modes=DEFAULT_MODE, failover="yes", fresh=True)
 def standbys_keep_their_timeline(trial):
     """A restore has left recovery_target_timeline = current on all servers when the primary dies: the others follow the next."""
     trial.restart_servers({"recovery_target_timeline": "current"})
@@ -112,7 +111,7 @@ def standbys_keep_their_timeline(trial):
     trial.must_tell("recovery_target_timeline keeps", *(host for host in trial.standbys if host is not new))
 
 
-@scenario("L.B8", modes=ASYNC, fresh=True)
+@scenario("L.B8", modes=DEFAULT_MODE, fresh=True)
 def settings_of_another_role(trial):
     """hot_standby is off on the primary, full_page_writes on the standby: `doctor`, a dry run and a join know it beforehand."""
     old, standby = trial.old, trial.standbys[0]
@@ -141,7 +140,7 @@ def settings_of_another_role(trial):
     set_values(standby, {"full_page_writes": None})
 
 
-@scenario("L.B9", modes=ASYNC, fresh=True)
+@scenario("L.B9", modes=DEFAULT_MODE, fresh=True)
 def slot_has_lost_its_wal(trial):
     """max_slot_wal_keep_size takes the WAL of a standby that is away: its slot is made anew, and it is cloned through that."""
     old, standby = trial.old, trial.standbys[0]
@@ -160,7 +159,7 @@ def slot_has_lost_its_wal(trial):
     trial.check(standby.value("select slot_name from pg_stat_wal_receiver") == slot, f"it streams through {slot}")
 
 
-@scenario("L.B10", modes=ASYNC, fresh=True)
+@scenario("L.B10", modes=DEFAULT_MODE, fresh=True)
 def slot_of_another_tool_fills_the_disk(trial):
     """The standby keeps WAL for a slot that nobody reads until its disk is nearly full: the slot gives way, and it is told."""
     standby = trial.standbys[0]

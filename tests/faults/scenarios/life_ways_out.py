@@ -1,13 +1,13 @@
 """Ordinary life: every state has a way out, and the cluster says which."""
 import re
 
-from faults.catalogue import scenario
+from faults.catalogue import DEFAULT_MODE, scenario
 from faults.scenarios.life import problems
 
 UNTIL_WHEN = r"for the next \d+ (min|s)"
 
 
-@scenario("L.D5b", topology="trio", modes=("async",), failover="yes")
+@scenario("L.D5b", topology="trio", modes=DEFAULT_MODE, failover="yes")
 def failovers_rest(trial):
     """failover_limit is reached: `doctor`, `cluster show` and an event say until when; a person can do it."""
     trial.old.replctl("cluster", "settings", "failover_limit", "1/10min")
