@@ -22,7 +22,7 @@ ballot_answer yes_if(bool condition) {
     return condition ? ballot_answer::yes : ballot_answer::no;
 }
 
-enum class given_up { none, lost, all };
+enum class given_up { none, failed_primary, lost, all };
 
 class forecaster {
 public:
@@ -51,7 +51,7 @@ private:
     [[nodiscard]] duration round_trip(node_id from, node_id to) const;
     [[nodiscard]] duration until_majority(const auto& time_of) const;
     [[nodiscard]] duration election_time(node_id candidate) const;
-    void predict_commits(node_id primary, bool has_majority, forecast& result) const;
+    void predict_commits(node_id primary, bool may_degrade, forecast& result) const;
     void predict_election(forecast& result) const;
     void predict_operator(const node_reports& reports, forecast& result) const;
 
@@ -356,8 +356,9 @@ sync_target forecaster::target_of(node_id primary, given_up which) const {
     for (const member& m : state_.members) {
         if (m.id == primary || !m.may_be_synchronous()) continue;
         standby_choice c{m.id, m.priority, can_confirm(m.id, primary)};
-        c.gone = which == given_up::all ? !c.streaming
-                                        : which == given_up::lost && survivor(m.id) == nullptr;
+        c.gone = (which >= given_up::failed_primary && m.id == state_.leader) ||
+                 (which >= given_up::lost && survivor(m.id) == nullptr) ||
+                 (which == given_up::all && !c.streaming);
         c.cascades = wished_upstream(state_, m.id) != 0 && m.upstream != primary;
         c.remote = settings.survive == failure_domain::location && own != nullptr &&
                    m.location != own->location;
@@ -369,29 +370,33 @@ sync_target forecaster::target_of(node_id primary, given_up which) const {
 
 // R21: commits wait for a lost synchronous standby until degrade_delay has passed, and then
 // continue if the leader can agree on a set that confirms them.
-void forecaster::predict_commits(node_id primary, bool has_majority, forecast& result) const {
-    if (!state_.sync) return;
+void forecaster::predict_commits(node_id primary, bool may_degrade, forecast& result) const {
+    if (!state_.sync || state_.sync->keeps_owners_list) return;
     const cluster_settings& settings = state_.settings;
     const auto confirms = [&](const node_set& ids, unsigned needed) {
         return std::count_if(ids.begin(), ids.end(), [&](node_id id) {
                    return id != primary && can_confirm(id, primary);
                }) >= static_cast<std::ptrdiff_t>(needed);
     };
-    const commit_rule in_effect =
-        matching_rule(*state_.sync, primary, settings.strict ? settings.synchronous : 0);
+    const commit_rule in_effect = matching_rule(
+        *state_.sync, primary, settings.strict ? settings.synchronous : required_standbys(state_));
     const sync_target at_first = target_of(primary, given_up::none);
     const sync_target at_last = target_of(primary, given_up::all);
-    if (has_majority) result.degrades = at_last.needed < settings.synchronous;
+    if (may_degrade) result.degrades = at_last.needed < settings.synchronous;
     if (confirms(in_effect.standbys, in_effect.needed) &&
-        (!has_majority || confirms(at_first.members, at_first.needed)))
+        (!may_degrade || confirms(at_first.members, at_first.needed)))
         return;
-    if (has_majority && confirms(at_last.members, at_last.needed)) {
-        // For a lost node the delay runs during the failover, for any other only after it.
-        const sync_target without_lost = target_of(primary, given_up::lost);
+    if (may_degrade && confirms(at_last.members, at_last.needed)) {
+        // A failed primary is not waited for (R56). For another lost node the delay runs during the
+        // failover, and for a surviving one only after it.
+        const auto suffices = [&](given_up which) {
+            const sync_target rest = target_of(primary, which);
+            return !settings.strict && confirms(rest.members, rest.needed);
+        };
+        if (primary != state_.leader && suffices(given_up::failed_primary)) return;
         const duration failover = result.downtime.value_or(duration::zero());
-        result.downtime = !settings.strict && confirms(without_lost.members, without_lost.needed)
-                              ? std::max(failover, settings.degrade_delay)
-                              : failover + settings.degrade_delay;
+        result.downtime = suffices(given_up::lost) ? std::max(failover, settings.degrade_delay)
+                                                   : failover + settings.degrade_delay;
         return;
     }
     result.verdict = loss_verdict::blocked;
@@ -410,7 +415,7 @@ forecast forecaster::predict() const {
         result.verdict = loss_verdict::not_needed;
         result.loss = commit_loss::none;
         result.downtime = duration::zero();
-        predict_commits(state_.leader, has_majority, result);
+        predict_commits(state_.leader, has_majority || may_continue_alone(state_), result);
         return result;
     }
     predict_election(result);

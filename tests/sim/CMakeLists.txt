@@ -14,6 +14,7 @@ add_library(repld_sim_engine STATIC
   check_register.cpp
   check_servers.cpp
   check_sync.cpp
+  check_waits.cpp
   check_writes.cpp
   commits.cpp
   daemon.cpp
@@ -76,12 +77,14 @@ add_library(repld_sim_search STATIC
   generate_mixes_aimed.cpp
   generate_origins.cpp
   generate_slow.cpp
+  generate_waits.cpp
   fingerprints.cpp
   runner.cpp
   shrink.cpp
   mutants.cpp
   mutants_leases.cpp
   mutants_servers.cpp
+  mutants_waits.cpp
   stories.cpp
 )
 target_link_libraries(repld_sim_search PUBLIC repld_sim_engine repld_sim_text Threads::Threads)
@@ -108,6 +111,10 @@ add_test(NAME sim.schedules COMMAND repld_sim --from 1 --schedules 5000 --quiet)
 add_test(NAME sim.disasters COMMAND repld_sim --from 1 --schedules 2000 --mix disasters --quiet)
 foreach(mix sites site_outage drained_outage servers_down down_outage damaged_wal stopped_holder slow_failover slow_changes too_slow)
   add_test(NAME sim.${mix} COMMAND repld_sim --from 1 --schedules 1000 --mix ${mix} --quiet)
+endforeach()
+foreach(mix backlog steady_lag slow_standby unable_standby failed_primary replacement switchover_copies lonely_pause adoption)
+  add_test(NAME sim.${mix} COMMAND repld_sim --from 1 --schedules 200 --mix ${mix} --jobs 1 --quiet)
+  set_tests_properties(sim.${mix} PROPERTIES LABELS sim TIMEOUT 300)
 endforeach()
 foreach(name fast_clock_waits force_quorum_repeated leader_during_catch_up promotion_repeated
     known_leader_during_catch_up strict_off_in_a_restart two_winners_one_number)

@@ -38,6 +38,8 @@ void world::client_writes(host& h, const entry& e) {
 
 void world::acknowledge(host& h, lsn commit) {
     ++result_.writes;
+    check_commit_wait(h);
+    check_second_copy(h);
     last_acknowledged_ = now_;
     check_acknowledged(h, commit);
 }
@@ -78,6 +80,15 @@ void world::walsender_releases(host& up, const wal_stream& s) {
 void world::set_names(host& h, const names_setting& names) {
     h.pg.names = names;
     reload(h);
+}
+
+void world::set_owners_list(node_id standby) {
+    for (host& h : hosts_) {
+        if (h.pg.is != condition::primary) continue;
+        h.pg.owners_list = setting_of({{standby}, 1});
+        h.pg.owners_list.owners = true;
+        set_names(h, h.pg.owners_list);
+    }
 }
 
 // Each process reads the files at a moment of its own.

@@ -102,6 +102,14 @@ void world::fault_begins(std::uint32_t index) {
         case fault_kind::slow_fsync: return slow_down(f);
         case fault_kind::older_peers: older_peers_ = true; return;
         case fault_kind::expect_steady: steady_ = true; return;
+        case fault_kind::narrow_stream:
+            return each_machine(f.a, [&](host& h) {
+                h.wal_per_second = static_cast<std::uint64_t>(f.amount) * 1000;
+                h.narrow_until = end_of(f);
+            });
+        case fault_kind::owners_list: return set_owners_list(f.a);
+        case fault_kind::expect_commits:
+        case fault_kind::expect_copies: return expect(f, true);
         case fault_kind::count_: return;
     }
 }
@@ -134,6 +142,8 @@ void world::fault_ends(std::uint32_t index) {
         case fault_kind::move_node: return set_attribute(f, false);
         case fault_kind::shut_down: return each_machine(f.a, [this](host& h) { power_down(h); });
         case fault_kind::outage: return end_outage();
+        case fault_kind::expect_commits:
+        case fault_kind::expect_copies: return expect(f, false);
         case fault_kind::delay_kind: network_.stop_delaying_kinds(); return;
         case fault_kind::pause_daemon:
         case fault_kind::pause_guard:

@@ -51,6 +51,7 @@ struct mix {
 [[nodiscard]] std::vector<mix> origin_mixes();    // WAL that is not the cluster's
 [[nodiscard]] std::vector<mix> slow_mixes();      // long links and slow disks
 [[nodiscard]] std::vector<mix> damage_mixes();    // WAL that is damaged or cut short
+[[nodiscard]] std::vector<mix> wait_mixes();      // who is waited for in synchronous mode
 [[nodiscard]] const mix* find_mix(std::string_view name);
 // For "all": the mix that this seed takes.
 [[nodiscard]] const mix& mix_of_seed(std::uint64_t seed);

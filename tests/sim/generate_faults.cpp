@@ -69,6 +69,7 @@ std::int64_t some_nodes(const schedule& s, dice& d) {
 std::int64_t amount_of(const fault_form& form, const schedule& s, dice& d) {
     if (form.kind == fault_kind::server_quirk)
         return d.between(0, static_cast<std::int64_t>(quirk::count_) - 1);
+    if (form.kind == fault_kind::narrow_stream) return d.between(5, 400);
     switch (form.amount) {
         case amount_form::none: return 0;
         case amount_form::milliseconds: return some_amount(form.kind, s, d);
@@ -101,6 +102,7 @@ std::vector<node_id> candidates_for(fault_kind kind, const schedule& s) {
         case fault_kind::drill:
         case fault_kind::torn_record:
         case fault_kind::damage_wal:
+        case fault_kind::narrow_stream:
         case fault_kind::repairs_diverge:
         case fault_kind::switchover:
         case fault_kind::cut_stream:

@@ -244,9 +244,10 @@ std::vector<mix> mixes_of_features() {
 const std::vector<mix>& mix_table() {
     static const std::vector<mix> all = [] {
         std::vector<mix> mixes;
-        for (const auto& part : {mixes_of_hosts(), mixes_of_values(), mixes_of_people(),
-                                 aimed_mixes(), disaster_mixes(), member_mixes(),
-                                 mixes_of_features(), origin_mixes(), slow_mixes(), damage_mixes()})
+        for (const auto& part :
+             {mixes_of_hosts(), mixes_of_values(), mixes_of_people(), aimed_mixes(),
+              disaster_mixes(), member_mixes(), mixes_of_features(), origin_mixes(), slow_mixes(),
+              damage_mixes(), wait_mixes()})
             mixes.insert(mixes.end(), part.begin(), part.end());
         return mixes;
     }();

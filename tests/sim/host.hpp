@@ -127,6 +127,8 @@ struct host {
     disk_room disk;
     slowness round_trip;
     slowness fsync;
+    std::uint64_t wal_per_second = 0;  // bytes that it receives, until `narrow_until`
+    duration narrow_until{};
     guard_room guard;
     daemon_room daemon;
     server_model pg;

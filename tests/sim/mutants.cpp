@@ -19,7 +19,7 @@ const std::vector<mutant>& table() {
              {ballot_mutants(), grant_mutants(), lease_mutants(), closing_mutants(),
               server_mutants(), position_mutants(), synchronous_mutants(), kept_write_mutants(),
               member_mutants(), timeline_mutants(), guard_mutants(), placement_mutants(),
-              request_mutants(), origin_mutants()})
+              request_mutants(), origin_mutants(), wait_mutants()})
             rows.insert(rows.end(), part.begin(), part.end());
         return rows;
     }();

@@ -30,5 +30,6 @@ inline const std::vector<checker> not_healed{checker::p5_not_healed, checker::no
 [[nodiscard]] std::vector<mutant> placement_mutants();
 [[nodiscard]] std::vector<mutant> request_mutants();
 [[nodiscard]] std::vector<mutant> origin_mutants();
+[[nodiscard]] std::vector<mutant> wait_mutants();
 
 }  // namespace repld::sim

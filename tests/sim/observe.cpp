@@ -139,11 +139,13 @@ server_observation world::look_at(host& h) {
     seen.may_have_restored = pg.reads_archive && wal_.at(pg.place.branch).from_archive;
     if (h.arranged.delayed) seen.held_back = "its replay is delayed";
     seen.cannot_follow.insert(h.arranged.cannot_follow.begin(), h.arranged.cannot_follow.end());
-    seen.commits_wait = !pg.names.empty();
+    seen.commits_wait = !pg.names.empty() && !pg.names.owners;
+    if (pg.names.owners) seen.owners_needed = pg.names.needed;
     if (pg.is != condition::primary) return seen;
     seen.rule = commit_rule{{}, pg.names.hold ? 0 : pg.names.needed, pg.names.hold};
     for (node_id id = 1; id <= machines_max; ++id)
         if (pg.names.has(id)) seen.rule->standbys.insert(id);
+    if (pg.names.owners) seen.rule = commit_rule{.owners = true};
     if (!pg.waiting.empty()) seen.longest_commit_wait = now_ - pg.waiting_since;
     for (const std::uint32_t i : pg.senders) {
         const wal_stream& s = streams_[i];

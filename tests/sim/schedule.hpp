@@ -105,6 +105,11 @@ enum class fault_kind {
     // R54. The record that a got `amount` ms ago turns invalid, and with it all after it. Replay
     // finds that out, or a start; after `lasts` a restartpoint has passed it.
     damage_wal,
+    // R56, R57
+    narrow_stream,   // a receives at most `amount` kB of WAL a second
+    owners_list,     // the primary's owner makes commits wait for a, with a list of their own
+    expect_commits,  // a writable primary acknowledges a commit at least every `amount` ms
+    expect_copies,   // a standby confirms every commit
     count_
 };
 

@@ -33,6 +33,7 @@ struct names_setting {
     std::uint64_t names = 0;  // bit id-1
     unsigned needed = 0;
     bool hold = false;
+    bool owners = false;  // repld did not write it
     bool operator==(const names_setting&) const = default;
     // '': commits are acknowledged at once.
     [[nodiscard]] bool empty() const { return !hold && needed == 0; }
@@ -72,6 +73,7 @@ struct data_image {
     node_id upstream = 0;         // primary_conninfo
     bool under_own_name = true;   // application_name in it
     names_setting names;          // synchronous_standby_names
+    names_setting owners_list;    // its value without repld
     wal_place place;              // all WAL on disk
     bool was_primary = false;     // pg_control: its last run was not in recovery
     bool half_rewound = false;    // a rewind or clone was interrupted

@@ -11,6 +11,7 @@ using std::chrono::microseconds;
 using std::chrono::milliseconds;
 
 constexpr int login_trips = 8;
+constexpr std::uint64_t pieces_per_second = 50;  // on a narrow link
 constexpr duration retry_interval = milliseconds(300);
 constexpr duration resend_interval = milliseconds(100);
 
@@ -126,11 +127,18 @@ void world::pump(std::uint32_t index) {
     const host& down = hosts_[s.down];
     if (!wal_.contains(up.pg.place, down.pg.place)) return;  // the upstream is behind
     const wal_place from = s.skips ? s.piece : down.pg.place;
-    const wal_place next = wal_.next_piece(up.pg.place, from);
+    wal_place next = wal_.next_piece(up.pg.place, from);
     if (next == from) return;
+    duration takes = stream_delay(up, down);
+    if (!calm_ && now_ < down.narrow_until && next.branch == from.branch) {
+        const std::uint64_t bytes =
+            std::min(next.end.value - from.end.value, down.wal_per_second / pieces_per_second);
+        next.end.value = from.end.value + bytes;
+        takes = std::max<duration>(takes, microseconds(bytes * 1000000 / down.wal_per_second));
+    }
     s.piece = next;
     s.under_way = true;
-    push(happening::stream_data, now_ + stream_delay(up, down), s.down, index, s.serial);
+    push(happening::stream_data, now_ + takes, s.down, index, s.serial);
 }
 
 void world::stream_data(const entry& e) {

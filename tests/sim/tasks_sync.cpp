@@ -29,7 +29,7 @@ bool world::settings_in_effect(const host& h, std::uint32_t version) const {
 void world::go_on(host& h, const set_commit_rule& t) {
     server_model& pg = h.pg;
     running_task& task = h.daemon.task;
-    const names_setting wanted = setting_of(t.rule);
+    const names_setting wanted = t.rule.owners ? pg.owners_list : setting_of(t.rule);
     if (pg.is != condition::primary && pg.is != condition::standby)
         return finish_task(h, false, "the server does not run");
     if (clock(h) >= t.deadline) return time_out(h, "the setting did not come into effect in time");

@@ -87,6 +87,10 @@ constexpr std::array<fault_form, static_cast<std::size_t>(k::count_)> forms{{
     {k::older_peers, "older_peers", o::none, o::none, m::none, false},
     {k::expect_steady, "expect_steady", o::none, o::none, m::none, false},
     {k::damage_wal, "damage_wal", o::node, o::none, m::milliseconds, true},
+    {k::narrow_stream, "narrow_stream", o::node, o::none, m::number, true},
+    {k::owners_list, "owners_list", o::node, o::none, m::none, false},
+    {k::expect_commits, "expect_commits", o::none, o::none, m::milliseconds, true},
+    {k::expect_copies, "expect_copies", o::none, o::none, m::none, true},
 }};
 
 constexpr bool in_order() {

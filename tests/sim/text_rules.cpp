@@ -119,6 +119,16 @@ constexpr auto server_rules = std::to_array<rule_name>({
     {rule::loss_stops_repair, "loss_stops_repair"},
     {rule::unused_fork_void, "unused_fork_void"},
     {rule::stopped_wal_read, "stopped_wal_read"},
+    {rule::admits_caught_up, "admits_caught_up"},
+    {rule::pace_admits, "pace_admits"},
+    {rule::unable_not_awaited, "unable_not_awaited"},
+    {rule::failed_primary_not_awaited, "failed_primary_not_awaited"},
+    {rule::replacement_awaited, "replacement_awaited"},
+    {rule::switchover_awaits_primary, "switchover_awaits_primary"},
+    {rule::slow_standby_stays, "slow_standby_stays"},
+    {rule::pause_asks_all, "pause_asks_all"},
+    {rule::paused_continues_alone, "paused_continues_alone"},
+    {rule::owners_list_kept, "owners_list_kept"},
     {rule::learns_committed_only, "learns_committed_only"},
 });
 

@@ -97,6 +97,11 @@ std::string machines(const fault& f) {
         case fault_kind::slow_fsync: return "an fsync on " + a + " takes " + ms_text(f.amount);
         case fault_kind::older_peers: return "peers report no speeds";
         case fault_kind::expect_steady: return "a healthy primary must keep its lease";
+        case fault_kind::narrow_stream:
+            return a + " receives at most " + std::to_string(f.amount) + " kB of WAL a second";
+        case fault_kind::owners_list: return "the primary's own list makes commits wait for " + a;
+        case fault_kind::expect_commits: return "no commit may wait for " + ms_text(f.amount);
+        case fault_kind::expect_copies: return "a standby must confirm every commit";
         case fault_kind::disk_fails: return "writes to the state file of " + a + " fail";
         case fault_kind::disk_slow:
             return "writes to the state file of " + a + " take " + ms_text(f.amount);

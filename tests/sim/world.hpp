@@ -183,6 +183,7 @@ private:
     void release_waiting(host& h, lsn up_to);
     void walsender_releases(host& up, const wal_stream& s);
     void set_names(host& h, const names_setting& names);
+    void set_owners_list(node_id standby);
     void reload(host& h);
     void reads_settings(host& h, const entry& e);
     void checkpointer_reads(host& h);
@@ -353,6 +354,11 @@ private:
     [[nodiscard]] bool went_by_hand(const host& h) const;
     [[nodiscard]] bool only_a_person_can_heal() const;
 
+    // --- check_waits.cpp
+    void expect(const fault& f, bool on);
+    void check_commit_wait(const host& h);
+    void check_second_copy(const host& h);
+
     // --- story.cpp
     void tell(const std::string& who, std::string text);
     void tell_note(const host& h, const note& n);
@@ -410,6 +416,11 @@ private:
     std::string ill_because_;
     duration resume_asked_{};
     unsigned resume_tries_ = 0;
+
+    // check_waits.cpp
+    std::optional<duration> longest_wait_;
+    duration waits_judged_since_{};
+    bool expects_copies_ = false;
 
     // damaged_wal.cpp
     struct wal_cut {

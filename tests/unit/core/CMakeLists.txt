@@ -16,6 +16,7 @@ add_executable(unit_core
   placement_test.cpp
   sync_set_test.cpp
   sync_change_test.cpp
+  sync_verdict_test.cpp
   lone_node.cpp
   create_test.cpp
   failover_test.cpp

@@ -3,6 +3,7 @@
 
 #include "catch.hpp"
 #include "core/quorum.hpp"
+#include "core/standby_progress.hpp"
 #include "scripted.hpp"
 
 using namespace repld;
@@ -208,14 +209,15 @@ TEST_CASE("R21 the end of a silent standby's walsender does not restart degrade_
     CHECK_SAFE(w);
 }
 
-TEST_CASE("R21 a failover does not restart degrade_delay for a lost host") {
-    for (const duration delay : {10s, 6s}) {
+TEST_CASE("R21 a failover does not restart degrade_delay for a lost standby") {
+    for (const duration delay : {10s, 8s}) {
         CHECK(holds_and_is_needed(rule::delay_spans_failover, [&] {
-            script w({.data = 2, .witnesses = 1, .settings = {.degrade_delay = delay}});
-            begin_synchronous(w, 1);
+            script w({.data = 3, .witnesses = 2, .settings = {.degrade_delay = delay}});
+            begin_synchronous(w, 2);
             w.power_off(1);
+            w.power_off(3);
             w.run_for(delay - 1100ms);  // the last heartbeat was up to a second before
-            CHECK(w.count_said("synchronous_degraded", 2) == 0);
+            CHECK(w.value(2).sync->members.contains(3));
             w.run_for(1600ms);
             CHECK_SAFE(w);
             return w.value(2).sync->members != node_set{2};
@@ -224,17 +226,17 @@ TEST_CASE("R21 a failover does not restart degrade_delay for a lost host") {
 }
 
 TEST_CASE("R21 after a failover, a node that is not known to be lost has the whole delay") {
-    SECTION("the former primary's daemon answers, also if it does so late") {
-        const bool reboots = GENERATE(false, true);
-        script w({.data = 2, .witnesses = 1});
-        begin_synchronous(w, 1);
-        w.at(1).arranged.fails_to_start = true;
-        reboots ? w.power_off(1) : w.crash_postmaster(1);
+    SECTION("a standby's daemon answers, and its server is slow to start") {
+        script w({.data = 3, .witnesses = 2});
+        begin_synchronous(w, 2);
+        w.at(3).arranged.slow_start = 19s;
+        w.power_off(1);
+        w.run_for(3s);
+        w.crash_postmaster(3);
         REQUIRE(w.run_until([&] { return w.leader() == 2; }));
-        if (reboots) w.power_on(1);
         w.run_for(9s);
-        CHECK(w.count_said("synchronous_degraded", 2) == 0);
-        CHECK(w.run_until([&] { return w.count_said("synchronous_degraded", 2) == 1; }, 2s));
+        CHECK(w.value(2).sync->members == node_set{2, 3});
+        CHECK(w.run_until([&] { return w.value(2).sync->members == node_set{2}; }, 2s));
     }
     SECTION("it has streamed from the new primary, and only its daemon has long been silent") {
         script w({.data = 2, .witnesses = 1});
@@ -258,7 +260,7 @@ TEST_CASE("R21 a standby that is lost with the primary is not dated by the last 
     w.power_off(3);
     w.run_for(8900ms);
     REQUIRE(w.leader() == 2);
-    CHECK(w.count_said("synchronous_degraded", 2) == 0);
+    CHECK(w.value(2).sync->members == node_set{2, 3});
     CHECK(w.run_until([&] { return w.value(2).sync->members == node_set{2}; }, 2s));
     CHECK_SAFE(w);
 }

@@ -1,0 +1,183 @@
+// Mixes for who is waited for in synchronous mode (R56), adoption (R57) and pauses (R34).
+#include "generate.hpp"
+#include "generate_put.hpp"
+
+namespace repld::sim {
+
+namespace {
+
+using namespace std::chrono_literals;
+using k = fault_kind;
+
+// Well above every expected wait, so that a needless delay shows.
+constexpr duration long_delay = 4s;
+// What the clients write in a second, with write_interval at 10 ms.
+constexpr std::int64_t written_kb = 105;
+
+void use_default_mode(schedule& s) {
+    s.settings.synchronous = 1;
+    s.settings.strict = false;
+    s.settings.degrade_delay = long_delay;
+    s.settings.on_crash = crash_policy::promote;
+    s.write_interval = 10ms;
+    for (host_setup& h : s.hosts) {
+        h.priority = 100;
+        h.disk_delay = 1ms;
+    }
+}
+
+// The faults end after the last one begins.
+void put_until(schedule& s, fault_kind kind, duration from, duration to, std::int64_t amount = 0) {
+    fault& f = put(s, from, kind);
+    f.lasts = to - from;
+    f.amount = amount;
+    put(s, to + 1ms, k::stop_drained, 1);
+}
+
+void expect_commits(schedule& s, duration from, duration to, duration within) {
+    put_until(s, k::expect_commits, from, to, within / 1ms);
+}
+
+void fail_start(schedule& s, duration at, node_id id) {
+    put(s, at, k::server_quirk, id).amount = static_cast<int>(quirk::cannot_start);
+}
+
+void aim_at_backlog(schedule& s, dice& d) {
+    use_default_mode(s);
+    if (d.percent(50))
+        put(s, 1s, k::reboot, 2).amount = 10000;
+    else
+        put(s, 1s, k::cut_stream, 1, 2).lasts = 10s;
+    put(s, 1s, k::narrow_stream, 2).amount = written_kb * d.between(16, 30) / 10;
+    expect_commits(s, 7s, 30s, 1s);
+    put_until(s, k::expect_copies, 28s, 30s);
+}
+
+void aim_at_steady_lag(schedule& s, dice& d) {
+    use_default_mode(s);
+    put(s, 1s, k::cut_stream, 1, 2).lasts = 6s;
+    fault& far = put(s, 6s, k::far_host, 2);
+    far.amount = d.between(1500, 1900);
+    far.lasts = 40s;
+    put_until(s, k::expect_copies, 40s, 44s);
+}
+
+void aim_at_slow_standby(schedule& s, dice& d) {
+    use_default_mode(s);
+    s.settings.max_lag_bytes = 16U << 10U;
+    put(s, 1s, k::narrow_stream, 2).amount = d.between(3, 30);
+    put_until(s, k::expect_copies, 1s, 15s);
+}
+
+void aim_at_unable_standby(schedule& s, dice& d) {
+    use_default_mode(s);
+    fail_start(s, d.ms(1000, 2000), 2);
+    expect_commits(s, 1s, 8s, 1500ms);
+}
+
+void aim_at_failed_primary(schedule& s, dice& d) {
+    use_default_mode(s);
+    const duration at = d.ms(1000, 2000);
+    switch (d.below(3)) {
+        case 0: put(s, at, k::kill_postmaster, 1); break;
+        case 1: put(s, at, k::reboot, 1).amount = 8000; break;
+        // It returns at about the time of the failover.
+        default: put(s, at, k::cut_node, 1).lasts = s.settings.lease_duration + d.ms(0, 1000);
+    }
+    // Until the lease ends, a primary that is cut off is right to wait.
+    expect_commits(s, at + s.settings.lease_duration - s.settings.demote_margin(), 9s, 1s);
+}
+
+void aim_at_replacement(schedule& s, dice& d) {
+    use_default_mode(s);
+    put(s, 500ms, k::choose_upstream, 3, 2);
+    const duration at = d.ms(4000, 5000);
+    switch (d.below(3)) {
+        case 0: put(s, at, k::kill_postmaster, 1); break;
+        case 1: put(s, at, k::cut_stream, 1, 2); break;
+        default: fail_start(s, at, 2);
+    }
+    put_until(s, k::expect_copies, 1s, 12s);
+}
+
+void aim_at_switchover_copies(schedule& s, dice& d) {
+    use_default_mode(s);
+    put(s, d.ms(1000, 2000), k::switchover, 2);
+    put(s, d.ms(4000, 5000), k::switchover, 1);
+    put_until(s, k::expect_copies, 1s, 9s);
+}
+
+// With two standbys, removing the first one leaves a proposal that no majority accepts.
+void aim_at_lonely_pause(schedule& s, dice& d) {
+    use_default_mode(s);
+    put(s, 1s, k::pause_cluster);
+    const duration at = d.ms(2000, 3000);
+    put(s, at, k::kill_daemon, 3).amount = 30000;
+    put(s, at, k::cut_node, 2);
+    put(s, at + d.ms(0, 6000), k::cut_node, 3);
+    expect_commits(s, 1s, 20s, long_delay + 1s);
+}
+
+// The owner's standby is excluded at first, as if it had not joined yet.
+void aim_at_adoption(schedule& s, dice& d) {
+    use_default_mode(s);
+    s.settings.synchronous = 0;
+    put(s, 500ms, k::owners_list, 2);
+    put(s, 500ms, k::exclude_node, 2).lasts = 10s;
+    put(s, 2s, k::set_synchronous, 0, d.percent(50) ? 1 : 0).amount = 1;
+    const duration at = d.ms(2000, 5000);
+    if (d.percent(30))
+        put(s, at, k::kill_daemon, 1).amount = d.between(5, 200);
+    else if (d.percent(40))
+        put(s, at + 1s, k::kill_postmaster, 1);
+    put_until(s, k::expect_copies, 1500ms, 14s);
+}
+
+mix aimed(std::string_view name, std::string_view meaning, std::vector<topology> on,
+          void (*aim)(schedule&, dice&)) {
+    return {name, meaning, std::move(on), {}, 0, 0, 100, 0, aim, false};
+}
+
+}  // namespace
+
+std::vector<mix> wait_mixes() {
+    const std::vector<topology> pair{topology::two_and_witness};
+    const std::vector<topology> small{topology::two_and_witness, topology::three};
+    return {
+        {"waits",
+         "standbys fall behind and return, in and out of pauses",
+         {topology::two_and_witness, topology::two_and_witness, topology::three,
+          topology::four_and_witness},
+         {{k::narrow_stream, 6},
+          {k::pause_cluster, 6},
+          {k::resume_cluster, 3},
+          {k::cut_node, 6},
+          {k::cut_stream, 5},
+          {k::partition, 3},
+          {k::kill_postmaster, 4},
+          {k::kill_daemon, 3},
+          {k::reboot, 3},
+          {k::set_synchronous, 3},
+          {k::switchover, 2},
+          {k::slow_reload, 2}},
+         3,
+         10,
+         100},
+        aimed("backlog", "a standby returns with a backlog over a narrow link", pair,
+              aim_at_backlog),
+        aimed("steady_lag", "a distant standby keeps pace", pair, aim_at_steady_lag),
+        aimed("slow_standby", "the synchronous standby is slower than the load", pair,
+              aim_at_slow_standby),
+        aimed("unable_standby", "the synchronous standby cannot start", pair,
+              aim_at_unable_standby),
+        aimed("failed_primary", "the primary of a pair fails", pair, aim_at_failed_primary),
+        aimed("replacement", "only a cascading standby is left to confirm", {topology::three},
+              aim_at_replacement),
+        aimed("switchover_copies", "a pair switches over and back", pair, aim_at_switchover_copies),
+        aimed("lonely_pause", "a paused primary loses all other members", small,
+              aim_at_lonely_pause),
+        aimed("adoption", "repld takes over a server's own list of standbys", pair,
+              aim_at_adoption)};
+}
+
+}  // namespace repld::sim

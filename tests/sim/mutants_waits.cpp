@@ -1,0 +1,35 @@
+// Mutants of R56, R57, and the commit rule in a pause (R34).
+#include "mutants_rows.hpp"
+
+namespace repld::sim {
+
+std::vector<mutant> wait_mutants() {
+    const auto row = [](std::string_view name, std::string_view without, rule off,
+                        std::string_view mix, checker by = checker::availability) {
+        return mutant{name, without, {off}, {}, {mix}, {by}, 300};
+    };
+    return {
+        row("backlog_admitted", "R56: a standby is admitted only when it has nearly caught up",
+            rule::admits_caught_up, "backlog"),
+        row("steady_lag_excluded", "R56: a standby that keeps pace is admitted", rule::pace_admits,
+            "steady_lag"),
+        row("slow_standby_removed", "R56: load removes no synchronous standby",
+            rule::slow_standby_stays, "slow_standby"),
+        row("unable_awaited", "R56: a standby that cannot start is not waited for",
+            rule::unable_not_awaited, "unable_standby"),
+        row("failed_primary_awaited", "R56: a failed primary is not waited for",
+            rule::failed_primary_not_awaited, "failed_primary"),
+        row("alone_beside_standby", "R56: never alone while another standby can confirm",
+            rule::replacement_awaited, "replacement"),
+        row("alone_in_switchover", "R56: a switchover waits for the former primary",
+            rule::switchover_awaits_primary, "switchover_copies"),
+        row("pause_keeps_quorum", "R34: an operator's pause raises q to |S|", rule::pause_asks_all,
+            "lonely_pause", checker::invariant_sync_set),
+        row("pause_needs_majority", "R34: a paused primary continues alone without a majority",
+            rule::paused_continues_alone, "lonely_pause"),
+        row("owners_list_emptied", "R57: a server's own list stays in force",
+            rule::owners_list_kept, "adoption"),
+    };
+}
+
+}  // namespace repld::sim
