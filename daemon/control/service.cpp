@@ -9,6 +9,7 @@
 #include "operations/paused_server.hpp"
 #include "operations/rejoin/rejoin.hpp"
 #include "poolers/pooler_coordinator.hpp"
+#include "postgres/server/start_gate.hpp"
 #include "services/limits.hpp"
 #include "services/reporting.hpp"
 
@@ -76,6 +77,7 @@ task<result<void>> start_as_planned(const control_context& ctx, service_plan pla
         up = co_await ctx.server->start_as_primary(false);
     else
         up = co_await ctx.server->start_as_standby();
+    co_await ctx.server->instance().gate().command().wait();
     co_await ctx.server->observe();
     if (plan.start != start_as::by_daemon) co_return up;
     // Somebody else may be starting it, and after a failure the core goes on trying.

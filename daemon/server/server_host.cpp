@@ -687,6 +687,7 @@ task<server_task_done> server_host::one(rejoin_server t) {
     // R25: the record comes before the first change of the data.
     REPLD_ASSERT(context_.cluster.durable().rejoining && !context_.cluster.leads());
     tasks_.progress().doing = t.afresh ? server_activity::cloning : server_activity::rewinding;
+    co_await server_.gate().command().finish();
     const auto before = co_await data_identity(server_);
     const auto rejoined = co_await rejoin_.run(t);
     if (!rejoined) {
@@ -774,6 +775,8 @@ task<server_task_done> server_host::one(catch_up t) {
 }
 
 task<server_task_done> server_host::one(checkpoint_server t) {
+    // The start after the switchover would wait for it, and then so would clients.
+    co_await server_.gate().command().wait();
     const auto done = co_await server_.checkpoint(t.deadline - platform::boot_now());
     if (!done && !t.optional) co_return failed(done.error());
     // The last step before the stop, since clients wait from now on.

@@ -14,6 +14,7 @@
 #include "operations/switchover/planned.hpp"
 #include "operations/switchover/switchover_target.hpp"
 #include "poolers/pooler_coordinator.hpp"
+#include "postgres/server/start_gate.hpp"
 #include "server/server_host.hpp"
 #include "services/limits.hpp"
 #include "services/verdicts.hpp"
@@ -201,6 +202,8 @@ task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id t
                         "See \"replctl cluster show\"."};
     const node_set missing =
         co_await wait_for_standbys(ctx, to, std::move(expected), limit.at(), call);
+    // The operator's next step may be a reboot of this host.
+    co_await ctx.server->instance().gate().command().wait();
     if (cluster.leader() != to && (cluster.leader() != 0 || !missing.empty()))
         co_return error{errc::needs_person,
                         fmt::format("{} was promoted, but has lost the primary role since", target),

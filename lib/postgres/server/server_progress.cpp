@@ -102,12 +102,16 @@ task<void> progress_deadline::expiry() {
     }
 }
 
+error stalled_command(const service_command& command) {
+    return {errc::io, "could not " + command.purpose,
+            fmt::format("postgres.service.{} timed out, and PostgreSQL made no progress.",
+                        command.name)};
+}
+
 task<result<void>> progress_deadline::run(service_command command) {
     using asio::experimental::awaitable_operators::operator||;
     constexpr duration unlimited = std::chrono::hours(24 * 7);
-    error late{errc::io, "could not " + command.purpose,
-               fmt::format("postgres.service.{} timed out, and PostgreSQL made no progress.",
-                           command.name)};
+    error late = stalled_command(command);
     auto either = server_.run_service(std::move(command), unlimited) || expiry();
     auto first = co_await std::move(either);
     if (first.index() != 0) co_return late;

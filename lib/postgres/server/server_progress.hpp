@@ -13,6 +13,9 @@ inline constexpr duration progress_interval = std::chrono::milliseconds(200);
 // The children of the postmaster that was seen last. Nothing if /proc does not answer in time.
 [[nodiscard]] task<std::optional<server_activity>> sample_activity(server_base& server);
 
+// The error of a service command that is killed at its deadline.
+[[nodiscard]] error stalled_command(const service_command& command);
+
 // Passes when the work has not advanced for `stall_limit`.
 class progress_deadline {
 public:

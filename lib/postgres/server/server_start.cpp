@@ -357,6 +357,8 @@ task<result<void>> server_starter::launch(run& current, std::function<result<voi
     const bool by_pg_ctl = what.line.empty();
     if (by_pg_ctl)
         started = co_await run_pg_ctl(server_.settings, std::move(*how), limit);
+    else if (current.upstream)
+        started = co_await gate_.command().run(std::move(what), deadline, limit);
     else
         started = co_await deadline.run(std::move(what));
     if (started) {

@@ -221,6 +221,7 @@ known_senders local_server::state::describe_senders() const {
 
 task<result<void>> server_controller::stop(stop_mode mode, duration limit) {
     const auto held = state_;
+    co_await held->starter.gate().command().finish();
     // A walreceiver that waits for its upstream to reach its position can ignore SIGTERM.
     if (held->torn.may_be_stuck()) mode = stop_mode::immediate;
     shutdown_deadline deadline(*held, limit, held->describe_senders());

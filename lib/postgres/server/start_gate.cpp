@@ -87,6 +87,7 @@ std::string start_gate::obstacle() const {
 }
 
 task<result<void>> start_gate::pass() {
+    co_await command_.finish();
     for (;;) {
         const auto running = co_await server_.find(package_check_limit);
         if (running && running->has_value()) co_return result<void>();  // the caller reports that

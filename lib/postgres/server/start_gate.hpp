@@ -13,6 +13,7 @@
 #include "core/time.hpp"
 #include "core/types.hpp"
 #include "postgres/server/package_state.hpp"
+#include "postgres/server/start_command.hpp"
 
 namespace repld::postgres {
 
@@ -49,6 +50,8 @@ public:
     [[nodiscard]] std::string obstacle() const;
     // Right before a start. Waits until the previous server's unit has stopped. Errors: refused.
     task<result<void>> pass();
+    // That of the last start, which may still be running.
+    [[nodiscard]] start_command& command() { return command_; }
 
 private:
     [[nodiscard]] std::string refusal() const;
@@ -56,6 +59,7 @@ private:
     task<void> check_package();
 
     server_base& server_;
+    start_command command_{server_};
     bool host_shuts_down_ = false;
     unsigned unit_stops_ = 0;
     unsigned own_stops_ = 0;

@@ -1,6 +1,8 @@
 // The owner's commands in place of repld's own ways: the server's answer counts, not the exit code.
 #include "server_fixture.hpp"
 
+#include <fstream>
+
 #include "platform/boottime.hpp"
 
 using namespace repld;
@@ -77,4 +79,49 @@ TEST_CASE("postgres.service.restart starts what was stopped, postgres.service.re
     a->notes.clear();
     must(group.loop().run(a->server().start_as_primary(30s)));
     CHECK_FALSE(says(a->notes, "postgres.service.restart"));
+}
+
+TEST_CASE("a standby's start does not wait for postgres.service.start, but the next stop does") {
+    test_group group;
+    auto a = group.primary("a");
+    auto b = group.standby("b", *a);
+    must(group.loop().run(b->server().stop(postgres::stop_mode::fast, 30s)));
+    const std::string go = b->data().string() + ".go";
+    b->service.start = pg_ctl_line(*b, "start -s") + "; until [ -e " + go +
+                       " ]; do sleep 0.05; done; sleep 0.5; echo no luck; exit 3";
+    b->service.stop = "echo stopping; " + pg_ctl_line(*b, "stop -s");
+    b->forget();
+    must(group.loop().run(b->server().start_as_standby(30s)));
+    CHECK(b->sql("SELECT pg_is_in_recovery()") == "t");
+    std::ofstream(go).close();
+    must(group.loop().run(b->server().stop(postgres::stop_mode::fast, 30s)));
+    const auto stopped = b->notes.find("postgres.service.stop: stopping");
+    REQUIRE(stopped != std::string::npos);
+    CHECK(b->notes.find("postgres.service.start failed") < stopped);
+}
+
+TEST_CASE("a postgres.service.start that never returns is killed, and the standby stays up") {
+    test_group group;
+    auto a = group.primary("a");
+    auto b = group.standby("b", *a);
+    must(group.loop().run(b->server().stop(postgres::stop_mode::fast, 30s)));
+    b->service.start = pg_ctl_line(*b, "start -s") + "; sleep 600";
+    b->forget();
+    must(group.loop().run(b->server().start_as_standby(3s)));
+    const auto reported = [&b] { return says(b->notes, "postgres.service.start failed"); };
+    group.loop().run_until(reported, 30s);
+    CHECK(reported());
+    CHECK(b->sql("SELECT pg_is_in_recovery()") == "t");
+}
+
+TEST_CASE("a postgres.service.start that fails before the server is up fails the start") {
+    test_group group;
+    auto a = group.primary("a");
+    auto b = group.standby("b", *a);
+    must(group.loop().run(b->server().stop(postgres::stop_mode::fast, 30s)));
+    b->service.start = "echo not today; exit 3";
+    b->forget();
+    const auto started = group.loop().run(b->server().start_as_standby(30s));
+    REQUIRE_FALSE(started);
+    CHECK(says(started.error().detail, "not today"));
 }
