@@ -33,7 +33,8 @@ constexpr duration patroni_ask_limit = std::chrono::seconds(5);
 // its row.
 constexpr const char* patroni_members_sql = R"(
 SELECT pg_catalog.pg_is_in_recovery() AS standby, r.application_name AS name,
-  pg_catalog.host(r.client_addr) AS address,
+  pg_catalog.host(r.client_addr) AS address, pg_catalog.current_setting('ssl') = 'on' AS ssl,
+  pg_catalog.current_setting('synchronous_standby_names') AS list,
   (SELECT pg_catalog.string_agg(slot_name, ', ') FROM pg_catalog.pg_replication_slots
     WHERE slot_type = 'physical' AND NOT active) AS idle_slots
 FROM (SELECT) AS one LEFT JOIN pg_catalog.pg_stat_replication r
@@ -125,6 +126,8 @@ task<void> survey_patroni(import::patroni_cluster& cluster, bool members_known) 
         co_return;
     }
     cluster.members.front().is_primary = true;
+    cluster.synchronous_standby_names = rows->text(0, "list");
+    cluster.ssl = rows->flag(0, "ssl");
     add_standbys(cluster, *rows, members_known);
     if (const std::string idle = rows->text(0, "idle_slots"); !idle.empty())
         cluster.warnings.push_back(fmt::format(

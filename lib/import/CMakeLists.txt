@@ -1,4 +1,5 @@
 add_library(repld_import STATIC
+  commit_mode.cpp
   conf_line.cpp
   http_get.cpp
   move_plan.cpp

@@ -60,6 +60,12 @@ result<void> judge(const host_file& file, const config::conninfo_check& check) {
     return e;
 }
 
+std::optional<bool> uses_tls(std::optional<bool> ssl, std::string_view sslmode) {
+    if (sslmode == "disable") return false;
+    if (sslmode == "require" || sslmode.starts_with("verify-")) return true;
+    return ssl;
+}
+
 std::string bracketed(const std::string& host) {
     return host.find(':') == std::string::npos ? host : "[" + host + "]";
 }
@@ -87,18 +93,36 @@ std::vector<move_step> place_files(const move_plan& plan, const std::string& loc
          "The user that runs repld must own both; it stores the cluster key in that directory."}};
 }
 
+std::string set_options(const move_plan& plan) {
+    std::string options;
+    for (const chosen_setting& each : plan.settings)
+        options += fmt::format(" --set {}={}", each.key, each.value);
+    return options;
+}
+
 move_step open_hba(const move_plan& plan) {
     std::vector<std::string> hosts;
-    for (const auto& file : plan.files)
-        if (file.role != repmgr_role::witness) hosts.push_back(file.address);
+    std::vector<std::string> without_tls;
+    bool tls_only = false;
+    for (const auto& file : plan.files) {
+        if (file.role == repmgr_role::witness) continue;
+        hosts.push_back(file.address);
+        tls_only = tls_only || file.uses_tls == true;
+        if (file.uses_tls == false) without_tls.push_back(file.node);
+    }
     move_step step{"Allow repld's role in pg_hba.conf", "every data host", {}, {}};
-    for (const auto& line : schema::hba_lines("repld", "repld", hosts))
+    for (const auto& line : schema::hba_lines("repld", "repld", hosts, tls_only))
         step.commands.push_back("# " + line);
     step.commands.emplace_back("psql -d postgres -c 'SELECT pg_reload_conf()'");
     step.text =
         "Add these lines (without \"# \") above any other line that would match. They use IP "
         "addresses because Debian's /etc/hosts maps a host's own name to 127.0.1.1. A witness "
         "needs no entry.";
+    if (tls_only && !without_tls.empty())
+        step.text += fmt::format(R"( Write "host" for "hostssl" where TLS is not used: {}.)",
+                                 fmt::join(without_tls, ", "));
+    else if (!tls_only && without_tls.size() < hosts.size())
+        step.text += R"( Write "hostssl" for "host" if your other rules require TLS.)";
     return step;
 }
 

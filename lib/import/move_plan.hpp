@@ -3,7 +3,9 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "config/loader.hpp"
@@ -26,6 +28,7 @@ struct host_file {
     std::string address{};    // where its connections come from; `host` when that is not known
     std::string file_name{};  // "n1.repld.yaml"
     std::string yaml{};
+    std::optional<bool> uses_tls{};  // its server and repld's connections to it; nothing: not known
 };
 
 struct chosen_setting {
@@ -52,6 +55,7 @@ struct move_step {
 struct move_plan {
     std::vector<host_file> files{};
     std::vector<chosen_setting> settings{};  // of `cluster create --set`
+    std::string list_for_joins{};  // synchronous_standby_names with new node names; may be empty
     std::vector<option_report> options{};
     std::vector<move_step> steps{};
     std::vector<std::string> warnings{};
@@ -69,11 +73,16 @@ struct move_plan {
 // Errors: configuration (repld would not accept the file).
 [[nodiscard]] result<void> judge(const host_file& file, const config::conninfo_check& check);
 
+// `ssl`: the server's parameter, if known. `sslmode`: that of repld's connections; may be empty.
+[[nodiscard]] std::optional<bool> uses_tls(std::optional<bool> ssl, std::string_view sslmode);
+
 // An IPv6 address as the host of "host:port".
 [[nodiscard]] std::string bracketed(const std::string& host);
 // `local`: the node on whose host the files were written. `tool`: "repmgr" or "patroni".
 [[nodiscard]] std::vector<move_step> place_files(const move_plan& plan, const std::string& local,
                                                  const std::string& tool);
+// " --set KEY=VALUE" for each setting.
+[[nodiscard]] std::string set_options(const move_plan& plan);
 [[nodiscard]] move_step open_hba(const move_plan& plan);
 
 }  // namespace repld::import

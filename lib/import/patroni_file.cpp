@@ -99,18 +99,6 @@ std::string first_socket(const patroni_conf& conf) {
     return first.erase(0, first.find_first_not_of(" \""));
 }
 
-std::string local_conninfo_of(const patroni_conf& conf) {
-    postgres::conninfo local;
-    std::filesystem::path socket = first_socket(conf);
-    if (has_relative_socket(conf)) socket = conf.text("postgresql.data_dir") / socket;
-    if (!socket.empty()) local.set("host", socket.string());
-    const std::string port = split_address(conf.text("postgresql.listen")).second;
-    local.set("port", port.empty() ? "5432" : port);
-    if (const std::string user = custom_superuser(conf); !user.empty()) local.set("user", user);
-    local.set("dbname", "postgres");
-    return local.to_string();
-}
-
 YAML::Node postgres_section_of(const patroni_member& m) {
     YAML::Node section;
     section["data_directory"] = m.conf.text("postgresql.data_dir");
@@ -142,12 +130,29 @@ std::string custom_superuser(const patroni_conf& conf) {
     return name == "postgres" ? "" : name;
 }
 
+std::string local_conninfo_of(const patroni_conf& conf) {
+    postgres::conninfo local;
+    std::filesystem::path socket = first_socket(conf);
+    if (has_relative_socket(conf)) socket = conf.text("postgresql.data_dir") / socket;
+    if (!socket.empty()) local.set("host", socket.string());
+    const std::string port = split_address(conf.text("postgresql.listen")).second;
+    local.set("port", port.empty() ? "5432" : port);
+    if (const std::string user = custom_superuser(conf); !user.empty()) local.set("user", user);
+    local.set("dbname", "postgres");
+    return local.to_string();
+}
+
 result<host_file> patroni_host_file(const patroni_cluster& cluster, const patroni_member& m,
                                     int id) {
     host_file file{id, nearest_name(m.name, true), m.host};
     file.address = m.seen_from.empty() ? m.host : m.seen_from;
     file.role = m.is_primary ? repmgr_role::primary : repmgr_role::standby;
     file.file_name = file.node + ".repld.yaml";
+    const char* const ssl = "postgresql.parameters.ssl";
+    file.uses_tls = uses_tls(m.conf.has(ssl) && !(m.is_primary && cluster.ssl)
+                                 ? std::optional(m.conf.is_on(ssl))
+                                 : cluster.ssl,
+                             m.conf.text("postgresql.authentication.replication.sslmode"));
     YAML::Node root;
     root["node"]["id"] = id;
     root["node"]["name"] = file.node;

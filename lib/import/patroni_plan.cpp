@@ -3,10 +3,12 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
+#include <climits>
 #include <set>
 #include <utility>
 
 #include "core/settings.hpp"
+#include "import/commit_mode.hpp"
 
 namespace repld::import {
 namespace {
@@ -69,14 +71,32 @@ result<std::vector<chosen_setting>> patroni_settings(const patroni_cluster& clus
     else if (rejoin == "follow")
         chosen.push_back(
             {"rejoin", "follow", "use_pg_rewind is off, so nothing is discarded unasked"});
-    if (dynamic.is_on("synchronous_mode")) {
-        const auto count =
-            std::max<std::int64_t>(dynamic.number("synchronous_node_count").value_or(1),
-                                   dynamic.is_on("synchronous_mode_strict") ? 1 : 0);
-        chosen.push_back({"synchronous", std::to_string(count), "from synchronous_mode"});
-        if (dynamic.is_on("synchronous_mode_strict"))
-            chosen.push_back({"strict", "on", "from synchronous_mode_strict"});
+    return chosen;
+}
+
+// Outside synchronous_mode, Patroni passes the owner's list on to PostgreSQL.
+void keep_patroni_commit_mode(move_plan& plan, const patroni_cluster& cluster) {
+    const bool is_managed = cluster.dynamic.is_on("synchronous_mode");
+    std::vector<std::string> standbys;
+    for (const patroni_member& m : cluster.members)
+        if (!m.is_primary && !(is_managed && tags_of(m.conf).nosync)) standbys.push_back(m.name);
+    if (!is_managed) {
+        const patroni_conf& own = cluster.members.front().conf;
+        return keep_commit_mode(plan,
+                                cluster.synchronous_standby_names.value_or(
+                                    own.text("postgresql.parameters.synchronous_standby_names")),
+                                standbys);
     }
+    const bool strict = cluster.dynamic.is_on("synchronous_mode_strict");
+    const auto count = static_cast<unsigned>(std::clamp<std::int64_t>(
+        cluster.dynamic.number("synchronous_node_count").value_or(1), strict ? 1 : 0, INT_MAX));
+    set_commit_mode(plan, count, strict, "from synchronous_mode");
+    // Patroni may choose any of them until it is stopped.
+    cover_new_names(plan, {std::min(count, static_cast<unsigned>(standbys.size())), true, standbys},
+                    standbys);
+}
+
+result<void> check_patroni_settings(const std::vector<chosen_setting>& chosen) {
     cluster_settings all;
     for (const chosen_setting& each : chosen) {
         const auto changed = with_setting(all, each.key, each.value);
@@ -86,8 +106,7 @@ result<std::vector<chosen_setting>> patroni_settings(const patroni_cluster& clus
                          changed.error().message};
         all = *changed;
     }
-    if (auto fits = check_relations(all); !fits) return fits.error();
-    return chosen;
+    return check_relations(all);
 }
 
 void add_patroni_warnings(const patroni_cluster& cluster, std::vector<std::string>& warnings) {
@@ -201,6 +220,8 @@ result<move_plan> plan_patroni_move(patroni_cluster cluster, const config::conni
     auto settings = patroni_settings(cluster);
     if (!settings) return settings.error();
     plan.settings = std::move(*settings);
+    keep_patroni_commit_mode(plan, cluster);
+    if (auto fits = check_patroni_settings(plan.settings); !fits) return fits.error();
     // By name, so that a second run gives the same IDs.
     std::set<std::string> names;
     for (const patroni_member& m : cluster.members)

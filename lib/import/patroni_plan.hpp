@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -49,6 +50,9 @@ struct patroni_cluster {
     bool local_login = true;  // the superuser can log in by the socket, without a password
     std::vector<std::string> warnings{};
     host_units units{};
+    // Parameters of the running primary, if it has answered.
+    std::optional<std::string> synchronous_standby_names{};
+    std::optional<bool> ssl{};
 };
 
 // Errors: configuration (the name, the data directory or the address is missing).
@@ -69,6 +73,8 @@ struct patroni_cluster {
 [[nodiscard]] bool has_relative_socket(const patroni_conf& conf);
 // Empty: "postgres".
 [[nodiscard]] std::string custom_superuser(const patroni_conf& conf);
+// For the superuser, by the socket.
+[[nodiscard]] std::string local_conninfo_of(const patroni_conf& conf);
 // Errors: configuration (a command cannot be written on one line).
 [[nodiscard]] result<host_file> patroni_host_file(const patroni_cluster& cluster,
                                                   const patroni_member& m, int id);

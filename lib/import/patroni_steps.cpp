@@ -1,10 +1,11 @@
 // The way from Patroni to repld, command by command. The primary goes first: its Patroni would end
 // synchronous replication when the others disappear from the store.
 #include <spdlog/fmt/fmt.h>
-#include <strings.h>
 
 #include <algorithm>
+#include <numeric>
 
+#include "import/commit_mode.hpp"
 #include "import/patroni_plan.hpp"
 #include "import/patroni_units.hpp"
 
@@ -50,33 +51,16 @@ std::vector<move_step> allow_role(const patroni_cluster& cluster, const move_pla
     return steps;
 }
 
-bool is_about_commits(const chosen_setting& setting) {
-    return setting.key == "synchronous" || setting.key == "strict";
-}
-
-// Patroni's synchronous_standby_names names the standbys as Patroni does.
-bool keeps_names(const patroni_cluster& cluster) {
-    return std::all_of(cluster.members.begin(), cluster.members.end(), [](const auto& m) {
-        return ::strcasecmp(m.name.c_str(), nearest_name(m.name, true).c_str()) == 0;
-    });
-}
-
 move_step take_primary(const patroni_cluster& cluster, const move_plan& plan, std::string where) {
     const patroni_member& own = cluster.members.front();
-    std::string create = "replctl cluster create --name " + shell_text(own.conf.text("scope"));
-    const bool synchronous = cluster.dynamic.is_on("synchronous_mode");
-    for (const chosen_setting& each : plan.settings)
-        if (!is_about_commits(each) || (each.key == "synchronous" && !keeps_names(cluster)))
-            create += fmt::format(" --set {}={}", each.key, each.value);
-    if (synchronous && !keeps_names(cluster)) create += " --set strict=on";
+    const std::string create =
+        "replctl cluster create --name " + shell_text(own.conf.text("scope")) + set_options(plan);
     std::string text =
         "Continue only if the dry run succeeds. Run the third command as one line: health checks "
         "go unanswered between its two halves. If it fails, stop repld and start Patroni at once. "
         "There is no failover from the pause until the last node has joined.";
-    if (synchronous)
-        text += keeps_names(cluster)
-                    ? " Commits keep waiting for Patroni's synchronous standby."
-                    : " Since nodes are renamed, commits block until a standby has joined.";
+    if (cluster.dynamic.is_on("synchronous_mode"))
+        text += " Commits keep waiting for Patroni's synchronous standby.";
     return {"Replace Patroni on the primary",
             std::move(where),
             {create + " --dry-run",
@@ -87,9 +71,8 @@ move_step take_primary(const patroni_cluster& cluster, const move_plan& plan, st
             text};
 }
 
-move_step apply_settings(const patroni_cluster& cluster, const move_plan& plan, std::string where) {
-    move_step step{
-        "Apply the tags and the commit rule, and enable failover", std::move(where), {}, {}};
+move_step apply_settings(const patroni_cluster& cluster, std::string where) {
+    move_step step{"Apply the tags, and enable failover", std::move(where), {}, {}};
     for (const patroni_member& m : cluster.members)
         for (const auto& [excluded, attribute] :
              {std::pair{tags_of(m.conf).nosync, "synchronous"},
@@ -97,13 +80,6 @@ move_step apply_settings(const patroni_cluster& cluster, const move_plan& plan, 
             if (excluded)
                 step.commands.push_back(fmt::format("replctl node set {} {}=off",
                                                     nearest_name(m.name, true), attribute));
-    for (const chosen_setting& each : plan.settings)
-        if (is_about_commits(each))
-            step.commands.push_back(
-                fmt::format("replctl cluster settings {} {}", each.key, each.value));
-    if (cluster.dynamic.is_on("synchronous_mode") && !keeps_names(cluster) &&
-        !cluster.dynamic.is_on("synchronous_mode_strict"))
-        step.commands.emplace_back("replctl cluster settings strict off");
     step.commands.emplace_back("replctl cluster settings failover automatic");
     return step;
 }
@@ -135,11 +111,20 @@ std::vector<move_step> make_patroni_steps(const patroni_cluster& cluster, const 
          "every data host",
          {"systemctl enable --now repld"},
          "It leaves PostgreSQL alone for now, and takes the REST port once that is free."});
+    const auto leader = std::ranges::find(cluster.members, true, &patroni_member::is_primary);
+    const std::string psql =
+        "psql -d " + shell_text(local_conninfo_of(known ? leader->conf : own.conf));
+    if (auto step = install_list(plan, on_primary, psql)) steps.push_back(std::move(*step));
     steps.push_back(take_primary(cluster, plan, on_primary));
     const std::string address =
         fmt::format("{}:{}", known ? bracketed(primary->host) : "PRIMARY", peer_port);
     std::vector<move_step> cascades;
-    for (std::size_t i = 0; i < plan.files.size(); ++i) {
+    // The first standby that joins is synchronous until the tags are applied.
+    std::vector<std::size_t> order(plan.files.size());
+    std::iota(order.begin(), order.end(), 0);
+    std::ranges::stable_partition(
+        order, [&](std::size_t i) { return !tags_of(cluster.members[i].conf).nosync; });
+    for (const std::size_t i : order) {
         const patroni_member& m = cluster.members[i];
         if (m.is_primary) continue;
         const std::string& node = plan.files[i].node;
@@ -164,13 +149,13 @@ std::vector<move_step> make_patroni_steps(const patroni_cluster& cluster, const 
                           fmt::format("replctl witness join {} --token TOKEN", address)},
                          "Use a third host with the package repld-witness, such as one of the DCS. "
                          "Without it two nodes cannot fail over."});
-    steps.push_back(apply_settings(cluster, plan, on_primary));
+    steps.push_back(apply_settings(cluster, on_primary));
     steps.insert(steps.end(), cascades.begin(), cascades.end());
     steps.push_back({"Remove Patroni's slots and other leftovers",
                      on_primary,
                      {"replctl import patroni --finish"},
                      "To go back instead, see docs/patroni.md."});
-    for (move_step& step : make_unit_steps(cluster)) steps.push_back(std::move(step));
+    for (move_step& step : make_unit_steps(cluster, plan)) steps.push_back(std::move(step));
     steps.push_back({"Verify the cluster", "one host", {"replctl doctor"}, {}});
     return steps;
 }

@@ -170,7 +170,7 @@ void add_host_steps(std::vector<move_step>& steps, const patroni_cluster& cluste
         if (!one.commands.empty()) steps.push_back(std::move(one));
 }
 
-move_step restart_step(const patroni_cluster& cluster) {
+move_step restart_step(const patroni_cluster& cluster, const move_plan& plan) {
     move_step step{"Restart PostgreSQL outside Patroni's unit",
                    "one host",
                    {"replctl cluster restart"},
@@ -179,12 +179,13 @@ move_step restart_step(const patroni_cluster& cluster) {
         const patroni_tags tags = tags_of(m.conf);
         return m.is_primary || (!tags.nosync && tags.replicatefrom.empty());
     });
-    const patroni_conf& dynamic = cluster.dynamic;
-    if (!dynamic.is_on("synchronous_mode") ||
-        eligible - 1 > dynamic.number("synchronous_node_count").value_or(1))
-        return step;
+    const auto setting = [&plan](std::string_view key) {
+        return std::ranges::find(plan.settings, key, &chosen_setting::key)->value;
+    };
+    const int needed = std::stoi(setting("synchronous"));
+    if (needed == 0 || eligible - 1 > needed) return step;
     step.commands.front() += " --allow-degraded";
-    step.text += dynamic.is_on("synchronous_mode_strict")
+    step.text += setting("strict") == "on"
                      ? " Commits block while a standby restarts."
                      : " Commits lack a synchronous standby while it restarts.";
     return step;
@@ -219,8 +220,8 @@ host_units find_host_units(const patroni_conf& conf) {
     return units;
 }
 
-std::vector<move_step> make_unit_steps(const patroni_cluster& cluster) {
-    const move_step restart = restart_step(cluster);
+std::vector<move_step> make_unit_steps(const patroni_cluster& cluster, const move_plan& plan) {
+    const move_step restart = restart_step(cluster, plan);
     if (cluster.units.postgres.empty()) return {restart};
     std::vector<move_step> steps;
     add_host_steps(steps, cluster,

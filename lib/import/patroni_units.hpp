@@ -11,6 +11,7 @@ namespace repld::import {
 [[nodiscard]] host_units find_host_units(const patroni_conf& conf);
 
 // The last steps of the plan, which restart the servers. Pure.
-[[nodiscard]] std::vector<move_step> make_unit_steps(const patroni_cluster& cluster);
+[[nodiscard]] std::vector<move_step> make_unit_steps(const patroni_cluster& cluster,
+                                                     const move_plan& plan);
 
 }  // namespace repld::import

@@ -21,6 +21,7 @@ struct server_facts {
     std::string shared_preload_libraries{};
     bool in_recovery = false;
     bool rewindable = true;  // data checksums or wal_log_hints
+    bool ssl = false;
     int version = 0;         // 150004
     int slots_free = 0;      // of max_replication_slots
     int timeline = 0;

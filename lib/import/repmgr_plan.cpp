@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 #include <limits>
 #include <set>
 
@@ -11,6 +10,8 @@
 #include "config/problem.hpp"
 #include "core/settings.hpp"
 #include "core/units.hpp"
+#include "import/commit_mode.hpp"
+#include "postgres/client/conninfo.hpp"
 
 namespace repld::import {
 namespace {
@@ -221,26 +222,22 @@ result<std::vector<chosen_setting>> choose_lease(const repmgr_conf& conf) {
     return list;
 }
 
-// The number of standbys that PostgreSQL's list waits for: "ANY 2 (a, b, c)", "FIRST 1 (a)", "2 (a,
-// b)", "a, b" (one), "" (none). PostgreSQL has accepted the text, so that its form is known.
-unsigned waited_for(std::string text) {
-    const auto first = text.find_first_not_of(" \t\n\r");
-    if (first == std::string::npos) return 0;
-    text.erase(0, first);
-    for (const std::string word : {"any", "first"}) {
-        const bool starts = text.size() > word.size() &&
-                            std::equal(word.begin(), word.end(), text.begin(), [](char a, char b) {
-                                return a == std::tolower(static_cast<unsigned char>(b));
-                            });
-        const auto next = text.find_first_not_of(" \t\n\r", word.size());
-        if (starts && next != std::string::npos && std::isdigit(text[next]) != 0)
-            text.erase(0, next);
+// Under repmgr a standby streams under its node name.
+void keep_repmgr_commit_mode(move_plan& plan, const std::vector<repmgr_node>& nodes) {
+    std::optional<std::string> list;
+    std::vector<std::string> standbys;
+    for (const auto& node : nodes) {
+        if (node.role == repmgr_role::standby) standbys.push_back(node.name);
+        if (node.role == repmgr_role::primary && node.facts)
+            list = node.facts->synchronous_standby_names;
     }
-    unsigned count = 0;
-    const char* const end = text.data() + text.size();
-    const auto [stop, code] = std::from_chars(text.data(), end, count);
-    const bool listed = std::find(stop, end, '(') != end;
-    return code == std::errc{} && listed ? count : 1;
+    keep_commit_mode(plan, list, standbys);
+}
+
+std::optional<bool> repmgr_uses_tls(const repmgr_node& node) {
+    const auto parsed = postgres::conninfo::parse(node.conninfo);
+    return uses_tls(node.facts ? std::optional(node.facts->ssl) : std::nullopt,
+                    parsed ? parsed->get("sslmode").value_or("") : "");
 }
 
 }  // namespace
@@ -261,9 +258,10 @@ result<move_plan> plan_move(const repmgr_conf& conf, const std::vector<repmgr_no
     if (!chosen) return chosen.error();
     move_plan plan;
     plan.options = report_options(conf, plan.warnings);
-    auto settings = choose_settings(conf, *chosen);
+    auto settings = choose_settings(conf);
     if (!settings) return settings.error();
     plan.settings = std::move(*settings);
+    keep_repmgr_commit_mode(plan, *chosen);
     std::set<std::string> names;
     for (const auto& node : *chosen) {
         auto file = make_host_file(conf, node, plan.warnings);
@@ -274,6 +272,7 @@ result<move_plan> plan_move(const repmgr_conf& conf, const std::vector<repmgr_no
                                "repld uses lower-case node names. Rename one of the nodes.");
         const bool local = conf.text("node_id") == std::to_string(node.id);
         file->former_primary = node.former_primary;
+        file->uses_tls = repmgr_uses_tls(node);
         file->address = seen_address(node, *chosen, local);
         if (file->address.empty()) file->address = file->host;
         plan.files.push_back(std::move(*file));
@@ -284,8 +283,7 @@ result<move_plan> plan_move(const repmgr_conf& conf, const std::vector<repmgr_no
     return plan;
 }
 
-result<std::vector<chosen_setting>> choose_settings(const repmgr_conf& conf,
-                                                    const std::vector<repmgr_node>& nodes) {
+result<std::vector<chosen_setting>> choose_settings(const repmgr_conf& conf) {
     std::vector<chosen_setting> list;
     auto failover = choose_failover(conf);
     if (!failover) return failover.error();
@@ -297,15 +295,6 @@ result<std::vector<chosen_setting>> choose_settings(const repmgr_conf& conf,
     if (!history) return history.error();
     if (history->value_or(false))
         list.push_back({"history", "on", "as in " + place(*conf.find("monitoring_history"))});
-    for (const auto& node : nodes) {
-        if (node.role != repmgr_role::primary || !node.facts) continue;
-        const unsigned count = waited_for(node.facts->synchronous_standby_names);
-        if (count > 0)
-            list.push_back({"synchronous", fmt::to_string(count),
-                            fmt::format("the primary has synchronous_standby_names = '{}'; repld "
-                                        "will manage this parameter",
-                                        node.facts->synchronous_standby_names)});
-    }
     // They must be accepted by the cluster, each alone and all together.
     cluster_settings all;
     for (const auto& setting : list) {

@@ -24,8 +24,7 @@ namespace repld::import {
     const repmgr_conf& conf, const std::vector<repmgr_node>& nodes);
 
 // The values for `cluster create --set`, each with its reason; they fit together.
-[[nodiscard]] result<std::vector<chosen_setting>> choose_settings(
-    const repmgr_conf& conf, const std::vector<repmgr_node>& nodes);
+[[nodiscard]] result<std::vector<chosen_setting>> choose_settings(const repmgr_conf& conf);
 
 // Empty where repmgr runs no command.
 [[nodiscard]] std::string hooks_part(const repmgr_conf& conf, std::vector<std::string>& warnings);

@@ -25,6 +25,7 @@ constexpr const char* facts_query =
     " (SELECT setting FROM pg_settings WHERE name = 'shared_preload_libraries') AS preload,"
     " (current_setting('wal_log_hints') = 'on' OR current_setting('data_checksums') = 'on')"
     " AS rewindable,"
+    " current_setting('ssl') = 'on' AS ssl,"
     " current_setting('server_version_num') AS version,"
     " current_setting('max_replication_slots')::int"
     " - (SELECT count(*) FROM pg_replication_slots) AS slots_free,"
@@ -72,6 +73,7 @@ server_facts facts_of(const postgres::row_set& rows) {
     facts.shared_preload_libraries = rows.text(0, "preload");
     facts.in_recovery = rows.flag(0, "in_recovery");
     facts.rewindable = rows.flag(0, "rewindable");
+    facts.ssl = rows.flag(0, "ssl");
     facts.version = static_cast<int>(rows.number(0, "version").value_or(0));
     facts.slots_free = static_cast<int>(rows.number(0, "slots_free").value_or(0));
     facts.timeline = static_cast<int>(rows.number(0, "timeline").value_or(0));

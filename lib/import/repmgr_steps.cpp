@@ -4,6 +4,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "import/commit_mode.hpp"
 #include "import/repmgr_plan.hpp"
 #include "postgres/client/conninfo.hpp"
 
@@ -52,9 +53,7 @@ move_step stop_repmgrd(const repmgr_conf& conf) {
 }
 
 move_step create_cluster(const move_plan& plan, const host_file* primary) {
-    std::string command = "replctl cluster create";
-    for (const auto& setting : plan.settings)
-        command += " --set " + setting.key + "=" + setting.value;
+    const std::string command = "replctl cluster create" + set_options(plan);
     return {
         "Create the cluster from the running primary",
         primary != nullptr ? primary->node : "the host of the primary",
@@ -214,6 +213,8 @@ std::vector<move_step> make_steps(const repmgr_conf& conf, const std::vector<rep
                     every_host,
                     {"systemctl enable --now repld", "replctl daemon status"},
                     "On a witness the unit is repld-witness."});
+    const std::string on_primary = primary != nullptr ? primary->node : "the host of the primary";
+    if (auto step = install_list(plan, on_primary, "psql -d postgres")) list.push_back(*step);
     list.push_back(create_cluster(plan, primary));
     for (auto& step : join_all(plan, primary)) list.push_back(std::move(step));
     for (auto& step : cascade(nodes, plan, primary)) list.push_back(std::move(step));
@@ -224,8 +225,7 @@ std::vector<move_step> make_steps(const repmgr_conf& conf, const std::vector<rep
     const bool named = std::any_of(nodes.begin(), nodes.end(),
                                    [](const auto& node) { return !node.slot_name.empty(); });
     if (named || (slots && slots->value_or(false))) list.push_back(drop_slots(nodes));
-    list.push_back(remove_repmgr(
-        conf, primary != nullptr ? primary->node : std::string("the host of the primary")));
+    list.push_back(remove_repmgr(conf, on_primary));
     return list;
 }
 

@@ -65,7 +65,7 @@ std::string line(std::string database, std::string role, const std::string& host
     role.resize(std::max<std::size_t>(role.size() + 1, 16), ' ');
     std::string place = host;
     place.resize(std::max<std::size_t>(place.size() + 1, 24), ' ');
-    return "host    " + database + role + place + "scram-sha-256";
+    return database + role + place + "scram-sha-256";
 }
 
 }  // namespace
@@ -99,15 +99,16 @@ std::string refused_host(std::string_view refusal, std::string otherwise) {
 }
 
 std::vector<std::string> hba_lines(std::string_view role, std::string_view database,
-                                   const std::vector<std::string>& hosts) {
+                                   const std::vector<std::string>& hosts, bool tls_only) {
+    const std::string type = tls_only ? "hostssl " : "host    ";
     std::vector<std::string> lines;
     for (const auto& host : hosts) {
         const auto word = host_word(host);
         if (!word) continue;
-        std::string first = line(hba_word(database), hba_word(role), *word);
+        std::string first = type + line(hba_word(database), hba_word(role), *word);
         if (std::find(lines.begin(), lines.end(), first) != lines.end()) continue;
         lines.push_back(std::move(first));
-        lines.push_back(line("replication", hba_word(role), *word));
+        lines.push_back(type + line("replication", hba_word(role), *word));
     }
     return lines;
 }

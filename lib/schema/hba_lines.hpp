@@ -11,7 +11,8 @@ namespace repld::schema {
 // stands as it is, a network ("10.0.0.0/24") too. A host that comes twice is listed once; anything
 // else is left out, since it could change the meaning of the line.
 [[nodiscard]] std::vector<std::string> hba_lines(std::string_view role, std::string_view database,
-                                                 const std::vector<std::string>& hosts);
+                                                 const std::vector<std::string>& hosts,
+                                                 bool tls_only = false);
 
 // The address that PostgreSQL saw, out of a refusal that names pg_hba.conf, in any language:
 // `no pg_hba.conf entry for host "10.0.0.13", ...`. `otherwise` where there is none.

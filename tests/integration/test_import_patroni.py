@@ -55,6 +55,20 @@ def test_the_plan_carries_settings_tags_and_callbacks(host):
     assert {each["key"]: each["becomes"] for each in made.json["options"]}["novel"] == "none"
 
 
+@pytest.mark.parametrize("dynamic, options", [
+    ({}, "synchronous=0 --set strict=off"),
+    ({"synchronous_mode": True}, "synchronous=1 --set strict=off"),
+    ({"postgresql": {"parameters": {"synchronous_standby_names": "ANY 2 (db1, db2)"}}}, "synchronous=2 --set strict=on")])
+def test_the_cluster_is_created_in_patronis_mode(host, dynamic, options):
+    creates = [command for command in commands_of(plan(host, dynamic, "", "", "")) if "cluster create" in command]
+    assert creates and all(options in command for command in creates)
+
+
+def test_the_hba_lines_require_tls_where_the_servers_have_it(host):
+    made = plan(host, {"postgresql": {"parameters": {"ssl": "on"}}}, "", "")
+    assert {command.split()[1] for command in commands_of(made) if command.startswith("# host")} == {"hostssl"}
+
+
 def files_of(made):
     return [yaml.safe_load(node["yaml"]) for node in made.json["nodes"]]
 

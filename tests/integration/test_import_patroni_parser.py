@@ -72,12 +72,12 @@ def as_patroni_reads(directory, variables):
 
 def as_imported(plan):
     file = yaml.safe_load(plan["nodes"][0]["yaml"])
-    own, steps, chosen = file["postgres"], json.dumps(plan["steps"]), {each["key"] for each in plan["settings"]}
+    own, steps, chosen = file["postgres"], json.dumps(plan["steps"]), {each["key"]: each["value"] for each in plan["settings"]}
     promotion, veto = (shlex.split(file.get("hooks", {}).get(hook, "") % ()) for hook in ("promotion", "before_promotion"))
     return types.SimpleNamespace(
         name=file["node"]["name"], host=plan["nodes"][0]["host"], programs=own.get("bin_directory"),
         tags=[file["node"]["priority"] == 0, "synchronous=off" in steps, "reads=off" in steps], rewinds="rejoin" not in chosen,
-        synchronous="synchronous" in chosen, promotion=[word for word in promotion if word not in ("master", "primary")],
+        synchronous=chosen["synchronous"] != "0", promotion=[word for word in promotion if word not in ("master", "primary")],
         veto=veto, restore=own.get("standby", {}).get("restore_command", ""),
         delay=patroni_utils.parse_int(own.get("standby", {}).get("recovery_min_apply_delay"), "ms"),
         admin="admin" in own.get("local_conninfo", ""))

@@ -251,3 +251,32 @@ def test_the_move_and_a_failover_afterwards(lab):
     for line in plan["steps"][-1]["commands"]:
         type_in_psql(two, line)
     wait_for(lambda: "superuser login role (repmgr)" not in two.replctl("doctor", check=False).out, 20, "doctor is content")
+
+
+@pytest.mark.usefixtures("shelf")
+def test_a_synchronous_standby_that_is_renamed_confirms_every_commit(new_lab):
+    lab = new_lab()
+    build_repmgr(lab)
+    one, two = lab["n1"], lab["n2"]
+    one.sql("update repmgr.nodes set node_name = 'db.two' where node_id = 2", database="repmgr")
+    upstream = two.value("show primary_conninfo")
+    two.sql("alter system set primary_conninfo = %s", (f"{upstream} application_name=db.two",))
+    one.sql("""alter system set synchronous_standby_names = '"db.two"'""")
+    for host in (one, two):
+        host.sql("select pg_reload_conf()")
+    wait_for(lambda: one.sql("select sync_state from pg_stat_replication") == [("sync",)], 30, "the standby is synchronous")
+    plan = imported(one, form="json").json
+    for host, node in zip((one, two), plan["nodes"]):
+        use_printed_file(host, node["yaml"])
+    lab.each(lab.start_daemon, [one, two])
+    type_in_psql(one, shlex.join(*commands(plan, "psql -d postgres -c 'ALTER SYSTEM")))
+    one.replctl(*commands(plan, "replctl cluster create")[-1][1:], limit=120)
+    assert "db.two" in one.value("show synchronous_standby_names")
+    lab.join(two, one)
+
+    def is_replaced():
+        names = one.value("show synchronous_standby_names")
+        assert "db-two" in names, "commits wait for the standby at every moment"
+        return "db.two" not in names
+    wait_for(is_replaced, 30, "repld's rule replaces the list")
+    one.sql("create table confirmed ()")

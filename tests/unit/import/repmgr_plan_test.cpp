@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "catch.hpp"
+#include "import/commit_mode.hpp"
 #include "postgres/client/conninfo.hpp"
 
 using namespace repld;
@@ -158,16 +159,53 @@ TEST_CASE("settings follow from what somebody chose") {
 
 TEST_CASE("standbys that must confirm are counted as PostgreSQL counts them") {
     for (const auto& [names, count] :
-         {std::pair("", ""), std::pair("  ", ""), std::pair("n2", "1"), std::pair("n2, n3", "1"),
-          std::pair("*", "1"), std::pair("ANY 2 (a, b, c)", "2"), std::pair("first 1 (a)", "1"),
-          std::pair("FIRST  3(a,b,c)", "3"), std::pair("2 (a, b)", "2"),
-          std::pair("first, any", "1")}) {
+         {std::pair("", 0U), std::pair("  ", 0U), std::pair("n2", 1U), std::pair("n2, n3", 1U),
+          std::pair("*", 1U), std::pair("ANY 2 (a, b, c)", 2U), std::pair("first 1 (a)", 1U),
+          std::pair("FIRST  3(a,b,c)", 3U), std::pair("2 (a, b)", 2U), std::pair("first, any", 1U),
+          std::pair("2, \"a (b)\"", 1U)}) {
+        INFO(names);
+        CHECK(parse_standby_list(names).needed == count);
+    }
+    CHECK(parse_standby_list(R"(any 1 (a,"b ""c"""))").names ==
+          std::vector<std::string>{"a", R"(b "c")"});
+}
+
+TEST_CASE("the plan keeps the mode of commits") {
+    for (const auto& [names, options] :
+         {std::pair("", "synchronous=0 --set strict=off"),
+          std::pair("N2", "synchronous=1 --set strict=on"),
+          std::pair("ANY 1 (*)", "synchronous=1 --set strict=on"),
+          std::pair("n2, barman", "synchronous=1 --set strict=on"),
+          std::pair("barman", "synchronous=0 --set strict=off"),
+          std::pair("2 (n2, barman)", "synchronous=0 --set strict=off")}) {
         INFO(names);
         auto nodes = three();
         nodes[0].facts->synchronous_standby_names = names;
         const auto plan = plan_move(conf_of(), nodes, check);
         REQUIRE(plan.has_value());
-        CHECK(value_of(*plan, "synchronous") == count);
+        CHECK(set_options(*plan).ends_with(options));
+        CHECK(plan->list_for_joins.empty());
+    }
+    CHECK(value_of(*plan_move(conf_of(), {}, check), "synchronous") == "0");
+}
+
+TEST_CASE("a standby that is renamed is on the list under both names") {
+    auto nodes = three();
+    nodes[1].name = "db.two";
+    nodes[0].facts->synchronous_standby_names = R"("DB.two", spare)";
+    const auto plan = plan_move(conf_of(), nodes, check);
+    REQUIRE(plan.has_value());
+    CHECK(plan->list_for_joins == R"(FIRST 1 ("db-two", "DB.two", "spare"))");
+}
+
+TEST_CASE("the lines for pg_hba.conf require TLS where the servers have it") {
+    for (const bool ssl : {false, true}) {
+        auto nodes = three();
+        for (auto& node : nodes) node.facts->ssl = ssl;
+        const auto plan = plan_move(conf_of(), nodes, check);
+        REQUIRE(plan.has_value());
+        CHECK(says(open_hba(*plan).commands, "# hostssl ") == ssl);
+        CHECK(says(open_hba(*plan).commands, "# host ") != ssl);
     }
 }
 
