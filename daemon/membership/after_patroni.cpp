@@ -85,7 +85,8 @@ task<finish_reply> finish_here(const import_context& ctx, bool dry_run) {
             std::ranges::count(slots, slot.name) + std::ranges::count(*permanent, slot.name) == 0)
             response.left.push_back(fmt::format(
                 R"(replication slot "{}"; drop it if it belongs to a former member)", slot.name));
-    const bool synchronous = ctx.cluster.state()->sync.has_value();
+    const auto& sync = ctx.cluster.state()->sync;
+    const bool synchronous = sync && !sync->keeps_owners_list;
     const auto files = co_await ctx.server->instance().read_disk(
         async::job(import::remove_patroni_files, ctx.host.config.postgres->data_directory,
                    synchronous, dry_run),
@@ -94,7 +95,9 @@ task<finish_reply> finish_here(const import_context& ctx, bool dry_run) {
     response.steps.insert(response.steps.end(), files->begin(), files->end());
     if (!synchronous && !seen.in_recovery && !seen.synchronous_standby_names.empty())
         response.left.emplace_back(
-            R"(synchronous_standby_names; set "synchronous", and repeat this command)");
+            ctx.cluster.state()->settings.synchronous > 0
+                ? "synchronous_standby_names; repeat this command when the standbys have caught up"
+                : R"(synchronous_standby_names; set "synchronous", and repeat this command)");
     if (permanent && !seen.in_recovery)
         response.left.emplace_back("Patroni's replication role, and its lines in pg_hba.conf");
     if (!dry_run && !files->empty())

@@ -4,8 +4,9 @@
 #include <strings.h>
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
+
+#include "postgres/format/standby_names.hpp"
 
 namespace repld::import {
 namespace {
@@ -30,9 +31,8 @@ std::string enclosed(std::string_view text, char mark) {
 }  // namespace
 
 standby_list parse_standby_list(std::string_view text) {
-    standby_list list;
+    standby_list list{postgres::standbys_awaited(std::string(text))};
     std::string word;
-    std::string method;  // all before the parenthesis
     bool in_quotes = false;
     const auto end_word = [&] {
         if (!word.empty()) list.names.push_back(std::exchange(word, {}));
@@ -49,13 +49,10 @@ standby_list parse_standby_list(std::string_view text) {
             end_word();
             if (c != '(' || list.names.empty()) continue;
             list.is_quorum = is_same_standby(list.names.front(), "any");
-            method = list.names.back();
             list.names.clear();
         }
     }
     end_word();
-    if (!list.names.empty()) list.needed = 1;
-    std::from_chars(method.data(), method.data() + method.size(), list.needed);
     return list;
 }
 

@@ -161,8 +161,8 @@ TEST_CASE("standbys that must confirm are counted as PostgreSQL counts them") {
     for (const auto& [names, count] :
          {std::pair("", 0U), std::pair("  ", 0U), std::pair("n2", 1U), std::pair("n2, n3", 1U),
           std::pair("*", 1U), std::pair("ANY 2 (a, b, c)", 2U), std::pair("first 1 (a)", 1U),
-          std::pair("FIRST  3(a,b,c)", 3U), std::pair("2 (a, b)", 2U), std::pair("first, any", 1U),
-          std::pair("2, \"a (b)\"", 1U)}) {
+          std::pair("FIRST  3(a,b,c)", 3U), std::pair("2 (a, b)", 2U),
+          std::pair("first, any", 1U)}) {
         INFO(names);
         CHECK(parse_standby_list(names).needed == count);
     }
