@@ -13,8 +13,8 @@ from lab.network import Skipped
 from lab.sql import Connection, TimedOut
 
 LEASE = 6.0
-DEGRADE_DELAY = 10.0
-SETTINGS = {"failover_limit": "off"}
+DEGRADE_DELAY = 5.0
+SETTINGS = {"failover_limit": "off", "synchronous": 0}
 # Seconds of work for a slow disk.
 LONG_REPLAY = 70
 BACKLOG = 15
@@ -307,7 +307,7 @@ SITUATIONS = [situation.__name__ for _, situations in CLUSTERS for situation in 
 
 
 def run(report, arguments):
-    report.title("bad_night: seconds without writes, at the default timings unless a row names others")
+    report.title("bad_night: seconds without writes, with synchronous 0 and the default timings unless a row says otherwise")
     report.columns(["repld", "floor", "repld/floor", "target"])
     for build, situations in CLUSTERS:
         wanted = [each for each in situations if each.__name__ in (arguments.situation or SITUATIONS)]

@@ -5,7 +5,7 @@ from lab.network import Skipped
 
 TARGET = 3   # seconds more than the database
 # By name: the setting synchronous, and the routes.
-LAYOUTS = {"default": ("0", list(outage.ROUTES)), "guide": ("1", ["haproxy", "haproxy+pgbouncer"])}
+LAYOUTS = {"default": ("1", list(outage.ROUTES)), "asynchronous": ("0", ["haproxy", "haproxy+pgbouncer"])}
 
 
 def _print(report, layout, event, database, waits):
@@ -29,7 +29,7 @@ def outages(report, _):
         with outage.routed(lab):
             for layout, (synchronous, routes) in LAYOUTS.items():
                 lab.wait_healthy(90).replctl("cluster", "settings", "synchronous", synchronous)
-                report.title(f"clients, {layout} layout: seconds without a commit; the target is the database's + {TARGET}")
+                report.title(f"clients, {layout} mode: seconds without a commit; the target is the database's + {TARGET}")
                 report.columns(["database", *drivers.DRIVERS])
                 for event, (primary, _) in outage.EVENTS.items():
                     outage.lead_with(lab, primary)

@@ -27,7 +27,7 @@ def _one_kill(lab):
 
 def kill_large(lab, report, arguments):
     """The kernel needs long to take apart sessions that have read gigabytes of shared buffers."""
-    lab.build(data=3, witness=True, settings_={"failover_limit": "off"},
+    lab.build(data=3, witness=True, settings_={"failover_limit": "off", "synchronous": "0"},
               options={"log": phases.LOG, "postgres": {"shared_buffers": "3GB", "huge_pages": "off",
                                                        "max_parallel_workers_per_gather": 0}})
     for statement in ("create extension pg_prewarm", "create table large (n int, wide char(800)) with (fillfactor = 10)",

@@ -11,7 +11,8 @@ LEASES = {"1s": "200ms", "2s": "400ms", "6s": "1s"}
 
 
 def settings(lease):
-    return {"lease_duration": lease, "heartbeat_interval": LEASES[lease], "failover_limit": "off"}
+    """Asynchronous, as the floors are."""
+    return {"lease_duration": lease, "heartbeat_interval": LEASES[lease], "failover_limit": "off", "synchronous": "0"}
 
 
 def cut(lease, how):

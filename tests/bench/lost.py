@@ -44,7 +44,7 @@ def _rejoin(lab, rows, megabytes):
 
 def delay(lab, report, arguments):
     report.title(f"lost: rejoin after losing rows of a database of {arguments.megabytes} MB")
-    lab.build(data=2, settings_=SETTINGS)
+    lab.build(data=2, settings_=dict(SETTINGS, synchronous=0))
     _fill(lab.primary(), arguments.megabytes)
     lab.primary().replctl("cluster", "settings", "lost_rows", "off")
     _, floor = _rejoin(lab, ROWS, arguments.megabytes)

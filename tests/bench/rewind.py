@@ -56,7 +56,7 @@ def _measure(lab, report, name, rows):
 
 
 def _build(lab):
-    lab.build(data=2, settings_=dict(SETTINGS, lost_rows="off"), options={"postgres": SERVER})
+    lab.build(data=2, settings_=dict(SETTINGS, synchronous=0, lost_rows="off"), options={"postgres": SERVER})
 
 
 def many_files(lab, report, _):

@@ -17,7 +17,7 @@
     switchover, pgbench   a planned switchover, with one writer alone and under pgbench
     pooler  the same through PgBouncer, by repld and by hand: longest latency, failed transactions
     proxy   the same through HAProxy and PgBouncer; for every fourth run also a killed primary
-    clients the outage as five drivers and their pools see it, on each route, in the default layout and the guide's; ten minutes
+    clients the outage as five drivers and their pools see it, on each route, in the default mode and with synchronous 0; ten minutes
     show    replctl cluster show, everything up and one host cut off
     idle    the cost of a data node's daemon when nothing happens
     slots   what 100 logical slots add to an idle daemon and to a switchover; how soon a consumer resumes
@@ -28,6 +28,7 @@
     repair  `standby clone --in-place` beside a delta restore by hand, with --megabytes of data
     major_upgrade   how long nobody can write during `cluster upgrade`, beside pg_upgrade alone on the same data
 
+pair.py compares the default mode with synchronous 0 on booted hosts.
 No name: all of them. Nothing here fails for being slow; a measure that this machine cannot take says so.
 """
 import argparse

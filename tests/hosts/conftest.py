@@ -1,52 +1,27 @@
 """Builds the images and packages, then runs the tests in the lab's sandbox. Exit code 77: this machine cannot boot hosts."""
 import os
-import shutil
 import sys
-import tempfile
 
 import pytest
 
 import booted
-import images
 
 REPOSITORY = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(REPOSITORY, "tests"))
 
+import launch  # noqa: E402
 from lab import sandbox  # noqa: E402
 
 pytest_plugins = ["lab.outcome"]
 
-SKIPPED = 77
 with_all = pytest.mark.skipif(os.environ.get("REPLD_TEST_ALL", "ON") != "ON", reason="runs with ./test.sh --all")
-
-
-def build_packages(directory):
-    environment = dict(os.environ, REPLD_PACKAGES=directory, DEB_BUILD_OPTIONS="noautodbgsym", DPKG_DEB_COMPRESSOR_TYPE="gzip",
-                       DPKG_DEB_COMPRESSOR_LEVEL="1", REPLD_BUILD=os.environ.get("REPLD_BUILD", f"{REPOSITORY}/build/release"))
-    images.run(f"{REPOSITORY}/config/packages/build.sh", "deb", env=environment)
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_cmdline_main(config):
     if sandbox.mode() or config.option.help or config.option.version:
         return None
-    try:
-        booted.check_machine()
-        if missing := [name for name in ("debootstrap", "dh") if not shutil.which(name)]:
-            raise images.Unavailable(f"not installed: {', '.join(missing)}")
-        images.build()
-    except images.Unavailable as reason:
-        print(f"skipped: {reason}")
-        return SKIPPED
-    with tempfile.TemporaryDirectory(prefix="repld-packages-") as packages:
-        if "REPLD_DEBS" not in os.environ:
-            build_packages(packages)
-        os.environ["REPLD_DEBS"] = os.path.abspath(os.environ.get("REPLD_DEBS", packages))
-        os.environ["HOSTS_CGROUP"] = tempfile.mkdtemp(prefix="repld-hosts-", dir=booted.own_cgroup())
-        try:
-            return sandbox.run([sys.executable, "-B", "-m", "pytest", *config.invocation_params.args])
-        finally:
-            booted.remove_cgroup(os.environ["HOSTS_CGROUP"])
+    return launch.run([sys.executable, "-B", "-m", "pytest", *config.invocation_params.args])
 
 
 class Lab:

@@ -103,9 +103,26 @@ def test_all_hosts_shut_down_at_once(cluster, synchronous):
 
 @with_all
 def test_minor_upgrade_of_one_host_after_another(cluster):
+<<<<<<< HEAD
     for host in (cluster.primary(), cluster.standby()):
         outcome = outcome_of(cluster, lambda: host.run(UPGRADE))
         assert outcome.lost == 0 and outcome.pause < SWITCHOVER and runs_installed_binary(host)
+=======
+    with setting(cluster, "synchronous", 1, 1):
+        for host in (cluster.primary(), cluster.standby()):
+            outcome = outcome_of(cluster, lambda: host.run(UPGRADE))
+            assert outcome.lost == 0 and outcome.pause < SWITCHOVER and runs_installed_binary(host)
+>>>>>>> 57f0456e (wip)
+
+
+@with_all
+def test_commits_do_not_wait_for_the_former_primarys_unit(cluster):
+    """Debian's unit becomes active two seconds after the server has opened."""
+    old, new, began = cluster.primary(), cluster.standby(), time.monotonic()
+    new.run("replctl standby switchover")
+    old.run(f"systemctl is-active {UNIT}")
+    outcome = cluster.outcome_since(began)
+    assert (outcome.lost, outcome.primaries) == (0, [old.name, new.name]) and outcome.pause < 2 * PATIENCE, outcome
 
 
 @with_all

@@ -124,7 +124,7 @@ def test_longest_gap(servers):
     assert 0.01 < gap.seconds < time.monotonic() - begin and (gap.before, gap.after) == ("n1", "n1")
 
 
-@pytest.mark.parametrize("program", ["lab/demo.py", "bench/run.py", "faults/run.py"])
+@pytest.mark.parametrize("program", ["lab/demo.py", "bench/run.py", "bench/pair.py", "faults/run.py"])
 def test_programs_start(program):
     """By their own path, as demo.sh does: the names of the lab's modules hide none of the standard library."""
     path = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), program)

@@ -2,7 +2,7 @@
 
 Three PostgreSQL servers and a witness become a cluster; the primary's postmaster is killed five times; the
 primary's host is cut off. Every figure is measured by clients that write unique numbers. --keep leaves the
-cluster standing. Exit code 0: everything went as it must; speed is printed, not judged.
+cluster standing. Exit code 0: one primary wrote at a time and no acknowledged write was lost; speed is printed, not judged.
 """
 import argparse
 import os
@@ -69,8 +69,22 @@ def make_cluster(lab):
         more = "" if host.role == "witness" else " --replace"
         command(host, f"replctl {kind} {lab['n1'].peer} --token T{more}",
                 lambda host=host: lab.join(host, lab["n1"], replace=True))
-    lab.wait_healthy()
-    show(lab["n1"])
+    show(wait_protected(lab))
+
+
+def wait_protected(lab):
+    """Returns the primary once every standby can confirm commits."""
+    primary = lab.wait_healthy(60)
+    wait_for(lambda: primary.value("select count(*) from pg_stat_replication where sync_state = 'quorum'") == 2, 30,
+             "both standbys are synchronous")
+    return primary
+
+
+def count_lost(record, primary):
+    """The count to print; any other than 0 ends the demo."""
+    if lost := record.lost(primary):
+        raise Wrong(f"{primary.name} lacks {len(lost)} acknowledged writes")
+    return len(lost)
 
 
 def show(host):
@@ -91,12 +105,12 @@ def kill_primaries(lab, runs):
             moment = primary.kill_postmaster()
             wait_for(lambda: record.reigns(since=moment + 1)[-1:] and
                      record.reigns()[-1].node != primary.name, 30, "the client writes elsewhere")
-            healthy = lab.wait_healthy()
+            healthy = wait_protected(lab)
             back = (time.monotonic_ns() - moment) / 1e9
         check_reigns(record, [primary.name, healthy.name])
         gap = record.longest_gap(since=moment)
         gaps.append(gap.seconds)
-        lost = len(record.lost(healthy))
+        lost = count_lost(record, healthy)
         say(f"{primary.name:<8} {healthy.name:<13} {gap.seconds * 1000:8.0f} ms {lost:9}   {back:6.1f} s")
     say()
     figure("median of the longest gaps", paint(f"{statistics.median(gaps) * 1000:.0f} ms", "1;32"))
@@ -125,7 +139,7 @@ def cut_off(lab):
         new = lab[record.reigns()[-1].node]
         healed = time.monotonic_ns()
         lab.network.heal(primary.name)
-        lab.wait_healthy(60)
+        wait_protected(lab)
         back = (time.monotonic_ns() - healed) / 1e9
     check_reigns(record, [primary.name, new.name])
     last, first = record.last(primary.name), record.first(new.name)
@@ -133,24 +147,9 @@ def cut_off(lab):
     figure(f"{primary.name}, cut off: last acknowledged write", f"{(last - moment) / 1e9:+.3f} s")
     figure(f"{new.name}, new primary: first acknowledged write", f"{(first - moment) / 1e9:+.3f} s")
     figure("no overlap between the two primaries; longest gap", paint(f"{gap.seconds:.3f} s", "1;32"))
-    after = len(record.acknowledged(primary.name, since=moment))
-    figure(f"writes {primary.name} acknowledged after the cut", after)
-    figure("acknowledged writes lost (asynchronous mode)", len(record.lost(new)))
+    figure("acknowledged writes lost", paint(f"{count_lost(record, new)} of {len(record.acknowledged())}", "1;32"))
     figure(f"network restored: {primary.name} streams from {new.name} after", f"{back:.1f} s")
     show(new)
-    show_lost(new, record)
-
-
-def show_lost(host, record):
-    say()
-    say(f"{host.name}$ replctl cluster lost")
-    for line in host.replctl("cluster", "lost").out.rstrip().splitlines():
-        say("  " + line)
-    saved = {(row["new"]["writer"], int(row["new"]["number"]))
-             for incident in host.replctl("cluster", "lost", form="json").json["incidents"] for row in incident["rows"]}
-    lost = {(write.writer, write.number) for write in record.lost(host)}
-    say()
-    figure("lost writes that the report gives back", paint(f"{len(lost & saved)} of {len(lost)}", "1;32"))
 
 
 def switch_over(lab):
@@ -167,7 +166,7 @@ def switch_over(lab):
         command(target, "replctl standby switchover", lambda: target.replctl("standby", "switchover"))
         new = lab.wait_healthy()
     figure("longest gap", f"{record.longest_gap(since=moment).seconds * 1000:.0f} ms")
-    figure("lost", len(record.lost(new)))
+    figure("acknowledged writes lost", f"{count_lost(record, new)} of {len(record.acknowledged())}")
 
 
 def run(arguments):
@@ -183,6 +182,7 @@ def run(arguments):
         kill_primaries(lab, arguments.runs)
         cut_off(lab)
         switch_over(lab)
+        title("No acknowledged write was lost.")
         if arguments.keep:
             kept = keep()
         return 0
