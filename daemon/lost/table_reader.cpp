@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "api/lost_values.hpp"
+#include "postgres/server/repair_session.hpp"
 #include "postgres/server/server_base.hpp"
 
 namespace repld::lost {
@@ -335,7 +336,7 @@ task<result<void>> table_reader::connect(std::string database, bool sql_ascii) {
     postgres::conninfo target = server_;
     if (!database.empty()) target.set("dbname", database);
     auto opened =
-        co_await postgres::connection::open(target.to_string(), postgres::until(deadline_));
+        co_await postgres::open_for_repair(target.to_string(), postgres::until(deadline_));
     if (!opened) co_return opened.error();
     session_ = std::move(*opened);
     std::string settings = fmt::format("{}{}{}", api::row_text_settings, reader_settings,

@@ -1,5 +1,6 @@
 #include "probes/upstream.hpp"
 
+#include "postgres/server/repair_session.hpp"
 #include "postgres/server/upstream_wal.hpp"
 
 namespace repld {
@@ -73,6 +74,14 @@ task<void> upstream_probe::run() {
                     to_upstream = std::move(*opened);
                 else
                     events_.health.failed(upstream_queries, opened.error());
+                // Commits that wait for this standby may hold every connection, and it may need a
+                // clone.
+                if (!opened && opened.error().kind == error_kind::too_many_connections &&
+                    !server_->last().core.streaming) {
+                    const auto brief = co_await postgres::open_source(
+                        host_.conninfo.upstream(upstream), upstream_limit);
+                    if (brief) co_await check_needed_wal(**brief, upstream);
+                }
             }
             if (to_upstream && to_upstream->usable())
                 co_await ask(*to_upstream, upstream);

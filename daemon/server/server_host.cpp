@@ -123,6 +123,17 @@ bool reads_lost_rows(const postgres::observation& seen) {
     return seen.core.state == server_state::starting && seen.core.borrowed && seen.postmaster == 0;
 }
 
+// This node leads, and a data node that it is in contact with has no replication connection.
+bool awaits_standby(const server_host_context& context, const server_observation& seen) {
+    const cluster_state* const state = context.cluster.state();
+    if (state == nullptr || !context.cluster.leads() || state->paused) return false;
+    return std::ranges::any_of(state->members, [&](const member& m) {
+        return m.role == node_role::data && m.id != context.cluster.id() &&
+               context.is_linked(m.id) &&
+               std::ranges::count(seen.standbys, m.id, &standby_seen::id) == 0;
+    });
+}
+
 // The application_name of each member when it streams.
 postgres::member_names names_in(const cluster_state* state) {
     postgres::member_names names;
@@ -361,6 +372,8 @@ task<void> server_host::watch_loop() {
         if (seen.core.state == server_state::standby)
             co_await rejoin_.marks().server_is_up(has_task);
         if (seen.core.commits_wait) co_await sessions_.terminate_duplicate_walsenders(seen);
+        if (seen.core.commits_wait && awaits_standby(context_, seen.core))
+            co_await sessions_.free_walsenders(seen, names_in(context_.cluster.state()));
         if (answers && seen.core.state == server_state::primary && !seen.primary_conninfo.empty() &&
             context_.cluster.leads() && !context_.cluster.state()->paused && !tasks_.is_busy())
             co_await sessions_.forget_upstream();

@@ -4,6 +4,7 @@
 
 #include "platform/boottime.hpp"
 #include "postgres/client/connection.hpp"
+#include "postgres/server/walsender_room.hpp"
 
 namespace repld {
 
@@ -59,6 +60,24 @@ task<void> server_sessions::terminate_duplicate_walsenders(postgres::observation
             "primary_conninfo",
             *ended, standby.id);
         events_.record(n);
+    }
+}
+
+task<void> server_sessions::free_walsenders(postgres::observation seen,
+                                            postgres::member_names members) {
+    for (const postgres::sender_facts& sender : postgres::walsenders_in_the_way(seen, members)) {
+        // The session may have begun to commit since the look.
+        const auto ended = co_await server_.query_value(
+            fmt::format("SELECT pg_terminate_backend(pid) FROM pg_stat_get_activity({}) WHERE "
+                        "backend_type = 'walsender' AND wait_event IS DISTINCT FROM 'SyncRep'",
+                        sender.pid),
+            sessions_limit);
+        if (!ended) co_return;
+        if (*ended == "t")
+            events_.log.warning(fmt::format(
+                "terminated the replication connection of \"{}\" (process {}): commits are waiting "
+                "for a standby, and max_wal_senders leaves no room for it",
+                sender.application_name, sender.pid));
     }
 }
 

@@ -20,7 +20,7 @@ public:
     // Commits that wait for a member must not pass because its copy has them.
     task<void> terminate_duplicate_walsenders(postgres::observation seen);
     // Other replication clients must not keep out the standby that commits wait for.
-    task<void> free_walsenders(postgres::observation seen);
+    task<void> free_walsenders(postgres::observation seen, postgres::member_names members);
     // R20: started as a standby by its unit, a former primary would connect under its own name, and
     // report its diverged WAL as flushed. Precondition: this node is the primary.
     task<void> forget_upstream();

@@ -20,6 +20,7 @@
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/rewind/rewind_branch.hpp"
+#include "postgres/server/repair_session.hpp"
 #include "postgres/server/server_controller.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_rule.hpp"
@@ -178,8 +179,7 @@ task<void> warn_of_directories(postgres::local_server& server, join_run& run) {
 // In a dry run there is no password yet.
 task<result<void>> check_primary_accepts(const host_service& host, std::string leader,
                                          std::string conninfo, bool dry_run) {
-    std::string as_copy = postgres::under_name(conninfo, postgres::copy_name);
-    auto reached = co_await postgres::connection::open(std::move(as_copy), std::chrono::seconds(5));
+    auto reached = co_await postgres::open_source(conninfo, std::chrono::seconds(5));
     if (reached || (dry_run && postgres::is_wrong_password(reached.error())))
         co_return result<void>{};
     const auto cause = fmt::format("{} {}", reached.error().message, reached.error().detail);
@@ -343,7 +343,7 @@ task<result<bool>> verify_wal_up_to(server_service& server, const api::admission
 
 task<bool> gains_on_primary(replay_pursuit& pursuit, std::string conninfo, lsn replay) {
     if (!pursuit.lap_is_over(replay)) co_return pursuit.gains();
-    auto primary = co_await postgres::connection::open(std::move(conninfo), stream_report_interval);
+    auto primary = co_await postgres::open_source(std::move(conninfo), stream_report_interval);
     if (!primary) co_return false;
     const auto rows = co_await (*primary)->query_simple(
         "SELECT pg_catalog.pg_current_wal_lsn() AS position", stream_report_interval);

@@ -184,7 +184,10 @@ private:
     result<void> add_rows(const PGresult* r) {
         const int columns = PQnfields(r);
         if (current_.columns.empty()) {
-            for (int c = 0; c < columns; ++c) current_.columns.emplace_back(PQfname(r, c));
+            for (int c = 0; c < columns; ++c) {
+                current_.columns.emplace_back(PQfname(r, c));
+                current_.column_types.push_back(PQftype(r, c));
+            }
         }
         for (int i = 0; i < PQntuples(r); ++i) {
             auto& row = current_.rows.emplace_back();

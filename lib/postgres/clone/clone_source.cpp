@@ -6,6 +6,7 @@
 #include "platform/boottime.hpp"
 #include "platform/parse_number.hpp"
 #include "postgres/client/connection.hpp"
+#include "postgres/server/repair_session.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -57,7 +58,7 @@ std::string rounded_size(std::uint64_t bytes) {
 task<result<clone_source>> ask_clone_source(std::string conninfo_text) {
     const boot_time deadline = platform::boot_now() + source_limit;
     const auto parsed = conninfo::parse(conninfo_text);
-    auto opened = co_await connection::open(std::move(conninfo_text), source_limit);
+    auto opened = co_await open_source(std::move(conninfo_text), source_limit);
     if (!opened) co_return std::move(opened).error();
     auto rows = co_await (*opened)->query_simple(facts_query, deadline - platform::boot_now());
     if (!rows) co_return std::move(rows).error();

@@ -2,6 +2,7 @@
 
 #include "async/spawn.hpp"
 #include "postgres/client/connection.hpp"
+#include "postgres/server/repair_session.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -17,6 +18,11 @@ constexpr const char* reached_query = R"(
 SELECT CASE WHEN pg_catalog.pg_is_in_recovery()
   THEN (SELECT min_recovery_end_lsn FROM pg_catalog.pg_control_recovery())
   ELSE pg_catalog.pg_current_wal_flush_lsn() END AS reached)";
+
+// A session on a walsender must leave two of them for pg_basebackup.
+constexpr const char* crowding_query = R"(
+SELECT bool_or(pid = pg_backend_pid()) AND count(*) + 2 > current_setting('max_wal_senders')::int
+  AS crowds FROM pg_catalog.pg_stat_get_wal_senders())";
 
 }  // namespace
 
@@ -47,12 +53,16 @@ bool wal_reservation::stands() const {
 task<result<std::shared_ptr<wal_reservation>>> wal_reservation::begin(std::string upstream,
                                                                       std::string source) {
     const auto held = std::make_shared<links>(co_await asio::this_coro::executor);
-    auto keeper = co_await connection::open(std::move(upstream), reservation_limit);
+    auto keeper = co_await open_source(std::move(upstream), reservation_limit);
     if (!keeper) co_return std::move(keeper).error();
-    auto copied = co_await connection::open(std::move(source), reservation_limit);
+    auto copied = co_await open_source(std::move(source), reservation_limit);
     if (!copied) co_return std::move(copied).error();
     held->upstream = std::move(*keeper);
     held->source = std::move(*copied);
+    const auto room = co_await held->source->query_simple(crowding_query, reservation_limit);
+    if (!room) co_return room.error();
+    if (room->flag(0, "crowds"))
+        co_return error{errc::refused, "the source has too few free connections"};
     // The pid of its backend makes the name unique there.
     held->slot = "repld_copy_" + std::to_string(held->upstream->backend_pid());
     const auto made = co_await held->upstream->query_simple(

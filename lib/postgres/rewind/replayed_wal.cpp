@@ -7,6 +7,7 @@
 #include "postgres/format/wal_file.hpp"
 #include "postgres/format/wal_scan.hpp"
 #include "postgres/rewind/rewind_source.hpp"
+#include "postgres/server/repair_session.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/wal_salvage.hpp"
 
@@ -61,7 +62,7 @@ task<result<bool>> has_replayed_same_wal(local_server& server, std::string conni
     const auto ours = co_await server.read_disk(
         async::job(sample_wal, server.settings().data_directory, own), until(deadline));
     if (!ours) co_return ours.error();
-    auto primary = co_await connection::open(std::move(conninfo_text), until(deadline));
+    auto primary = co_await open_source(std::move(conninfo_text), until(deadline));
     if (!primary) co_return primary.error();
     const auto rows = co_await (*primary)->query_simple(primary_position_sql, until(deadline));
     if (!rows) co_return rows.error();

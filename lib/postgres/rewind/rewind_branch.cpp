@@ -17,6 +17,7 @@
 #include "postgres/client/connection.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/rewind/rewind_source.hpp"
+#include "postgres/server/repair_session.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/wal_salvage.hpp"
@@ -235,7 +236,7 @@ task<result<void>> check_same_branch(local_server& server, std::string conninfo_
         co_return another_branch(other,
                                  "The history files record different promotions to that timeline.");
     }
-    auto opened = co_await connection::open(std::move(conninfo_text), until(deadline));
+    auto opened = co_await open_source(std::move(conninfo_text), until(deadline));
     if (!opened) co_return std::move(opened).error();
     lsn limit =
         question.fork.valid() ? std::min(question.fork, question.own_end) : question.own_end;

@@ -19,6 +19,7 @@
 #include "postgres/format/wal_file.hpp"
 #include "postgres/gate/gate_setting.hpp"
 #include "postgres/rewind/rewind_source.hpp"
+#include "postgres/server/repair_session.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/wal_salvage.hpp"
 
@@ -71,7 +72,7 @@ result<void> name_segment(const fs::path& data, const std::string& name, const w
 task<result<bool>> fetch_from_source(local_server& server, std::string conninfo_text,
                                      std::string name, std::uint64_t size, boot_time deadline) {
     const fs::path fresh = server.settings().data_directory / fetched_name;
-    auto opened = co_await connection::open(std::move(conninfo_text), until(deadline));
+    auto opened = co_await open_source(std::move(conninfo_text), until(deadline));
     if (!opened) co_return std::move(opened).error();
     for (std::uint64_t offset = 0; offset < size; offset += chunk_bytes) {
         const std::uint64_t wanted = std::min(chunk_bytes, size - offset);

@@ -21,7 +21,9 @@
 #include "postgres/rewind/rewind_branch.hpp"
 #include "postgres/rewind/rewind_fetch.hpp"
 #include "postgres/rewind/rewind_marker.hpp"
+#include "postgres/rewind/rewind_relay.hpp"
 #include "postgres/rewind/rewind_run.hpp"
+#include "postgres/server/repair_session.hpp"
 #include "postgres/server/server.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
@@ -162,11 +164,9 @@ task<result<std::vector<timeline_switch>>> own_history(local_server& server, con
 task<result<void>> find_where(local_server& server, rewind_plan& p) {
     p.own_timeline = std::max(p.control.timeline, p.control.min_recovery_end_timeline);
     p.fork.segment_size = p.control.wal_segment_size;
-    if (p.request.waits_for)
-        p.request.waits_for(fmt::format("waits for the primary's first checkpoint on timeline {}",
-                                        p.request.source_timeline));
-    auto source_timeline = co_await wait_for_timeline(p.request.source_conninfo,
-                                                      p.request.source_timeline, p.step_deadline());
+    auto source_timeline =
+        co_await wait_for_timeline(p.request.source_conninfo, p.request.source_timeline,
+                                   p.step_deadline(), p.request.waits_for);
     if (p.request.waits_for) p.request.waits_for("");
     if (!source_timeline) co_return std::move(source_timeline).error();
     p.own.timeline = p.own_timeline;
@@ -213,7 +213,7 @@ task<result<void>> check_source_wal(local_server& server, const rewind_plan& p) 
         co_await server.read_disk(async::job(configured_restore_command, p.data), file_limit);
     if (!archive || !archive->empty()) co_return result<void>{};
     const auto control = co_await read_control_data(p.bin, p.data, program_limit);
-    auto source = co_await connection::open(p.request.source_conninfo, program_limit);
+    auto source = co_await open_source(p.request.source_conninfo, program_limit);
     if (!control || !source) co_return result<void>{};  // the later steps report that
     const auto lacks =
         co_await lacks_wal(**source, p.request.fork, control->wal_segment_size, program_limit);
@@ -394,6 +394,16 @@ task<result<rewind_outcome>> run_without_links(local_server& server, const rewin
         !moved)
         co_return std::move(moved).error();
     auto ran = co_await run_pg_rewind(p.bin, p.data, std::move(source), how, p.request.stall_limit);
+    // The source's reason may be in any language, so every failed login is tried this way.
+    if (ran && !ran->succeeded && !ran->connected && !ran->touched) {
+        auto relayed =
+            co_await run_pg_rewind_relayed(server, p.request.state_directory,
+                                           p.request.source_conninfo, how, p.request.stall_limit);
+        if (relayed)
+            ran = std::move(relayed);
+        else
+            ran->words += "\nA replication connection failed too: " + words_of(relayed.error());
+    }
     if (auto moved = co_await server.on_disk(async::job(bring_links_back, p.data), links_limit);
         !moved)
         co_return std::move(moved).error();

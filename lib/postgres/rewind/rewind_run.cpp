@@ -124,6 +124,7 @@ task<result<rewind_outcome>> run_pg_rewind(std::filesystem::path bin_directory,
     what.on_line = [&](std::string_view line) {
         // pg_rewind prints this after it has read everything and before its first write.
         copying = copying || line.find("need to copy") != std::string_view::npos;
+        out.connected = out.connected || line.ends_with("connected to server");
         not_needed = not_needed || line.find("no rewind required") != std::string_view::npos;
         if (const auto checkpoint = common_checkpoint(line)) out.checkpoint = *checkpoint;
         if (auto old = old_copy_removed(line); !old.empty()) out.deletes = std::move(old);

@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "postgres/client/connection.hpp"
+#include "postgres/server/repair_session.hpp"
 #include "postgres/server/server_base.hpp"
 
 namespace repld::postgres {
@@ -37,11 +38,16 @@ std::string bytes_of(std::string_view text) {
 
 task<result<timeline_id>> wait_for_timeline(std::string conninfo_text, timeline_id timeline,
                                             boot_time deadline) {
+    return wait_for_timeline(std::move(conninfo_text), timeline, deadline, nullptr);
+}
+
+task<result<timeline_id>> wait_for_timeline(std::string conninfo_text, timeline_id timeline,
+                                            boot_time deadline,
+                                            std::function<void(const std::string&)> report) {
     std::optional<error> last;
     timeline_id seen = 0;
     for (;;) {
-        auto opened =
-            co_await connection::open(conninfo_text, std::min<duration>(until(deadline), 10s));
+        auto opened = co_await open_source(conninfo_text, std::min<duration>(until(deadline), 10s));
         // A person has to mend that. It is told at once, and tried again later.
         if (!opened && sqlstate_of(opened.error()).starts_with(refused_login))
             co_return std::move(opened).error();
@@ -58,9 +64,13 @@ task<result<timeline_id>> wait_for_timeline(std::string conninfo_text, timeline_
             seen = static_cast<timeline_id>(rows->number(0, "timeline_id").value_or(0));
             if (seen >= timeline) co_return seen;
             last.reset();
+            if (report)
+                report(fmt::format("waits for the primary's first checkpoint on timeline {}",
+                                   timeline));
             co_await pause_for(ask_again);
         }
         if (passed(deadline)) break;
+        if (report && last) report("cannot query the primary: " + words_of(*last));
         co_await pause_for(ask_again);
     }
     if (last) co_return *last;

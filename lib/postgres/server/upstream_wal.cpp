@@ -1,9 +1,9 @@
 #include "postgres/server/upstream_wal.hpp"
 
-#include <optional>
+#include <spdlog/fmt/fmt.h>
+
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "postgres/format/wal_file.hpp"
 
@@ -13,13 +13,12 @@ task<result<bool>> lacks_wal(connection& upstream, lsn from, std::uint64_t segme
                              duration limit) {
     const std::string name = segment_name(segment_of(1, from, segment_size), segment_size);
     const lsn segment_end{(from.value / segment_size + 1) * segment_size};
-    std::vector<std::optional<std::string>> values{name.substr(8), to_string(segment_end)};
-    const auto rows = co_await upstream.query(
+    std::string sql = fmt::format(
         "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn() "
-        "ELSE pg_catalog.pg_current_wal_lsn() END > $2::pg_lsn AND NOT EXISTS "
-        "(SELECT FROM pg_catalog.pg_ls_waldir() WHERE length(name) = 24 AND substr(name, 9) = $1) "
-        "AS lacks",
-        std::move(values), limit);
+        "ELSE pg_catalog.pg_current_wal_lsn() END > '{}'::pg_lsn AND NOT EXISTS (SELECT FROM "
+        "pg_catalog.pg_ls_waldir() WHERE length(name) = 24 AND substr(name, 9) = '{}') AS lacks",
+        to_string(segment_end), name.substr(8));
+    const auto rows = co_await upstream.query_simple(std::move(sql), limit);
     if (!rows) co_return rows.error();
     co_return rows->flag(0, "lacks");
 }

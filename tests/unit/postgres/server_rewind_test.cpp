@@ -333,6 +333,16 @@ TEST_CASE("a source that refuses the login is not waited for") {
     CHECK(platform::boot_now() - begun < 50s);  // the deadline was not waited out
 }
 
+TEST_CASE("the wait for the source's checkpoint reports the error that it gets") {
+    test_group group;
+    const auto source = group.primary("source");
+    std::string reason;
+    const std::function<void(const std::string&)> report = [&](const auto& why) { reason = why; };
+    CHECK_FALSE(group.loop().run(postgres::wait_for_timeline(
+        source->conninfo() + " dbname=no_such_database", 2, platform::boot_now() + 2s, report)));
+    CHECK(reason.find("no_such_database") != std::string::npos);
+}
+
 TEST_CASE("a directory with a marker counts as interrupted") {
     test_group group;
     CHECK_FALSE(postgres::rewind_interrupted(group.path()));

@@ -1,0 +1,34 @@
+#include "postgres/server/walsender_room.hpp"
+
+#include <algorithm>
+
+#include "postgres/server/server_rule.hpp"
+
+namespace repld::postgres {
+
+std::vector<sender_facts> walsenders_in_the_way(const observation& seen,
+                                                const member_names& members) {
+    constexpr duration commits_blocked_after = std::chrono::seconds(3);
+    constexpr int needed_by_clone = 2;
+    std::vector<sender_facts> idle;
+    std::vector<sender_facts> streaming;
+    int available = seen.max_wal_senders;
+    for (const sender_facts& sender : seen.senders) {
+        const std::string& name = sender.application_name;
+        if (name == copy_name || name == catch_up_name) continue;
+        --available;
+        const bool is_member = std::ranges::any_of(
+            members, [&](const auto& each) { return same_name(each.second, name); });
+        if (is_member || name == "repld" || name == "pg_basebackup" || sender.state == "backup" ||
+            sender.sync_priority > 0 ||
+            std::ranges::count(seen.sync_waits, sender.pid, &sync_wait::pid) > 0)
+            continue;
+        (sender.state == "startup" ? idle : streaming).push_back(sender);
+    }
+    if (seen.core.longest_commit_wait < commits_blocked_after || available >= needed_by_clone)
+        return {};
+    if (!idle.empty() || streaming.empty()) return idle;
+    return {streaming.back()};
+}
+
+}  // namespace repld::postgres
