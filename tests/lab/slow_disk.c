@@ -2,6 +2,7 @@
 // writes of its checkpointer by as many microseconds as the file slow.read or slow.write beside the
 // data directory has bytes. The size, so that asking adds nothing to the I/O counters of a process.
 // While slow.sync exists there, no process of PostgreSQL completes an fdatasync().
+// While slow.control exists there, none completes the fsync() of pg_control.
 // slow.fsync in a host's directory delays every fsync() and fdatasync() on that host.
 // It avoids dlsym() and stat(), whose symbol versions the C library of PostgreSQL 13 lacks.
 #define _GNU_SOURCE
@@ -66,8 +67,16 @@ static void delay_sync(void) {
         delay(file, "");
 }
 
+static int is_control_file(int fd) {
+    char link[64], file[PATH_MAX] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return readlink(link, file, sizeof file - 1) > 0 && strstr(file, "/pg_control") != NULL;
+}
+
 int fsync(int fd) {
     delay_sync();
+    while (is_control_file(fd) && access("../slow.control", F_OK) == 0)
+        delay("../slow.control", "");
     return (int)syscall(SYS_fsync, fd);
 }
 

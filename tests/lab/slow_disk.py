@@ -28,7 +28,8 @@ def preload(lab, source):
 
 
 def slow_down(host, kind):
-    """`kind`: "read" for replay and recovery, "write" for checkpoints, "sync" to block WAL flushes."""
+    """`kind`: "read" for replay and recovery, "write" for checkpoints, "sync" to block WAL flushes,
+    "control" to block updates of the control file."""
     settings.write_file(os.path.join(host.dir, f"slow.{kind}"), " " * int(DELAY * 1e6), 0o644)
 
 
@@ -40,7 +41,7 @@ def slow_fsync(host, seconds):
 def restore(lab):
     """Every disk is fast again."""
     for host in lab.hosts.values():
-        for kind in ("read", "write", "sync", "fsync"):
+        for kind in ("read", "write", "sync", "control", "fsync"):
             path = os.path.join(host.dir, f"slow.{kind}")
             if os.path.exists(path):
                 os.unlink(path)

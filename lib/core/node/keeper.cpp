@@ -191,11 +191,16 @@ void keeper::time_passes() {
         standing_.give_way();
         postgres_.run(freeze_server{});
     }
-    if (holds_up_election(postgres_, others_, durable_)) {
-        postgres_.stay_down(time_to_vote);
-        out_.say(severity::warning, "server_stop",
-                 "killing PostgreSQL, which hangs, so that this node can vote in the election");
-        postgres_.run(fence_server{now_, "it hangs during an election"});
+    if (const hang_remedy remedy = remedy_for_hang(postgres_, others_, durable_);
+        remedy != hang_remedy::none) {
+        const bool to_vote = remedy == hang_remedy::kill_to_vote;
+        if (to_vote) postgres_.stay_down(time_to_vote);
+        out_.say(
+            severity::warning, "server_stop",
+            fmt::format("killing PostgreSQL, which hangs, {}{}{}",
+                        to_vote ? "so that this node can vote in the election" : "to restart it",
+                        server_.reason.empty() ? "" : ": ", server_.reason));
+        postgres_.run(fence_server{now_, "it hangs"});
         return;
     }
     if (postgres_.is_busy() && server_.state != server_state::primary && !waits_in_vain()) return;

@@ -32,8 +32,10 @@ void own_server::see(const server_observation& seen, bool leads) {
         left_to_person_until_ = out_.now() + restart_patience;
     const bool starts = seen.state == server_state::starting && seen_.state != seen.state;
     if (seen.advances || starts || (seen.left && !seen_.left)) advanced_at_ = out_.now();
-    if (seen.advances || seen_.state != seen.state || seen_.hangs != seen.hangs)
-        start_advanced_at_ = out_.now();
+    // A start has its own measure of progress.
+    const bool new_verdict = seen.state != server_state::starting &&
+                             (seen.hangs || seen.stalled) != (seen_.hangs || seen_.stalled);
+    if (seen.advances || seen_.state != seen.state || new_verdict) start_advanced_at_ = out_.now();
     const bool finds_gap = seen.confirmed_past_gap && !seen_.confirmed_past_gap;
     std::vector<standby_seen> streamed = std::exchange(seen_, seen).standbys;
     if (seen_.fault == error_kind::data_damaged) seen_.fit = fitness::unfit;  // R37
@@ -54,7 +56,7 @@ void own_server::see(const server_observation& seen, bool leads) {
     seen_at_ = out_.now();
     if (seen_.state == server_state::standby || seen_.state == server_state::primary)
         ran_at_ = out_.now();
-    if (seen_.hangs && !leads) reads_wal_until_ = out_.now() + return_patience;
+    if ((seen_.hangs || seen_.stalled) && !leads) reads_wal_until_ = out_.now() + return_patience;
     frozen_at_.reset();
     if (seen_.state != server_state::stopped) stopped_frozen_ = false;
     if (config_.role == node_role::witness) seen_.state = server_state::none;
@@ -186,6 +188,8 @@ std::uint64_t own_server::run(server_task what, std::uint64_t after) {
     if (before_tasks_) before_tasks_();
     running_ = what;
     task_begun_at_ = out_.now();
+    // A kill that fails is not repeated at once.
+    if (std::holds_alternative<fence_server>(what)) start_advanced_at_ = out_.now();
     frozen_at_.reset();
     if (!std::holds_alternative<freeze_server>(what)) stopped_frozen_ = false;
     ++task_;

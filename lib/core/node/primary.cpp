@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/node/hung_server.hpp"
 #include "core/quorum.hpp"
 #include "core/ranking.hpp"
 #include "core/spans.hpp"
@@ -44,7 +45,7 @@ primary::primary(const node_config& config, outbox& out, standing& role, own_ser
       switchover_(switchover) {}
 
 void primary::begin() {
-    unknown_since_ = recovering_since_ = advanced_at_ = away_since_ = {};
+    unknown_since_ = recovering_since_ = advanced_at_ = stalled_at_ = away_since_ = {};
     requested_ = standing_.is_asked();
     promoted_at_ = reign_.is(reign::phase::leading) ? now_ : boot_time{};
     fork_ = {};
@@ -137,6 +138,7 @@ bool primary::look() {
     }
     if (server_.state != server_state::unknown) unknown_since_ = {};
     if (server_.advances) advanced_at_ = now_;
+    if (server_.stalled) stalled_at_ = now_;
     switch (server_.state) {
         case server_state::none: break;
         case server_state::starting: await_recovery(); break;
@@ -173,6 +175,15 @@ void primary::await_answer() {
         3 * out_.speeds().write_time();
     const duration waited = now_ - unknown_since_;
     if (waited < patience) return;
+    // R42: a stall is no hang, and the server needs a moment to answer after one.
+    if (stalled_at_ != boot_time{} && now_ - stalled_at_ < patience) {
+        const auto limit = disk_stall_limit(settings);
+        if (limit && waited >= *limit && fastest_alternative(std::nullopt))
+            reign_.stop(fmt::format("PostgreSQL has not responded for {} (recovery_limit): {}",
+                                    describe_duration(*limit), server_.reason),
+                        now_);
+        return;
+    }
     // R42: killing a shutdown that advances would only add a crash recovery to the outage.
     const bool planned = server_.shutting_down.contains(config_.id);
     if (now_ - advanced_at_ < patience && (planned || !has_alternative_within(waited))) return;
@@ -280,10 +291,9 @@ void primary::yield_to_faster() {
 
 // Such a server answers queries, and commits nothing.
 bool primary::yield_stalled_commits() {
-    constexpr duration least = std::chrono::seconds(30);  // a busy disk is not a failed one
-    const duration configured = rounds_.sent_value().settings.recovery_limit;
-    const duration limit = std::max(configured, least);
-    if (configured == duration::zero()) return false;
+    const auto configured = disk_stall_limit(rounds_.sent_value().settings);
+    if (!configured) return false;
+    const duration limit = *configured;
     const char* cause = nullptr;
     if (server_.flush_stall >= limit && fastest_alternative(std::nullopt))
         cause = "its disk has not completed a WAL write";

@@ -2,26 +2,62 @@
 
 namespace repld::postgres {
 
+namespace {
+
+constexpr life_verdict verdict_lives{.lives = true};
+
+constexpr life_verdict verdict_hangs(std::string_view why) {
+    return {.why = why};
+}
+
+constexpr life_verdict verdict_stalled(std::string_view why) {
+    return {.stalled = true, .why = why};
+}
+
+}  // namespace
+
 life_verdict judge_life(const life_signs& signs) noexcept {
-    if (signs.held) return {false, "the postmaster is stopped by a signal or a debugger"};
-    if (signs.refused || signs.wal_written) return {true};
-    switch (signs.answer) {
-        case postmaster_answer::silent: return {false, "the postmaster is not responding"};
-        case postmaster_answer::nobody_listens:
-            if (signs.woke) return {true};
-            return {false,
-                    "nothing is listening at the server's address, and none of its processes is "
-                    "active"};
-        case postmaster_answer::answers: break;
+    if (signs.held) return verdict_hangs("the postmaster is stopped by a signal or a debugger");
+    if (signs.refused || signs.wal_written) return verdict_lives;
+    if (signs.answer == postmaster_answer::nobody_listens && signs.woke) return verdict_lives;
+    // In a storm of connections the postmaster is too busy to answer in time.
+    const bool accepts = signs.answer == postmaster_answer::answers ||
+                         (signs.answer == postmaster_answer::silent && signs.forks);
+    if (accepts && signs.login != login_process::none && signs.login != login_process::stands)
+        return verdict_lives;
+    if (signs.disk_wait) return verdict_stalled("it is waiting for its disk");
+    if (accepts)
+        return verdict_stalled(signs.login == login_process::none
+                                   ? "the monitoring query is waiting, and no WAL is being written"
+                                   : "a login is waiting, and no WAL is being written");
+    return verdict_hangs(signs.answer == postmaster_answer::silent
+                             ? "the postmaster is not responding"
+                             : "nothing is listening at the server's address, and none of its "
+                               "processes is active");
+}
+
+life_verdict judge_work(const work_signs& signs) noexcept {
+    constexpr duration still_counts_after = std::chrono::seconds(3);
+    if (signs.still_for < still_counts_after) return verdict_lives;
+    if (signs.held)
+        return verdict_hangs("one of its processes is stopped by a signal or a debugger");
+    if (signs.disk_wait) return verdict_stalled("it is waiting for its disk");
+    switch (signs.in) {
+        // It has clients, and not every wait for a disk shows as one.
+        case work_signs::phase::standby: return verdict_stalled("its walreceiver is blocked");
+        case work_signs::phase::shutdown: return verdict_hangs("its shutdown is not advancing");
+        case work_signs::phase::start: break;
     }
-    switch (signs.login) {
-        case login_process::ended:
-        case login_process::waits:
-        case login_process::works: return {true};
-        case login_process::none: return {false, "the monitoring query has not returned"};
-        case login_process::stands: break;
-    }
-    return {false, "a login is stuck, and no WAL is being written"};
+    constexpr std::string_view why = "its start is not advancing";
+    return signs.busy ? verdict_stalled(why) : verdict_hangs(why);
+}
+
+void note_verdict(const life_verdict& verdict, server_observation& seen) {
+    if (verdict.lives) return;
+    seen.stalled = verdict.stalled;
+    seen.hangs = !verdict.stalled;
+    seen.reason = seen.reason.empty() ? std::string(verdict.why)
+                                      : std::string(verdict.why) + " (" + seen.reason + ")";
 }
 
 role_verdict judge_role(const role_signs& signs) noexcept {

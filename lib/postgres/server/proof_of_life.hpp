@@ -1,5 +1,4 @@
-// Proofs that a server lives, hangs or is dead, and the cost of each. Pure; server_outside.cpp
-// gathers the signs.
+// The one place that decides whether a server hangs. Pure; server_outside.cpp gathers the signs.
 //
 // | sign | proves | cost |
 // |---|---|---|
@@ -8,11 +7,14 @@
 // | WAL was written since the last look | it lives, login or not | pages of pg_wal |
 // | a login fails at once, or waits for a lock | it lives, if the postmaster answers | /proc |
 // | nobody listens where repld asks | nothing; it lives if its processes wake up | /proc |
-// | the postmaster does not answer, or is stopped | it hangs | 100 ms |
-// | a login stands still in a read of the disk | it hangs, unless WAL is written | /proc |
+// | the postmaster is stopped | it hangs | /proc |
+// | the postmaster neither answers nor forks | it hangs, unless it may wait for a disk | 200 ms |
+// | repld's login or query waits, and no WAL is written | it is stalled | /proc |
+// | a process that recovery needs is stopped or blocked | see judge_work() | /proc |
 // | the postmaster has ended | it is dead; processes that it left may still write | none |
 //
-// Nothing else is proof, and without proof no server is taken from its users.
+// Nothing else is proof, and without proof no server is taken from its users. A stalled server
+// waits for its disk, or for a lock whose holder may do so. It gets all of recovery_limit (R42).
 #pragma once
 
 #include <string>
@@ -43,13 +45,31 @@ struct life_signs {
     login_process login = login_process::none;
     bool wal_written = false;  // since the last look
     bool woke = false;         // one of its processes, lately
+    bool forks = false;        // the postmaster has started a process since the last look
+    bool disk_wait = false;    // one of its processes, or repld's read of its files
 };
 
 struct life_verdict {
     bool lives = false;
+    bool stalled = false;    // neither this nor `lives`: it hangs
     std::string_view why{};  // for people; empty if it lives
 };
 [[nodiscard]] life_verdict judge_life(const life_signs& signs) noexcept;
+
+// Signs of a server that is in recovery or shutting down.
+struct work_signs {
+    enum class phase { start, standby, shutdown };
+    phase in = phase::standby;
+    bool held = false;       // a process that the work needs is stopped by a signal or a debugger
+    bool disk_wait = false;  // such a process waits for a disk
+    bool busy = false;       // the postmaster computes, as when it allocates shared memory
+    // How long the work has not advanced, without waiting for WAL or for a program.
+    duration still_for{};
+};
+[[nodiscard]] life_verdict judge_work(const work_signs& signs) noexcept;
+
+// Puts a verdict into an observation.
+void note_verdict(const life_verdict& verdict, server_observation& seen);
 
 // Signs of the role of a living server that accepts no session of repld's, from files and
 // processes.

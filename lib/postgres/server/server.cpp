@@ -6,6 +6,7 @@
 
 #include "async/disk_worker.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/server/repair_session.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/server_state.hpp"
@@ -161,7 +162,7 @@ task<result<void>> local_server::checkpoint(duration limit) {
     const boot_time deadline = platform::boot_now() + limit;
     auto where = co_await held->link.target(deadline);
     if (!where) co_return std::move(where).error();
-    auto opened = co_await connection::open(where->to_string(), limit);
+    auto opened = co_await open_for_repair(where->to_string(), limit);
     if (!opened) co_return std::move(opened).error();
     auto done = co_await (*opened)->query_simple("CHECKPOINT", until(deadline));
     if (!done) co_return std::move(done).error();

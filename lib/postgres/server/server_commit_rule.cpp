@@ -23,6 +23,7 @@
 #include "postgres/client/conninfo.hpp"
 #include "postgres/format/list_note.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/server/repair_session.hpp"
 #include "postgres/server/server_reload.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "process/pidfd.hpp"
@@ -199,7 +200,7 @@ task<void> commit_probe::run(std::shared_ptr<shared> s) {
 }
 
 task<result<std::unique_ptr<commit_probe>>> commit_probe::start(conninfo where, duration limit) {
-    auto opened = co_await connection::open(where.to_string(), limit);
+    auto opened = co_await open_for_repair(where.to_string(), limit);
     if (!opened) co_return std::move(opened).error();
     auto executor = co_await asio::this_coro::executor;
     auto made = std::make_shared<shared>(std::move(*opened), executor);

@@ -95,15 +95,19 @@ task<result<bool>> inside_view::promotion_taken_up(boot_time deadline) {
 }
 
 task<result<observation>> inside_view::answer(boot_time deadline) {
-    auto rows = co_await link_.statement_until(observe_sql(), deadline);
+    auto rows =
+        co_await link_.statement_until(observe_sql(started_at_, system_identifier_), deadline);
     if (!rows && sqlstate_of(rows.error()) == sqlstate_wrong_state)
-        rows = co_await link_.statement_until(observe_sql(), deadline);
+        rows =
+            co_await link_.statement_until(observe_sql(started_at_, system_identifier_), deadline);
     if (!rows) co_return std::move(rows).error();
     auto read = read_answer(*rows);
     if (!read) co_return std::move(read).error();
     server_.config_file = read->config_file;
     startup_wait_ = read->standby.startup_wait;
     auto& seen = read->seen;
+    started_at_ = seen.started_at;
+    system_identifier_ = seen.system_identifier;
     server_.segment_size = seen.wal_segment_size;
     server_.primary_wal = {};
     server_.last_answered = link_.life();
@@ -117,7 +121,8 @@ task<result<observation>> inside_view::answer(boot_time deadline) {
     const bool restarted = !seen.receive.valid() && !memory_.end_reached;
     if (restarted && waits_for_wal(read->standby)) {
         const lsn before = seen.replay;
-        rows = co_await link_.statement_until(observe_sql(), deadline);
+        rows =
+            co_await link_.statement_until(observe_sql(started_at_, system_identifier_), deadline);
         if (!rows) co_return std::move(rows).error();
         auto again = read_answer(*rows);
         if (!again) co_return std::move(again).error();

@@ -43,6 +43,8 @@ private:
     outside_view& outside_;
     position_memory memory_{};
     std::string startup_wait_{};
+    std::string started_at_{};  // of the postmaster that answered last
+    std::uint64_t system_identifier_ = 0;
     bool scanning_ = false;
     std::shared_ptr<login_attempt> identity_{};  // of a replication connection
     timeline_id ancestors_of_ = 0;

@@ -9,6 +9,7 @@
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/session_settings.hpp"
 #include "postgres/format/controldata.hpp"
+#include "postgres/server/repair_session.hpp"
 #include "postgres/server/server_sql.hpp"
 #include "process/proc_table.hpp"
 
@@ -29,6 +30,7 @@ error login_under_way() {
 
 constexpr const char* other_database = "repld";
 constexpr duration elsewhere_for = 10s;
+constexpr duration walsender_for = 10s;
 
 bool waited_for_lock(const error& e) {
     return e.sqlstate == "55P03";
@@ -153,6 +155,7 @@ task<result<void>> kept_link::open(boot_time deadline) {
     const boot_time patience = std::min(deadline, login_->begun() + login_patience);
     if (!co_await login_attempt::wait(login_, patience)) co_return login_under_way();
     auto opened = login_->take();
+    const bool uses_walsender = login_->uses_walsender();
     login_.reset();
     if (!opened) {
         retry_pause_ = std::clamp<duration>(retry_pause_ * 2, link_pause_min, link_pause_max);
@@ -166,12 +169,14 @@ task<result<void>> kept_link::open(boot_time deadline) {
     }
     retry_pause_ = {};
     last_failure_.reset();
-    keep(std::move(*opened));
+    keep(std::move(*opened), uses_walsender);
     co_return result<void>{};
 }
 
-void kept_link::keep(std::unique_ptr<connection> opened) {
+void kept_link::keep(std::unique_ptr<connection> opened, bool uses_walsender) {
     server_.shut_out = {};
+    walsender_until_.reset();
+    if (uses_walsender) walsender_until_ = platform::boot_now() + walsender_for;
     link_ = std::move(opened);
     if (const auto backend = process::look_up(link_->backend_pid()))
         backend_ = {backend->pid, backend->start_ticks};
@@ -193,13 +198,14 @@ task<bool> kept_link::change_database(boot_time deadline) {
     const bool ended =
         co_await login_attempt::wait(change_, std::min(deadline, change_->begun() + patience));
     if (!ended) co_return false;
+    const bool uses_walsender = change_->uses_walsender();
     auto opened = std::exchange(change_, nullptr)->take();
     const bool stays_elsewhere = elsewhere_until_.has_value() != opened.has_value();
     elsewhere_until_.reset();
     if (stays_elsewhere) elsewhere_until_ = platform::boot_now() + elsewhere_for;
     if (!opened) co_return false;
     drop();
-    keep(std::move(*opened));
+    keep(std::move(*opened), uses_walsender);
     co_return true;
 }
 
@@ -243,6 +249,8 @@ task<result<row_set>> kept_link::statement_until(std::string sql, boot_time dead
 
 // Precondition: this coroutine has the turn.
 task<result<row_set>> kept_link::run(std::string sql, boot_time deadline) {
+    // Only before a look, which can be repeated if the next login fails.
+    if (is_open() && walsender_until_ && passed(*walsender_until_) && is_observe_sql(sql)) drop();
     if (is_open() && elsewhere_until_ && passed(*elsewhere_until_))
         co_await change_database(deadline);
     // Twice: the first failure may only mean that the connection was ended since its last use (a
@@ -277,7 +285,12 @@ std::shared_ptr<login_attempt> login_attempt::begin(const asio::any_io_executor&
 
 task<void> login_attempt::run(std::shared_ptr<login_attempt> self, std::string conninfo,
                               std::string first) {
-    auto opened = co_await connection::open(std::move(conninfo), login_given_up);
+    auto opened = co_await connection::open(conninfo, login_given_up);
+    if (!opened && !first.empty() && opened.error().kind == error_kind::too_many_connections) {
+        auto walsender = co_await open_on_walsender(std::move(conninfo), login_given_up);
+        self->uses_walsender_ = walsender.has_value();
+        if (walsender) opened = std::move(walsender);
+    }
     if (opened && !first.empty()) {
         auto prepared = co_await (*opened)->query_simple(std::move(first), first_statement_limit);
         if (!prepared) opened = std::move(prepared).error();

@@ -89,7 +89,8 @@ private:
 
 class login_attempt {
 public:
-    // `first`: a statement that every use of the connection needs; empty: none.
+    // `first`: a statement that every use of the connection needs; empty: none. With one, it is a
+    // kept session, which takes a walsender if the server has no free connection.
     [[nodiscard]] static std::shared_ptr<login_attempt> begin(const asio::any_io_executor& executor,
                                                               std::string conninfo,
                                                               std::string first);
@@ -100,6 +101,7 @@ public:
     [[nodiscard]] result<std::unique_ptr<connection>> take();
 
     [[nodiscard]] boot_time begun() const noexcept { return begun_; }
+    [[nodiscard]] bool uses_walsender() const noexcept { return uses_walsender_; }
     [[nodiscard]] bool has_outcome() const noexcept { return outcome_.has_value(); }
 
 private:
@@ -109,6 +111,7 @@ private:
 
     asio::steady_timer ended_;
     boot_time begun_;
+    bool uses_walsender_ = false;
     std::optional<result<std::unique_ptr<connection>>> outcome_{};
 };
 
@@ -145,7 +148,7 @@ private:
     task<result<void>> wait_for_abandoned(boot_time deadline);
     task<result<void>> open(boot_time deadline);
     task<bool> change_database(boot_time deadline);
-    void keep(std::unique_ptr<connection> opened);
+    void keep(std::unique_ptr<connection> opened, bool uses_walsender);
 
     server_base& server_;
     turns turns_{};
@@ -153,6 +156,8 @@ private:
     std::unique_ptr<connection> link_{};
     process_life life_{};
     process_life backend_{};  // serves the connection
+    // Set while the session is on a walsender: when to try an ordinary connection again.
+    std::optional<boot_time> walsender_until_{};
     // Backends of broken connections. A delayed one may still read and run its last statement.
     std::vector<process_life> abandoned_{};
     std::shared_ptr<login_attempt> login_{};  // the current one, also while no caller waits for it

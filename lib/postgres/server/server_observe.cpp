@@ -58,9 +58,9 @@ bool server_being_started(const std::vector<server_process>& there) {
 observation silent_folder(const error& why) {
     observation seen;
     seen.core.reason = words_of(why);
-    if (why.code == errc::timed_out)
-        seen.core.reason =
-            fmt::format("the data directory is not responding: {}", seen.core.reason);
+    if (why.code != errc::timed_out) return seen;
+    seen.core.reason = fmt::format("the data directory is not responding: {}", seen.core.reason);
+    note_verdict(judge_life({.disk_wait = true}), seen.core);
     return seen;
 }
 
@@ -195,7 +195,10 @@ bool local_server::state::classify_connect_error(const error& failure,
                                                  const postmaster_process& alive,
                                                  observation& seen) {
     const auto status = alive.file.status;
-    const bool early = status == postmaster_status::starting && failure.code != errc::timed_out;
+    // The status is written only after the libraries are loaded and the sockets are open. While the
+    // server is starting no client can write, and the control file still shows its last life.
+    const bool early = status == postmaster_status::starting ||
+                       (status == postmaster_status::unknown && !alive.file.standalone);
     seen.postmaster = alive.file.pid;
     seen.core.reason = words_of(failure);
     seen.core.position_unknown = "PostgreSQL is not responding";
@@ -208,9 +211,6 @@ bool local_server::state::classify_connect_error(const error& failure,
     } else if (is_not_up(failure) || early) {
         seen.core.state = server_state::starting;
     } else {
-        // While the server is starting no client can write, and the control file still shows its
-        // last life.
-        seen.core.hangs = status != postmaster_status::ready && failure.code == errc::timed_out;
         return status != postmaster_status::ready;
     }
     return true;
@@ -275,7 +275,30 @@ task<observation> local_server::state::without_answer(postmaster_process alive, 
     else if (seen.core.state == server_state::starting)
         seen.core.advances = co_await has_advanced(server_work::recovery);
     if (seen.core.state == server_state::starting) seen.replaying = unanswered_work.segment();
+    if (seen.shutting_down || seen.core.state == server_state::starting)
+        co_await judge_transition(seen, std::move(alive), std::move(failure));
     co_return seen;
+}
+
+task<void> local_server::state::judge_transition(observation& seen, postmaster_process alive,
+                                                 error failure) {
+    const process_life life = last_postmaster;
+    if (seen.shutting_down) {
+        // R42: a primary's shutdown has its own limits, since its clients are already shut out.
+        if (!mark.wish().leads)
+            note_verdict(judge_work(work_pace.of_shutdown(life, seen.core.advances)), seen.core);
+        co_return;
+    }
+    if (!seen.by_files && (alive.held || failure.code == errc::timed_out)) {
+        const life_verdict verdict =
+            co_await outside.check_life(std::move(alive), std::move(failure));
+        if (!verdict.lives) {
+            // It may have finished its start unnoticed.
+            seen.core.state = server_state::unknown;
+            co_return note_verdict(verdict, seen.core);
+        }
+    }
+    note_verdict(judge_work(work_pace.of_start(life, seen.core.advances)), seen.core);
 }
 
 task<bool> local_server::state::has_advanced(server_work work) {
@@ -361,9 +384,11 @@ task<observation> local_server::state::observe_server(boot_time deadline, bool& 
     // If the postmaster is stopped, the kept connection still works, but no new one is accepted.
     if (datadir->postmaster->held) {
         seen.core = {};
-        seen.core.hangs = true;
-        seen.core.reason = "the postmaster is stopped by a signal or a debugger";
+        note_verdict(judge_life({.held = true}), seen.core);
         seen.core.position_unknown = "PostgreSQL is not accepting connections";
+    } else if (seen.core.state == server_state::standby) {
+        const work_signs signs = work_pace.of_standby(life, inside.startup(), seen.walreceiver);
+        note_verdict(judge_work(signs), seen.core);
     }
     co_return seen;
 }

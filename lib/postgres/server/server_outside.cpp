@@ -17,6 +17,7 @@
 #include "postgres/server/server_reload.hpp"
 #include "postgres/server/server_title.hpp"
 #include "postgres/server/wal_salvage.hpp"
+#include "postgres/server/work_watch.hpp"
 #include "process/proc_table.hpp"
 
 namespace repld::postgres {
@@ -98,6 +99,8 @@ struct process_signs {
     pid_t standing = 0;  // for `stands`; it may continue a moment later
     std::uint64_t standing_sleeps = 0;
     std::uint64_t sleeps = 0;  // of all processes of the server
+    std::uint64_t newest_child = 0;
+    bool disk_wait = false;
 };
 
 // `since`: when the current login began; zero: there is none.
@@ -106,11 +109,18 @@ process_signs look_at_processes(pid_t postmaster, boot_time since) {
     const std::uint64_t since_ticks =
         static_cast<std::uint64_t>(since.time_since_epoch() / 1ms) * ticks_per_second / 1000;
     process_signs found;
-    if (const auto own = rest_of(postmaster)) found.sleeps = own->sleeps;
+    const auto add = [&found](pid_t pid) {
+        const auto rest = rest_of(pid);
+        if (!rest) return;
+        found.sleeps += rest->sleeps + 1;
+        found.disk_wait = found.disk_wait || wait_of(pid, *rest) == process_wait::disk;
+    };
+    add(postmaster);
     const auto children = process::children_of(postmaster);
     if (!children) return found;
     for (const auto& child : *children) {
-        if (const auto rest = rest_of(child.pid)) found.sleeps += rest->sleeps + 1;
+        add(child.pid);
+        found.newest_child = std::max(found.newest_child, child.start_ticks);
         const auto words = process::command_line(child.pid);
         const bool begun_since = since != boot_time{} && child.start_ticks + 1 >= since_ticks;
         if (words.empty() || !begun_since || found.login == login_process::waits ||
@@ -237,7 +247,11 @@ task<life_signs> outside_view::gather_signs(postmaster_process alive, error fail
         }
         if (found->sleeps != slept_) woke_at_ = platform::boot_now();
         slept_ = found->sleeps;
+        signs.forks = newest_child_ != 0 && found->newest_child > newest_child_;
+        newest_child_ = found->newest_child;
     }
+    // The same thread reads the data directory.
+    signs.disk_wait = !found || found->disk_wait;
     signs.woke = platform::boot_now() - woke_at_ < wakes_within;
     co_return signs;
 }
@@ -348,6 +362,11 @@ task<void> outside_view::look_at_files(observation& seen, error failure, boot_ti
     server_.primary_wal = role.state == server_state::primary ? *end : wal_position{};
 }
 
+task<life_verdict> outside_view::check_life(postmaster_process alive, error failure) {
+    const life_signs signs = co_await gather_signs(std::move(alive), std::move(failure));
+    co_return judge_life(signs);
+}
+
 task<observation> outside_view::look(postmaster_process alive, error failure, boot_time deadline) {
     observation seen;
     seen.postmaster = alive.file.pid;
@@ -356,17 +375,20 @@ task<observation> outside_view::look(postmaster_process alive, error failure, bo
     if (!signs.held) co_await look_at_files(seen, failure, deadline);
     seen_end_ = seen.core.position ? seen.core.position->end : lsn{};
     signs.wal_written = before.valid() && seen_end_ > before;
+    const bool files_unread = !signs.held && !seen.by_files;
+    signs.disk_wait = signs.disk_wait || (files_unread && server_.looking.is_busy());
     const auto verdict = judge_life(signs);
     server_.shut_out = verdict.lives ? server_.last_postmaster : process_life{};
     if (verdict.lives) {
+        seen.core.stalled = files_unread && signs.disk_wait;
         co_return seen;
     }
-    observation hangs;
-    hangs.postmaster = alive.file.pid;
-    hangs.core.hangs = true;
-    hangs.core.reason = fmt::format("{} ({})", verdict.why, failure.message);
-    hangs.core.position_unknown = "PostgreSQL is not responding";
-    co_return hangs;
+    observation silent;
+    silent.postmaster = alive.file.pid;
+    silent.core.reason = failure.message;
+    silent.core.position_unknown = "PostgreSQL is not responding";
+    note_verdict(verdict, silent.core);
+    co_return silent;
 }
 
 }  // namespace repld::postgres

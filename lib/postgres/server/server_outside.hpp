@@ -16,6 +16,8 @@ public:
 
     // `failure`: the reason why there is no session.
     task<observation> look(postmaster_process alive, error failure, boot_time deadline);
+    // Only whether it lives, for a server whose files do not show its role yet.
+    task<life_verdict> check_life(postmaster_process alive, error failure);
     // The end of a history's WAL, by the files: from `from` on, up to timeline `newest`. Continues
     // when the deadline passes, so that the next call has less to read.
     task<result<wal_position>> search_end(wal_position from, timeline_id newest, pid_t startup,
@@ -31,6 +33,7 @@ private:
     const kept_link& link_;
     std::uint64_t slept_ = 0;  // how often its processes have gone to sleep
     boot_time woke_at_{};
+    std::uint64_t newest_child_ = 0;  // its start time
     lsn seen_end_{};  // the end of its WAL at the last look
     struct {
         pid_t startup = 0;

@@ -1,4 +1,5 @@
 #include "postgres/server/server_sql.hpp"
+#include "postgres/client/connection.hpp"
 #include "postgres/gate/gate_setting.hpp"
 
 #include <spdlog/fmt/fmt.h>
@@ -18,8 +19,8 @@ using json = nlohmann::json;
 // other role is in a CASE. A promotion between the first and a later column can still make
 // pg_is_wal_replay_paused() fail; the caller then asks again. A session's wait event is newer
 // than its other columns, so one that seems idle is not waiting in the statement that it shows.
-// The session remembers the system identifier: pg_control_system() waits for a lock that a
-// checkpoint holds across its fsyncs.
+// The system identifier is read once for each postmaster: pg_control_system() waits for a lock that
+// is held across fsyncs.
 constexpr const char* statement = R"(
 WITH r AS MATERIALIZED (SELECT pg_is_in_recovery() AS rec),
   everybody AS MATERIALIZED (SELECT * FROM pg_stat_get_activity(NULL))
@@ -56,13 +57,14 @@ SELECT r.rec AS in_recovery,
   current_setting('max_replication_slots') AS max_replication_slots,
   current_setting('config_file') AS config_file,
   pg_size_bytes(current_setting('wal_segment_size')) AS wal_segment_size,
-  coalesce(nullif(current_setting('repld.system_id', true), ''), set_config('repld.system_id',
-    (SELECT system_identifier::text FROM pg_control_system()), false)) AS system_identifier,
+  CASE WHEN extract(epoch FROM pg_postmaster_start_time())::text = $1 THEN $2
+    ELSE (SELECT system_identifier FROM pg_control_system()) END AS system_identifier,
   (SELECT json_agg(json_build_object('pid', p.pid, 'name', c.application_name,
       'state', p.state, 'address', c.client_addr, 'sent', p.sent_lsn, 'flush', p.flush_lsn,
       'replay', p.replay_lsn, 'sync_state', p.sync_state, 'priority', p.sync_priority,
       'reply', p.reply_time, 'logical', c.datid IS NOT NULL))
-    FROM pg_stat_get_wal_senders() p JOIN everybody c ON c.pid = p.pid) AS senders,
+    FROM pg_stat_get_wal_senders() p JOIN everybody c ON c.pid = p.pid
+    WHERE p.pid <> pg_backend_pid()) AS senders,
   (SELECT json_agg(json_build_object('name', l.slot_name, 'active', l.active,
       'physical', l.slot_type = 'physical', 'restart', l.restart_lsn, 'status', l.wal_status,
       'holds_rows', coalesce(l.xmin, l.catalog_xmin) IS NOT NULL))
@@ -186,11 +188,18 @@ void read_waits(const json& waits, observation& seen) {
 
 std::string session_sql() {
     // A statement that meets a lock on a catalogue fails, and the session stays usable.
-    return "SET lock_timeout = '500ms'; PREPARE repld_observe AS " + std::string(statement);
+    return "SET lock_timeout = '500ms'; SET plan_cache_mode = force_generic_plan; "
+           "PREPARE repld_observe (text, bigint) AS " +
+           std::string(statement);
 }
 
-std::string observe_sql() {
-    return "EXECUTE repld_observe";
+std::string observe_sql(const std::string& started_at, std::uint64_t system_identifier) {
+    return fmt::format("EXECUTE repld_observe ({}, '{}')", quote_literal(started_at),
+                       static_cast<std::int64_t>(system_identifier));
+}
+
+bool is_observe_sql(std::string_view sql) {
+    return sql.starts_with("EXECUTE repld_observe");
 }
 
 result<std::vector<sender_facts>> read_senders(const row_set& rows, std::string_view column) {

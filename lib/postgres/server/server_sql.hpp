@@ -1,6 +1,7 @@
 // The one statement for a look at the server, and the reading of its answer.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,7 +16,10 @@ namespace repld::postgres {
 // Run this once on a new connection. The statement is prepared, since planning it costs more than
 // running it.
 [[nodiscard]] std::string session_sql();
-[[nodiscard]] std::string observe_sql();
+// `started_at` and `system_identifier` are from an earlier answer, or empty and 0.
+[[nodiscard]] std::string observe_sql(const std::string& started_at,
+                                      std::uint64_t system_identifier);
+[[nodiscard]] bool is_observe_sql(std::string_view sql);
 
 struct server_answer {
     observation seen{};  // the caller sets core.state, position and reason

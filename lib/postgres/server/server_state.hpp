@@ -26,6 +26,7 @@
 #include "postgres/server/server_starting.hpp"
 #include "postgres/server/server_sync_waits.hpp"
 #include "postgres/server/server_watch.hpp"
+#include "postgres/server/work_watch.hpp"
 #include "process/pidfd.hpp"
 
 namespace repld::postgres {
@@ -91,6 +92,7 @@ struct local_server::state : server_base {
     replay_estimator replay_pace{};
     work_meter unanswered_work{};  // between two looks at a server that recovers or shuts down
     boot_time unanswered_sample_due{};
+    work_watch work_pace{};
 
     task<result<row_set>> statement_until(std::string sql, boot_time deadline) {
         return link.statement_until(std::move(sql), deadline);
@@ -104,6 +106,8 @@ struct local_server::state : server_base {
     task<observation> without_answer(postmaster_process alive, error failure, boot_time deadline);
     task<observation> without_postmaster(duration limit);
     task<bool> has_advanced(server_work work);
+    // Whether a start or a shutdown hangs. Precondition: `seen` is one of these.
+    task<void> judge_transition(observation& seen, postmaster_process alive, error failure);
     task<result<datadir_view>> read_datadir(duration limit);
     task<void> judge_standby(observation& seen, signal_files files, boot_time deadline);
     // Judges the server by the way in which it does not answer. False: that says nothing.

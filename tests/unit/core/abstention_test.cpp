@@ -37,7 +37,7 @@ TEST_CASE("R15 a standby whose server cannot start gives its vote") {
     }));
 }
 
-TEST_CASE("R15 a standby that hangs is killed if an election waits for it, and only then") {
+TEST_CASE("R15 a standby that hangs is killed, soonest if an election waits for it") {
     script w({.data = 3});
     begin_with_standbys(w, GENERATE(0U, 1U));
     w.at(3).pg.hung_until = w.now() + 1h;
@@ -49,20 +49,47 @@ TEST_CASE("R15 a standby that hangs is killed if an election waits for it, and o
         CHECK(w.run_until([&] { return w.leader() == 2; }, 10s));
         CHECK(w.count_said("server_stop", 3) == 1);
     }
+    SECTION("the primary runs") {
+        w.run_for(25s);
+        CHECK(w.count_said("server_stop", 3) == 0);
+        w.run_for(35s);
+        CHECK(w.count_said("server_stop", 3) == 1);
+        CHECK(w.at(3).pg.is == condition::standby);
+        CHECK(w.leader() == 1);
+    }
     SECTION("it is left alone") {
-        enum circumstance { primary_runs, paused, isolated, drained };
-        const circumstance now = GENERATE(primary_runs, paused, isolated, drained);
+        enum circumstance { paused, drained };
+        const circumstance now = GENERATE(paused, drained);
         const change_member drain{.id = 3, .drained = true};
         if (now == drained) REQUIRE(wait_for(w, w.ask(1, drain)).has_value());
         if (now == paused) REQUIRE(wait_for(w, w.ask(1, pause_cluster{})).has_value());
         w.run_for(1s);
         if (now == drained) break_server(w, 2);
-        if (now == paused || now == drained) w.power_off(1);
-        if (now == isolated) w.cut(3);
+        w.power_off(1);
         w.run_for(60s);
         CHECK(w.count_said("server_stop", 3) == 0);
     }
     CHECK_SAFE(w);
+}
+
+TEST_CASE("R15 the hung standby of a pair takes over") {
+    script w({.data = 2, .witnesses = 1});
+    begin_with_standbys(w, GENERATE(0U, 1U));
+    w.at(2).pg.hung_until = w.now() + 1h;
+    w.power_off(1);
+    CHECK(w.run_until([&] { return w.leader() == 2; }, 40s));
+    CHECK_SAFE(w);
+}
+
+TEST_CASE("R42 a standby that waits for its disk gets all of recovery_limit") {
+    lone_node n(stored(2));
+    server_observation seen;
+    seen.stalled = true;
+    n.see(seen);
+    n.pass(58s);
+    CHECK(n.last_task<fence_server>() == nullptr);
+    n.pass(4s);
+    CHECK(n.last_task<fence_server>() != nullptr);
 }
 
 TEST_CASE("R15 a standby that hangs may have more WAL than it last showed") {

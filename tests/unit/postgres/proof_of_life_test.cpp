@@ -52,6 +52,32 @@ TEST_CASE("a server that hangs is told from one that only keeps repld out") {
     CHECK_FALSE(judge_life(signs).lives);
 }
 
+TEST_CASE("a wait of repld's own query, or for the disk, is a stall and no hang") {
+    CHECK(judge_life({.answer = postmaster_answer::answers}).stalled);
+    CHECK(
+        judge_life({.answer = postmaster_answer::answers, .login = login_process::stands}).stalled);
+    CHECK(judge_life({.disk_wait = true}).stalled);
+    CHECK(judge_life({.login = login_process::works, .forks = true}).lives);
+    CHECK_FALSE(judge_life({}).stalled);
+    CHECK_FALSE(judge_life({.held = true, .disk_wait = true}).stalled);
+}
+
+TEST_CASE("recovery or a shutdown that stands still hangs, unless it may wait for the disk") {
+    using phase = work_signs::phase;
+    const phase in = GENERATE(phase::start, phase::standby, phase::shutdown);
+    const auto verdict = [](work_signs signs) {
+        server_observation seen;
+        note_verdict(judge_work(signs), seen);
+        return std::string(seen.hangs ? "hangs" : "") + (seen.stalled ? "stalled" : "");
+    };
+    constexpr duration long_time = std::chrono::seconds(5);
+    CHECK(verdict({.in = in, .held = true}).empty());
+    CHECK(verdict({.in = in, .held = true, .still_for = long_time}) == "hangs");
+    CHECK(verdict({.in = in, .disk_wait = true, .still_for = long_time}) == "stalled");
+    CHECK(verdict({.in = in, .still_for = long_time}) ==
+          (in == phase::standby ? "stalled" : "hangs"));
+}
+
 TEST_CASE("files and processes tell a primary from a standby, and say when they cannot") {
     role_signs signs;
     signs.control = cluster_state_on_disk::in_production;

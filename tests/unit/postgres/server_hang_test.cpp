@@ -102,7 +102,10 @@ TEST_CASE("a server that hangs is unknown, with a reason", "[timing]") {
 TEST_CASE("a server without a free connection is not dead") {
     test_group group;
     auto a = group.primary("a");
-    a->set({"max_connections = 12", "superuser_reserved_connections = 0", "max_wal_senders = 5"});
+    const bool has_walsender = GENERATE(true, false);
+    CAPTURE(has_walsender);
+    a->set({"max_connections = 12", "superuser_reserved_connections = 0",
+            has_walsender ? "max_wal_senders = 5" : "max_wal_senders = 0"});
     must(group.loop().run(a->server().stop(postgres::stop_mode::fast, 10s)));
     a->start();
     CHECK(a->observe().core.state == server_state::primary);
@@ -126,7 +129,9 @@ TEST_CASE("a server without a free connection is not dead") {
     const auto seen = a->observe();
     WARN(seen.core.reason);
     CHECK(seen.core.state == server_state::primary);
-    CHECK_FALSE(seen.core.reason.empty());
+    CHECK(seen.by_files == !has_walsender);
+    CHECK(seen.core.reason.empty() == has_walsender);
+    CHECK(seen.senders.empty());
 }
 
 TEST_CASE("a data directory that does not answer is told, and does not stop a fence", "[timing]") {
@@ -140,6 +145,7 @@ TEST_CASE("a data directory that does not answer is told, and does not stop a fe
 
     const auto [seen, ticks] = run_and_count_ticks(group.loop(), a->server().observe(1s));
     CHECK(seen.core.state == server_state::unknown);
+    CHECK(seen.core.stalled);
     WARN(seen.core.reason);
     CHECK(ticks >= ticks_of_a_free_loop);
 
