@@ -222,8 +222,11 @@ groups:
           summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} receives WAL but does not replay it. Check for a query that blocks replay."
           docs: docs/nodes.md#delay-pause-or-cascade-a-standby
 
+      # The second clause is for releases up to 0.6.
       - alert: RepldFewSynchronous
-        expr: repld_synchronous_standbys < repld_synchronous_wanted
+        expr: |
+          repld_synchronous_standbys and repld_synchronous_degraded == 1
+          or repld_synchronous_standbys < repld_synchronous_wanted unless repld_synchronous_degraded
         for: 5m
         labels: {severity: warning}
         annotations:

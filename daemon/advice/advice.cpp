@@ -150,7 +150,7 @@ check_list check_command(api::invocation& line, const cluster_snapshot& now) {
             return {};
         return {{.check = "synchronous",
                  .is = finding::verdict::blocked,
-                 .text = "commits would lack a synchronous standby meanwhile",
+                 .text = "commits would block meanwhile",
                  .waived_by = "--force"}};
     }
     const bool restarts = line.command == "cluster restart";

@@ -22,14 +22,16 @@ api::finding refusal_in_pause(const pause_note& pause) {
     return failed;
 }
 
-bool commits_survive_without(const cluster_state& state, const node_set& streaming,
-                             node_id standby) {
-    if (!state.sync || !state.sync->members.contains(standby)) return true;
+absence_effect effect_of_absence(const cluster_state& state, const node_set& streaming,
+                                 node_id standby) {
+    if (!state.sync || !state.sync->members.contains(standby)) return absence_effect::none;
     const auto confirms = [&](node_id id) {
         return id != standby && state.sync->members.contains(id);
     };
-    return std::cmp_greater_equal(std::ranges::count_if(streaming, confirms),
-                                  state.settings.synchronous);
+    if (std::cmp_greater_equal(std::ranges::count_if(streaming, confirms),
+                               state.settings.synchronous))
+        return absence_effect::none;
+    return state.settings.strict ? absence_effect::blocks : absence_effect::degrades;
 }
 
 bool commits_depend_on(const cluster_snapshot& now, node_id id) {
@@ -37,7 +39,7 @@ bool commits_depend_on(const cluster_snapshot& now, node_id id) {
     for (const auto& [other, status] : now.reachable)
         if (status->streaming && other != now.leader) streaming.insert(other);
     return (id == now.leader || streaming.contains(id)) &&
-           !commits_survive_without(now.state, streaming, id);
+           effect_of_absence(now.state, streaming, id) == absence_effect::blocks;
 }
 
 }  // namespace repld

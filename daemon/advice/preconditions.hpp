@@ -12,11 +12,16 @@ namespace repld {
 [[nodiscard]] api::finding needs_first(api::finding failed, api::invocation first);
 [[nodiscard]] api::finding refusal_in_pause(const pause_note& pause);
 
-// Whether enough of the `streaming` standbys can confirm commits while `standby` is down.
-[[nodiscard]] bool commits_survive_without(const cluster_state& state, const node_set& streaming,
-                                           node_id standby);
-// Whether commits would lack a confirmation if that node's server were stopped now. A clone and a
-// restart of that server then need --force.
+enum class absence_effect {
+    none,
+    degrades,  // commits continue with fewer synchronous standbys
+    blocks     // only this needs an operator's consent
+};
+// What it means for commits to stop `standby` while the `streaming` standbys continue.
+[[nodiscard]] absence_effect effect_of_absence(const cluster_state& state,
+                                               const node_set& streaming, node_id standby);
+// Whether commits would block if that node's server were stopped now. A clone and a stop of that
+// server then need --force.
 [[nodiscard]] bool commits_depend_on(const cluster_snapshot& now, node_id id);
 
 }  // namespace repld

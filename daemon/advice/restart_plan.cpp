@@ -134,14 +134,16 @@ private:
         node_set streaming;
         for (const auto& [other, its] : view_.nodes)
             if (its.upstream == view_.primary) streaming.insert(other);
-        if (!commits_survive_without(state_, streaming, id)) {
+        const absence_effect effect = effect_of_absence(state_, streaming, id);
+        if (effect == absence_effect::degrades)
+            add("synchronous", finding_verdict::warning,
+                fmt::format("commits continue with fewer than {} synchronous standby(s) while {} "
+                            "restarts",
+                            state_.settings.synchronous, name(id)));
+        if (effect == absence_effect::blocks) {
             add("synchronous",
                 view_.allow_degraded ? finding_verdict::warning : finding_verdict::blocked,
-                state_.settings.strict
-                    ? fmt::format("commits would wait while {} restarts", name(id))
-                    : fmt::format("commits would have fewer than {} synchronous standby(s) while "
-                                  "{} restarts",
-                                  state_.settings.synchronous, name(id)),
+                fmt::format("commits would wait while {} restarts", name(id)),
                 "Add another standby, or use --allow-degraded to accept that.");
             plan_.findings.back().waived_by = "--allow-degraded";
         }

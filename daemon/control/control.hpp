@@ -9,12 +9,14 @@ namespace repld {
 
 class major_upgrade;
 class paused_primary_restart;
+class planned_stop;
 class pooler_coordinator;
 
 struct control_context : node_services {
     pooler_coordinator& poolers;
     const major_upgrade& upgrade;
-    paused_primary_restart* paused_primary;  // null on a witness
+    paused_primary_restart* paused_primary;  // null on a witness, like `stops`
+    planned_stop* stops;
 };
 
 void add_control_commands(command_table& table, const control_context& ctx);

@@ -6,10 +6,12 @@
 #include "checks/server_facts.hpp"
 #include "control/control.hpp"
 #include "control/service_plan.hpp"
+#include "maintenance/planned_stop.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/rejoin/rejoin.hpp"
 #include "poolers/pooler_coordinator.hpp"
 #include "postgres/server/start_gate.hpp"
+#include "services/commit_waits.hpp"
 #include "services/limits.hpp"
 #include "services/reporting.hpp"
 
@@ -167,6 +169,31 @@ task<result<void>> check_server_program(postgres::local_server& server) {
     co_return co_await server.on_disk(std::move(check), reload_limit);
 }
 
+// A synchronous standby leaves the set first, or commits would wait for degrade_delay. A caller
+// that has announced the stop itself also sees to the standby's return.
+task<result<void>> change_standby(const control_context& ctx, service_plan plan,
+                                  service_action wanted, net::progress_sink progress) {
+    const node_id self = ctx.cluster.id();
+    const auto& set = ctx.cluster.state()->sync;
+    const bool announced = ctx.peers.own_status().shutting_down;
+    const bool announces =
+        plan.stop && !announced && ctx.cluster.leader() != 0 && set && set->members.contains(self);
+    if (announces) {
+        ctx.stops->announce(stop_cause::restart);
+        co_await ctx.stops->wait_until_dispensable();
+    }
+    result<void> done;
+    if (ctx.cluster.leads())
+        done = error{errc::refused,
+                     fmt::format("cannot {} PostgreSQL on this node", to_string(wanted)),
+                     "This node has become the primary in the meantime."};
+    if (done) done = co_await while_clients_wait(ctx, plan, wanted, progress);
+    if (announces) ctx.stops->cancel_announcement();
+    if (done && !announced && plan.start != service_plan::start_as::nothing)
+        co_await await_synchronous(ctx, self, progress);
+    co_return done;
+}
+
 task<result<void>> execute_plan(const control_context& ctx, const service_plan& plan,
                                 service_action wanted, bool checkpoint,
                                 const request_context& call) {
@@ -188,6 +215,8 @@ task<result<void>> execute_plan(const control_context& ctx, const service_plan& 
                         "timeline history files are missing from the archive; a restore might stop "
                         "too early");
     }
+    if (!ctx.cluster.leads() && !plan.in_pause)
+        co_return co_await change_standby(ctx, plan, wanted, call.progress);
     co_return co_await while_clients_wait(ctx, plan, wanted, call.progress);
 }
 

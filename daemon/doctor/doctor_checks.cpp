@@ -56,6 +56,18 @@ void check_voters(const doctor_view& view, finding_sink& out) {
         out.ok("voters", fmt::format("{} of {} voters are reachable", answering, all));
 }
 
+// With a synchronous_standby_names of its own, the primary protects commits without repld.
+void check_synchronous_mode(const doctor_view& view, finding_sink& out) {
+    const auto primary = view.reports.find(view.leader);
+    if (view.state->settings.synchronous > 0 || primary == view.reports.end()) return;
+    const auto& config = primary->second.configuration;
+    if (!config || config->synchronous_standby_names != "") return;
+    out.add({.text = "replication is asynchronous, so a failover can lose acknowledged commits",
+             .check = "asynchronous",
+             .severity = severity_level::warning,
+             .action = api::propose("cluster settings synchronous 1", "To prevent that")});
+}
+
 void check_repld_versions(const doctor_view& view, finding_sink& out) {
     constexpr const char* check = "repld versions";
     for (const diagnostic& w : view.warnings)
@@ -449,8 +461,8 @@ void check_certificates(const doctor_view& view, std::vector<diagnostic>& found)
 
 // --- the lists of checks, in the order of their findings ----------------------------------------
 
-constexpr std::array cluster_checks{check_leader, check_voters, check_repld_versions,
-                                    check_server_versions};
+constexpr std::array cluster_checks{check_leader, check_voters, check_synchronous_mode,
+                                    check_repld_versions, check_server_versions};
 
 struct host_check {
     void (*run)(const examined_node&, finding_sink&);

@@ -8,6 +8,7 @@
 #include "checks/server_disks.hpp"
 #include "core/quorum.hpp"
 #include "core/spans.hpp"
+#include "core/sync_set.hpp"
 #include "failover/remedies.hpp"
 #include "failover/summary.hpp"
 #include "membership/peers.hpp"
@@ -16,6 +17,7 @@
 #include "protocol/state_codec.hpp"
 #include "services/reporting.hpp"
 #include "services/verdicts.hpp"
+#include "whatif/wording.hpp"
 
 namespace repld {
 
@@ -303,9 +305,7 @@ void explain_modes(const cluster_state& state, sentence_list& lines) {
             operation->to, state.planned->by));
     if (!state.sync) return;
     if (state.sync->slack() == 0)
-        lines.push_back(fmt::format(
-            "Synchronous mode is degraded: only {} is certain to have every acknowledged commit.",
-            quoted_name(&state, state.leader)));
+        lines.push_back(describe_sole_holder(state));
     else
         lines.push_back(fmt::format(
             "Synchronous mode: every acknowledged commit is on at least {} of {}, and a failover "

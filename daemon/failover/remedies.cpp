@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/names.hpp"
+#include "core/sync_set.hpp"
 #include "core/units.hpp"
 #include "protocol/state_codec.hpp"
 #include "services/gather.hpp"
@@ -91,6 +92,14 @@ std::string advice_for(const remedy& found, const node_reports& reports) {
                     command, at);
             return fmt::format("To allow an election, run \"{}\" on {}.", command, at);
         case remedy_step::resume_by_force:
+            if (const cluster_state& state = found.newest->value;
+                may_continue_alone(state) && state.leader != found.at)
+                return fmt::format(
+                    "{0} may have acknowledged commits without a standby during the pause, so "
+                    "bring it back if you can. Otherwise make sure that its PostgreSQL is stopped, "
+                    "then run \"{1}\" on {2}; without the WAL of {0}, the promotion then needs "
+                    "--accept-data-loss.",
+                    member_names(found, {state.leader}), command, at);
             return fmt::format("Make sure that PostgreSQL on {} is stopped, then run \"{}\" on {}.",
                                member_names(found, {found.newest->value.leader}), command, at);
         case remedy_step::promote:

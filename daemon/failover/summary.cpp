@@ -8,10 +8,10 @@
 #include "commands/table.hpp"
 #include "core/units.hpp"
 #include "platform/parse_number.hpp"
+#include "services/commit_waits.hpp"
 #include "services/gather.hpp"
 #include "services/periodic.hpp"
 #include "services/reporting.hpp"
-#include "services/verdicts.hpp"
 #include "whatif/whatif.hpp"
 
 namespace repld {
@@ -19,6 +19,8 @@ namespace repld {
 namespace {
 
 constexpr duration summary_limit = std::chrono::milliseconds(500);
+// After degrade_delay. If commits are still blocked then, the event does not wait for them.
+constexpr duration summary_event_patience = std::chrono::seconds(2);
 
 // The first criterion of ranked() in which the winner and the runner-up differ.
 std::string reason_for_choice(const election_record& won, node_id winner) {
@@ -85,18 +87,19 @@ std::string loss_sentence(const api::failover_summary& s) {
 }
 
 std::string outage_sentence(const api::failover_summary& s) {
+    const double promotion = s.promotion_seconds.value_or(s.outage_seconds);
+    if (!s.commit_outage_seconds)
+        return fmt::format("Commits were interrupted for at least {:.1f} s.", s.outage_seconds);
+    std::string text =
+        fmt::format("Commits were interrupted for {} {:.1f} s",
+                    s.outage_is_minimum ? "at least" : "about", *s.commit_outage_seconds);
     // A shorter wait is within the error of the measurement.
-    if (s.commit_outage_seconds > s.outage_seconds + 0.5)
-        return fmt::format(
-            "Commits were interrupted for {} {:.1f} s: {:.1f} s without a primary, and then a "
-            "wait for synchronous standbys.",
-            s.outage_is_minimum ? "at least" : "about", *s.commit_outage_seconds, s.outage_seconds);
-    if (s.outage_is_minimum)
-        return fmt::format("There was no primary for at least {:.1f} s.", s.outage_seconds);
-    return fmt::format(
-        "There was no primary for about {:.1f} s, counted from the last heartbeat "
-        "of \"{}\".",
-        s.outage_seconds, s.failed);
+    if (*s.commit_outage_seconds > promotion + 0.5)
+        text += fmt::format(
+            ": {:.1f} s without a primary, and then a wait for synchronous standbys", promotion);
+    else if (!s.outage_is_minimum)
+        text += fmt::format(", counted from the last heartbeat of \"{}\"", s.failed);
+    return text + ".";
 }
 
 // A promotion skips the numbers that are taken in the archive, so the election does not know it.
@@ -147,7 +150,7 @@ task<void> failover_summaries::time_outages() {
     cluster_service& cluster = node_.cluster;
     timeline_id timed = 0;
     std::optional<boot_time> stopping_since;  // of the old primary, in a switchover
-    const auto commits_again = [&] {
+    const auto is_promoted = [&] {
         const cluster_state* const state = cluster.state();
         if (node_.host.stopped() || state == nullptr) return node_.host.stopped();
         const std::optional<election_record>& won = cluster.core().last_election();
@@ -156,25 +159,24 @@ task<void> failover_summaries::time_outages() {
             stopping_since = stopping_since.value_or(platform::boot_now());
         else if (!elected && state->leader != cluster.id())
             stopping_since.reset();
-        const server_observation& seen = node_.server->last().core;
-        return elected && seen.state == server_state::primary && cluster.view().writable &&
-               why_commits_wait(*state, seen).empty();
+        return elected && node_.server->last().core.state == server_state::primary &&
+               cluster.view().writable;
     };
     for (;;) {
-        co_await cluster.changes.until(commits_again, boot_time::max());
+        co_await cluster.changes.until(is_promoted, boot_time::max());
         if (node_.host.stopped()) co_return;
-        const election_record& won = *cluster.core().last_election();
+        const election_record won = *cluster.core().last_election();
         timed = won.timeline;
         const auto stopped_at = std::exchange(stopping_since, std::nullopt);
         if (won.last_primary == cluster.id()) continue;
-        record_own();
+        const auto waited = co_await await_commits(node_, boot_time::max());
+        if (!waited) continue;
         const bool is_planned = !is_failover(won, cluster.id());
         const boot_time begun =
             stopped_at.value_or(won.last_heard.value_or(node_.host.process.started));
         const double outage = seconds(platform::boot_now() - begun);
         if (!is_planned) commit_outage_ = {won.timeline, outage};
-        if (!is_planned && last_ && recorded_ == won.timeline)
-            last_->commit_outage_seconds = outage;
+        record_own();
         const std::string from = api::name_or_id(won.before, won.last_primary);
         node_.events.record({severity::notice,
                              "commits_resumed",
@@ -204,8 +206,27 @@ std::optional<api::failover_summary> failover_summaries::with_age() const {
     return summary;
 }
 
-// Once for each election of this node that has led to a promotion.
 void failover_summaries::record_own() {
+    summarize_election();
+    if (!own_ || !last_ || last_->timeline != own_->timeline || node_.cluster.state() == nullptr)
+        return own_.reset();
+    const duration since = platform::boot_now() - promoted_at_;
+    const bool has_ended = commit_outage_.first == recorded_;
+    const bool lasts = !has_ended && node_.cluster.leads();
+    if (has_ended) {
+        last_->commit_outage_seconds = last_->outage_seconds = commit_outage_.second;
+        last_->outage_is_minimum = own_->began_unseen;
+    } else if (lasts) {
+        last_->outage_seconds = last_->promotion_seconds.value_or(0) + seconds(since);
+    }
+    const duration patience =
+        node_.cluster.state()->settings.degrade_delay + summary_event_patience;
+    if ((!lasts || since >= patience) && !std::exchange(own_->announced, true)) announce(*last_);
+    if (!lasts) own_.reset();
+}
+
+// Once for each election of this node that has led to a promotion.
+void failover_summaries::summarize_election() {
     const std::optional<election_record>& won = node_.cluster.core().last_election();
     if (!won || won->timeline == recorded_ || node_.cluster.state() == nullptr) return;
     const auto& milestones = node_.events.history.reign();
@@ -242,13 +263,16 @@ void failover_summaries::record_own() {
         .choice = reason_for_choice(*won, self),
         .outage_seconds =
             seconds(promoted_at_ - won->last_heard.value_or(node_.host.process.started)),
-        .outage_is_minimum = !won->last_heard,
+        .outage_is_minimum = true,
         .loss = lost.is,
         .lost_bytes = lost.bytes};
     if (lost.window) summary.loss_window_seconds = seconds(*lost.window);
-    if (commit_outage_.first == won->timeline)
-        summary.commit_outage_seconds = commit_outage_.second;
+    summary.promotion_seconds = summary.outage_seconds;
     last_ = summary;
+    own_ = own_failover{.timeline = timeline, .began_unseen = !won->last_heard};
+}
+
+void failover_summaries::announce(api::failover_summary summary) {
     describe(summary);
     node_.events.record({severity::warning,
                          "failover_summary",
@@ -278,6 +302,7 @@ task<void> failover_summaries::update() {
                          !primary->commits.value_or(api::obstacles()).empty();
     if (timeline == fetched_ && waiting) co_return;
     bool complete = view.leader == node_.cluster.id();
+    bool leader_has_summary = false;
     const api::last_failover_request request;
     std::vector<node_id> asked;
     std::vector<task<api::reply<api::last_failover_response>>> calls;
@@ -291,8 +316,13 @@ task<void> failover_summaries::update() {
         complete = complete || (asked[i] == view.leader && replies[i].answered);
         if (!replies[i]) continue;
         const std::optional<api::failover_summary>& theirs = replies[i]->summary;
-        if (theirs && last_ && last_->timeline == theirs->timeline && theirs->commit_outage_seconds)
+        if (asked[i] == view.leader) leader_has_summary = theirs.has_value();
+        if (theirs && last_ && last_->timeline == theirs->timeline &&
+            !last_->commit_outage_seconds && theirs->commit_outage_seconds) {
             last_->commit_outage_seconds = theirs->commit_outage_seconds;
+            last_->outage_seconds = theirs->outage_seconds;
+            last_->outage_is_minimum = theirs->outage_is_minimum;
+        }
         if (!theirs || theirs->timeline > timeline ||
             (last_ && last_->timeline >= theirs->timeline))
             continue;
@@ -301,7 +331,11 @@ task<void> failover_summaries::update() {
         promoted_at_ = platform::boot_now() - std::chrono::duration_cast<duration>(age);
     }
     if (complete) fetched_ = timeline;
-    commits_waited_ = waiting;
+    // Only the primary that was promoted can still report the end of the outage.
+    const bool end_is_due = last_ && !last_->commit_outage_seconds && last_->timeline == timeline &&
+                            last_->promotion_seconds && view.leader != node_.cluster.id() &&
+                            leader_has_summary;
+    commits_waited_ = waiting || end_is_due;
     check_resolved();
 }
 

@@ -24,13 +24,24 @@ public:
 
 private:
     task<void> time_outages();
+    // Brings the summary of this node's own failover up to date. Records its event when the outage
+    // has ended, or has lasted too long.
     void record_own();
+    void summarize_election();
+    void announce(api::failover_summary summary);
     task<void> update();
     [[nodiscard]] std::optional<api::failover_summary> with_age() const;
     void check_resolved();
     void describe(api::failover_summary& summary) const;
 
+    struct own_failover {
+        timeline_id timeline = 0;
+        bool began_unseen = false;  // before this daemon started
+        bool announced = false;
+    };
+
     node_services node_;
+    std::optional<own_failover> own_;  // until its outage has ended
     std::optional<api::failover_summary> last_;
     boot_time promoted_at_{};
     timeline_id recorded_ = 0;     // of this node's last election that was looked at

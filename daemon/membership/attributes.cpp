@@ -13,6 +13,7 @@
 #include "core/admission.hpp"
 #include "core/placement.hpp"
 #include "platform/boottime.hpp"
+#include "services/commit_waits.hpp"
 #include "services/limits.hpp"
 #include "services/releases.hpp"
 #include "services/verdicts.hpp"
@@ -208,6 +209,7 @@ task<member_reply> set_attributes(const node_services& ctx, const api::node_set_
     if (request.dry_run) co_return reply;
     const auto done = co_await commit_change(ctx.cluster, std::move(*change));
     if (!done) co_return done.error();
+    co_await await_synchronous_standbys(ctx);
     co_return reply;
 }
 
@@ -279,8 +281,9 @@ task<member_reply> drain_node(const node_services& ctx, const api::drain_request
     co_return reply;
 }
 
-task<member_reply> undrain_node(cluster_service& cluster, const api::undrain_request& request) {
-    const cluster_state& state = *cluster.state();
+task<member_reply> undrain_node(const node_services& ctx, const api::undrain_request& request,
+                                const request_context& call) {
+    const cluster_state& state = *ctx.cluster.state();
     const member* target = member_called(state, request.node);
     if (target == nullptr) co_return no_such_member(state, request.node);
     const change_member change{.id = target->id, .drained = false};
@@ -295,8 +298,9 @@ task<member_reply> undrain_node(cluster_service& cluster, const api::undrain_req
             "node \"{}\" is back in service; repld starts its PostgreSQL server if it is stopped",
             reply->node);
     if (request.dry_run) co_return reply;
-    const auto done = co_await commit_change(cluster, change);
+    const auto done = co_await commit_change(ctx.cluster, change);
     if (!done) co_return done.error();
+    co_await await_synchronous(ctx, change.id, call.progress);
     co_return reply;
 }
 
@@ -322,7 +326,7 @@ std::optional<error> check_set_supported(const node_services& ctx,
 void add_attribute_commands(command_table& table, const node_services& services) {
     table.add<api::node_set_request>(set_attributes, services);
     table.add<api::drain_request>(drain_node, services);
-    table.add<api::undrain_request>(undrain_node, std::ref(services.cluster));
+    table.add<api::undrain_request>(undrain_node, services);
     table.before_forwarding<api::node_set_request>(check_set_supported, services);
     table.before_forwarding<api::drain_request>([services](const api::drain_request& request) {
         return require_attributes(services, "node drain", true, request.force);

@@ -7,6 +7,7 @@
 #include "api/membership.hpp"
 #include "api/names.hpp"
 #include "async/delay.hpp"
+#include "core/admission.hpp"
 #include "core/quorum.hpp"
 #include "membership/peers.hpp"
 #include "postgres/client/connection.hpp"
@@ -201,12 +202,10 @@ task<result<void>> remove_last_member(const leave_context& ctx) {
 task<leave_reply> end_cluster(const leave_context& ctx, std::string by, bool dry_run) {
     cluster_service& cluster = ctx.cluster;
     const std::string name = cluster.state()->cluster;
-    if (const auto synchronous = cluster.state()->settings.synchronous; synchronous > 0)
-        co_return error{
-            errc::refused, fmt::format("cannot dissolve cluster \"{}\"", name),
-            fmt::format("\"synchronous\" is {}, so commits could wait forever for a standby.",
-                        synchronous),
-            "Run \"replctl cluster settings synchronous 0\" first."};
+    if (blocks_commits(*cluster.state()))
+        co_return error{errc::refused, fmt::format("cannot dissolve cluster \"{}\"", name),
+                        "\"strict\" is on, so commits would wait forever for a standby.",
+                        "Run \"replctl cluster settings strict off\" first."};
     leave_reply reply =
         api::leave_response{ctx.host.config.node.name, cluster.id(), dry_run,
                             fmt::format("{} cluster \"{}\"; this was its last member",

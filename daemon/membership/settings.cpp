@@ -2,6 +2,7 @@
 
 #include "api/settings.hpp"
 #include "core/placement.hpp"
+#include "services/commit_waits.hpp"
 #include "services/limits.hpp"
 #include "services/releases.hpp"
 
@@ -45,8 +46,9 @@ api::settings_response describe_change(const api::settings_request& request, std
     return changed;
 }
 
-task<api::reply<api::settings_response>> run_settings(cluster_service& cluster,
+task<api::reply<api::settings_response>> run_settings(const node_services& node,
                                                       api::settings_request request) {
+    cluster_service& cluster = node.cluster;
     const cluster_settings before = cluster.state()->settings;
     if (request.is_read_only()) co_return show_settings(before, request.key);
     const auto after = with_setting(before, request.key, *request.value);
@@ -57,6 +59,7 @@ task<api::reply<api::settings_response>> run_settings(cluster_service& cluster,
         change.changes = {{request.key, *request.value}};
         const auto done = co_await cluster.request(std::move(change), commit_limit);
         if (!done) co_return done.error();
+        if (after->synchronous > before.synchronous) co_await await_synchronous_standbys(node);
     }
     api::reply<api::settings_response> reply = describe_change(
         request, find_setting(before, request.key).value, find_setting(*after, request.key).value);
@@ -89,9 +92,10 @@ std::optional<api::settings_response> already_reset(const cluster_service& clust
 
 }  // namespace
 
-void add_settings_command(command_table& table, cluster_service& cluster,
-                          const peer_service& peers) {
-    table.add<api::settings_request>(run_settings, std::ref(cluster));
+void add_settings_command(command_table& table, const node_services& node) {
+    const cluster_service& cluster = node.cluster;
+    const peer_service& peers = node.peers;
+    table.add<api::settings_request>(run_settings, node);
     table.answer_early<api::settings_request>(already_reset, std::ref(cluster), std::ref(peers));
     table.before_forwarding<api::settings_request>(check_supported, std::ref(cluster),
                                                    std::ref(peers));

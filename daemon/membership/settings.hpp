@@ -2,12 +2,10 @@
 #pragma once
 
 #include "commands/table.hpp"
-#include "services/cluster.hpp"
-#include "services/peers.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
-void add_settings_command(command_table& table, cluster_service& cluster,
-                          const peer_service& peers);
+void add_settings_command(command_table& table, const node_services& node);
 
 }  // namespace repld

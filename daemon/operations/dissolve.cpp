@@ -8,6 +8,8 @@
 #include <vector>
 
 #include "api/dissolve.hpp"
+#include "core/admission.hpp"
+#include "core/sync_set.hpp"
 #include "core/upstream.hpp"
 #include "membership/peers.hpp"
 #include "operations/paused_server.hpp"
@@ -235,10 +237,11 @@ line_list dissolve_steps(const node_services& ctx) {
         "drop the copies of replication slots, and repld's database with its event history",
         "WARNING: the standbys' slots are no longer limited by slot_retention; a standby that "
         "stays down fills the primary's disk unless max_slot_wal_keep_size is set"};
-    if (ctx.cluster.state()->settings.synchronous > 0)
+    if (const cluster_state& state = *ctx.cluster.state();
+        required_standbys(state) > 0 || blocks_commits(state))
         steps.emplace_back(
             "WARNING: synchronous mode becomes a fixed synchronous_standby_names; commits block "
-            "while its standbys are down");
+            "while its standbys are down, unless you reset it with ALTER SYSTEM");
     if (ctx.host.config.http)
         steps.emplace_back(
             "WARNING: health checks are answered only until repld is stopped; point load balancers "

@@ -4,9 +4,12 @@
 
 #include <tuple>
 
+#include "api/failover.hpp"
 #include "core/spans.hpp"
+#include "core/sync_set.hpp"
 #include "failover/remedies.hpp"
 #include "operations/other_servers.hpp"
+#include "services/commit_waits.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
@@ -28,14 +31,18 @@ struct pause_context : node_services {
 };
 
 // What it means to declare the paused primary fenced.
-std::vector<std::string> consequences(const std::string& primary) {
+std::vector<std::string> consequences(const std::string& primary, bool needs_its_wal) {
     return {
         fmt::format("You confirm that PostgreSQL on \"{}\" is stopped or unreachable for all "
                     "clients. repld cannot verify this.",
                     primary),
-        fmt::format("Another node is promoted immediately. If \"{}\" still accepts writes, there "
-                    "will be two primaries and the commits on one of them will be lost.",
-                    primary),
+        fmt::format(
+            "{} If \"{}\" still accepts writes, there will be two primaries and the commits "
+            "on one of them will be lost.",
+            needs_its_wal ? "Another node is promoted only once it has that node's WAL, or "
+                            "with \"replctl standby promote --accept-data-loss\"."
+                          : "Another node is promoted immediately.",
+            primary),
         fmt::format(
             "Commits on \"{}\" that no standby has received are lost, as after a host crash.",
             primary),
@@ -90,6 +97,8 @@ task<resume_reply> resume_normally(const pause_context& node, const api::resume_
     if (was_paused && !dry_run) {
         const auto done = co_await resume_as_leader(node, call.by, request.force);
         if (!done) co_return done.error();
+        if (node.server != nullptr && node.server->last().core.state == server_state::primary)
+            co_await await_synchronous_standbys(node);
     }
     resume_reply reply(api::resume_response{was_paused && dry_run, text, dry_run, was_paused});
     reply.notices = std::move(others.warnings);
@@ -114,7 +123,7 @@ task<resume_reply> resume_by_force(const pause_context& node, const api::resume_
                                    const request_context& call) {
     cluster_service& cluster = node.cluster;
     // This node may have missed the pause.
-    const survey found = co_await survey_members(cluster, node.peers);
+    survey found = co_await survey_members(cluster, node.peers);
     resume_cluster resume;
     resume.force = true;
     resume.newest = remedy_for(cluster.id(), found.reports).newest;
@@ -143,6 +152,9 @@ task<resume_reply> resume_by_force(const pause_context& node, const api::resume_
             "See \"replctl cluster show\"."};
     other_servers others = co_await find_other_servers(node);
     if (others.refusal) co_return *others.refusal;
+    found.reports.at(cluster.id()).pause_overridden = true;
+    const remedy afterwards = remedy_for(cluster.id(), found.reports);
+    const bool needs_its_wal = afterwards.what == remedy::step::accept_data_loss;
     const bool dry_run = request.dry_run;
     if (!dry_run) {
         const std::string text =
@@ -151,8 +163,10 @@ task<resume_reply> resume_by_force(const pause_context& node, const api::resume_
         const auto done = co_await cluster.request(resume, commit_limit);
         if (!done) co_return done.error();
     }
-    api::resume_response response{
-        .paused = dry_run, .dry_run = dry_run, .primary = name, .consequences = consequences(name)};
+    api::resume_response response{.paused = dry_run,
+                                  .dry_run = dry_run,
+                                  .primary = name,
+                                  .consequences = consequences(name, needs_its_wal)};
     if (stranded)
         response.text = fmt::format(
             "{} accepting writes because no majority is reachable; \"replctl cluster explain\" "
@@ -160,6 +174,12 @@ task<resume_reply> resume_by_force(const pause_context& node, const api::resume_
             dry_run ? "would stop" : "stopped");
     else if (dry_run)
         response.text = fmt::format("would resume the cluster without {}", primary);
+    else if (needs_its_wal)
+        response.text = fmt::format(
+            "resumed the cluster without {0}, but no node can be elected, because {0} may have "
+            "acknowledged commits that no standby has. Bring it back, or give those commits up "
+            "with \"replctl standby promote --accept-data-loss\" on this node",
+            primary);
     else
         response.text = fmt::format(
             "resumed the cluster without {}; a new primary is being elected, see \"replctl cluster "
@@ -230,6 +250,13 @@ task<api::reply<api::pause_response>> handle_pause(cluster_service& cluster,
                   "standbys continue to stream",
                   "rebooting the primary's host does not cause a switchover: writes are "
                   "unavailable until it is back"}};
+    cluster_state paused = *cluster.state();
+    paused.paused = pause_note{};
+    if (may_continue_alone(paused) && paused.sync->members.size() > 1)
+        response.steps.emplace_back(
+            "the primary continues without a synchronous standby that is lost for degrade_delay, "
+            "even without a majority; so electing another node now needs the primary's WAL, or "
+            "\"replctl standby promote --accept-data-loss\"");
     if (request.limit.count() > 0)
         response.text = fmt::format("{} the cluster; it resumes automatically after {}", verb,
                                     describe_duration(request.limit));

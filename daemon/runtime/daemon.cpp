@@ -132,6 +132,10 @@ void node_daemon::core_changed(const node_view& now) {
     if (node_.server) {
         const postgres::observation& seen = node_.server->last();
         visible.server = {seen.core.state, seen.core.streaming, seen.core.upstream, seen.timeline};
+        if (s != nullptr && s->sync) {
+            visible.sync = s->sync;
+            visible.rule = seen.core.rule;
+        }
     }
     if (visible != published_) node_.upstream.forget_failure();
     const std::size_t problems = node_.health.problems().size();

@@ -41,6 +41,8 @@ private:
         node_id leader = 0;
         bool writable = false;
         std::tuple<server_state, bool, node_id, timeline_id> server{};  // also: streaming, upstream
+        std::optional<synchronous_set> sync{};
+        std::optional<commit_rule> rule{};  // in a pause it can change alone
         bool operator==(const visible_state&) const = default;
     };
 

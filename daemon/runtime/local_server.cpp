@@ -36,7 +36,6 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
             observed->seen.shutting_down = board.shutting_down(platform::boot_now());
             observed->seen.archive = archiving->observation();
             complete(observed->seen);
-            check_synchronous(health, leads() ? state() : nullptr, observed->seen);
             if (state() != nullptr)
                 check_history(health, *state(), config.node.id, observed->seen,
                               server->last().senders);

@@ -114,7 +114,7 @@ void node_parts::add_cluster_commands() {
     const auto acknowledge = [this]() -> task<void> {
         co_await acknowledge_everywhere(services.cluster, services.peers);
     };
-    add_settings_command(commands, services.cluster, services.peers);
+    add_settings_command(commands, services);
     add_attribute_commands(commands, services);
     add_create_command(commands, creation);
     add_member_commands(commands, services);
@@ -143,8 +143,9 @@ void node_parts::add_cluster_commands() {
                           [this] { return inquiry.check_configuration(); }, operations, findings});
     failovers.add_commands(commands);
     add_whatif_command(commands, {services.cluster, services.peers, concern_sources});
-    add_control_commands(commands, {services, poolers, upgrade,
-                                    maintenance ? &maintenance->paused_primary : nullptr});
+    add_control_commands(
+        commands, {services, poolers, upgrade, maintenance ? &maintenance->paused_primary : nullptr,
+                   maintenance ? &maintenance->stops : nullptr});
 }
 
 node_parts::~node_parts() = default;

@@ -1,4 +1,5 @@
 #include "services/verdicts.hpp"
+#include "core/sync_set.hpp"
 
 #include <spdlog/fmt/fmt.h>
 
@@ -113,16 +114,22 @@ api::obstacle guard_obstacle(const node_status& status) {
 
 }  // namespace
 
+unsigned confirming_standbys(const cluster_state& state, const server_observation& seen) {
+    const unsigned agreed = required_standbys(state);
+    const bool may_differ = may_continue_alone(state) && seen.rule && !seen.rule->hold;
+    return may_differ ? std::min(agreed, seen.rule->needed) : agreed;
+}
+
 api::obstacles why_commits_wait(const cluster_state& state, const server_observation& seen) {
     if (state.switchover || seen.without_session) return {};
     const unsigned wanted = state.settings.synchronous;
-    const bool strict = state.settings.strict && wanted > 0;
+    const bool managed = wanted > 0 && !(state.sync && state.sync->keeps_owners_list);
+    const bool strict = state.settings.strict && managed;
     if (seen.commits_wait && !state.sync && wanted == 0)
         return {{obstacle_cause::no_majority,
                  "commits are held until a majority of the voters responds", "commits",
                  R"(Run "replctl doctor" to test the links.)"}};
-    const unsigned agreed = state.sync ? state.sync->slack() : 0;
-    const unsigned needed = strict ? wanted : agreed;
+    const unsigned needed = strict ? wanted : confirming_standbys(state, seen);
     const auto streaming = std::ranges::count(seen.standbys, 1U, &standby_seen::connections);
     if (seen.commits_wait && streaming < needed)
         return {{obstacle_cause::too_few_standbys,
@@ -132,8 +139,9 @@ api::obstacles why_commits_wait(const cluster_state& state, const server_observa
                  "synchronous",
                  strict ? "Start or join a standby. To let commits proceed without one, run "
                           "\"replctl cluster settings strict off\"."
-                        : "They proceed after degrade_delay, unless the cluster is paused or has "
-                          "no quorum."}};
+                 : may_continue_alone(state)
+                     ? "They proceed after degrade_delay."
+                     : "They proceed after degrade_delay, unless the cluster has no quorum."}};
     if (seen.longest_commit_wait < commit_patience) return {};
     if (strict)
         return {{obstacle_cause::unconfirmed,
@@ -143,9 +151,8 @@ api::obstacles why_commits_wait(const cluster_state& state, const server_observa
                  "network and, with remote_apply, its replay."}};
     return {{obstacle_cause::unconfirmed,
              "commits are waiting unusually long for synchronous standbys", "commits",
-             wanted > 0
-                 ? R"(To replace a slow standby, run "replctl node set NODE synchronous=off".)"
-                 : "Check the standbys that your synchronous_standby_names lists."}};
+             managed ? R"(To replace a slow standby, run "replctl node set NODE synchronous=off".)"
+                     : "Check the standbys that your synchronous_standby_names lists."}};
 }
 
 api::obstacles why_no_commits(const verdict_facts& facts) {

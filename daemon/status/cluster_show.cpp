@@ -11,6 +11,7 @@
 #include "core/confirmed.hpp"
 #include "core/placement.hpp"
 #include "core/spans.hpp"
+#include "core/sync_set.hpp"
 #include "core/upstream.hpp"
 #include "logging/redact.hpp"
 #include "services/reporting.hpp"
@@ -120,11 +121,13 @@ api::member_report describe_member(const cluster_picture& c, const member& m) {
     return line;
 }
 
-api::synchronous_report describe_synchronous(const cluster_state& state) {
+api::synchronous_report describe_synchronous(const cluster_state& state,
+                                             const node_status& primary) {
     api::synchronous_report report{.wanted = state.settings.synchronous,
                                    .strict = state.settings.strict};
     if (!state.sync) return report;
-    report.required = static_cast<unsigned>(state.sync->slack());
+    report.required = primary.continues_alone ? 0 : required_standbys(state);
+    report.own_list = state.sync->keeps_owners_list;
     for (const member& m : state.members)
         if (m.id != state.leader && state.sync->members.contains(m.id))
             report.standbys.push_back(m.name);
@@ -490,10 +493,12 @@ void warn_of_failover_suspended(const cluster_picture& c, api::cluster_report& r
 
 // --- what the operator intends ------------------------------------------------------------------
 
-// Without that node no standby could take over, or too few could confirm commits.
+// Without that node no standby could take over, or too few could confirm commits. One that is
+// never elected is missed only if commits block.
 bool is_missed(const cluster_picture& c, const member& away) {
-    if (!is_never_elected(c, away) && successors(c.snapshot(), handover::failover).empty())
-        return true;
+    const bool is_candidate = !is_never_elected(c, away);
+    if (is_candidate && successors(c.snapshot(), handover::failover).empty()) return true;
+    if (!is_candidate && !c.state.settings.strict) return false;
     const auto confirming = std::ranges::count_if(c.state.members, [&](const member& m) {
         return m.may_be_synchronous() && c.reaches(m.id) && c.board.last(m.id).streaming;
     });
@@ -579,7 +584,8 @@ api::cluster_report describe_cluster(const status_board& board, const cluster_st
     api::cluster_report report{summarize(board, state, view, self, now)};
     report.source = member_name(state, self).value_or("");
     report.version = state.version;
-    if (state.settings.synchronous > 0) report.synchronous = describe_synchronous(state);
+    if (state.settings.synchronous > 0)
+        report.synchronous = describe_synchronous(state, board.last(state.leader));
     std::size_t reached = 0;
     for (const member& m : state.members) {
         const api::member_report& line = report.nodes.emplace_back(describe_member(c, m));

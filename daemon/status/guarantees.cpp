@@ -15,36 +15,44 @@ namespace repld {
 
 namespace {
 
-const activity synchronous_commits{"synchronous", "provide synchronous replication", "", true};
+// How bad it is that this standby does not confirm commits.
+severity_level judge_absence(const cluster_snapshot& now, const node_status& primary,
+                             const member& m) {
+    if (m.drained || m.leaving) return severity_level::notice;
+    const node_status* const status = now.status(m.id);
+    if (status != nullptr && status->awaits_delay()) return severity_level::notice;
+    const auto planned = std::ranges::find(primary.planned, m.id, &planned_absence::node);
+    const bool is_planned = planned != primary.planned.end();
+    const bool stalled =
+        primary.ready && std::ranges::any_of(primary.ready->lag, [&m](const standby_lag& each) {
+            return each.id == m.id && each.stalled;
+        });
+    const bool catches_up = status != nullptr && status->streaming && !stalled;
+    if (!is_planned && !catches_up) return severity_level::critical;
+    const bool is_candidate =
+        m.priority > 0 && (status == nullptr || status->replay_delay_seconds == 0);
+    if (is_planned && !is_candidate) return severity_level::notice;
+    // The finding about a standby that is away as planned says that it is missed.
+    const bool has_own_finding =
+        is_planned && !catches_up && planned->cause != planned_cause::switchover;
+    return has_own_finding ? severity_level::notice : severity_level::problem;
+}
 
-result<void> judge_synchronous(const cluster_state& state, const server_observation& seen) {
-    const unsigned wanted = state.settings.synchronous;
-    if (wanted == 0 || state.switchover || seen.state != server_state::primary) return {};
-    const auto streaming = static_cast<unsigned>(
-        std::count_if(seen.standbys.begin(), seen.standbys.end(),
-                      [](const standby_seen& s) { return s.connections == 1; }));
-    if (state.settings.strict && !why_commits_wait(state, seen).empty()) return {};
-    const unsigned guaranteed = state.sync ? state.sync->slack() : 0;
-    if (guaranteed >= wanted) return {};
-    if (streaming > guaranteed)
-        return error{errc::refused,
-                     fmt::format("{} of the {} required standbys are streaming, but only {} are "
-                                 "known to have every acknowledged commit",
-                                 std::min(streaming, wanted), wanted, guaranteed),
-                     "", "Wait for them to catch up; \"replctl cluster watch\" shows their lag."};
-    const std::string hint = fmt::format(
-        "Start or join a standby; synchronous replication then resumes automatically. To {}, run "
-        "\"replctl cluster settings synchronous {}\".",
-        guaranteed == 0 ? "accept that a failover can lose commits" : "require fewer", guaranteed);
-    if (guaranteed == 0)
-        return error{errc::refused,
-                     "no synchronous standby is available; acknowledged commits may exist only on "
-                     "the primary, so automatic failover is disabled",
-                     "", hint};
-    return error{errc::refused,
-                 fmt::format("commits are confirmed by only {} of the {} required standbys",
-                             guaranteed, wanted),
-                 "", hint};
+// Nothing: there is no standby, as before the first join.
+std::optional<severity_level> judge_shortfall(const cluster_snapshot& now,
+                                              const node_status& primary, unsigned confirming) {
+    const cluster_state& state = now.state;
+    std::optional<severity_level> worst;
+    bool has_standby = false;
+    for (const member& m : state.members) {
+        if (m.role != node_role::data || m.id == primary.id) continue;
+        has_standby = true;
+        const bool confirms = confirming > 0 && state.sync->members.contains(m.id);
+        if (!confirms && !m.no_sync)
+            worst = std::max(worst, std::optional(judge_absence(now, primary, m)));
+    }
+    // Otherwise the settings ask for more standbys than there can be.
+    return has_standby ? std::optional(worst.value_or(severity_level::critical)) : std::nullopt;
 }
 
 const activity streamed_restore{"archive", "keep streamed WAL restorable", "", true};
@@ -79,10 +87,43 @@ result<void> judge_gaps(const cluster_state& state, const server_observation& se
 
 }  // namespace
 
-void check_synchronous(health_monitor& health, const cluster_state* led,
-                       const server_observation& seen) {
-    health.report(synchronous_commits,
-                  led != nullptr ? judge_synchronous(*led, seen) : result<void>());
+std::optional<diagnostic> judge_synchronous(const cluster_snapshot& now, const node_status& primary,
+                                            const server_observation& seen) {
+    const cluster_state& state = now.state;
+    const unsigned wanted = state.settings.synchronous;
+    const unsigned confirming = confirming_standbys(state, seen);
+    if (confirming >= wanted || seen.state != server_state::primary) return std::nullopt;
+    const bool own_list = state.sync && state.sync->keeps_owners_list;
+    if (!own_list && state.settings.strict && !why_commits_wait(state, seen).empty())
+        return std::nullopt;
+    const auto severity = judge_shortfall(now, primary, confirming);
+    if (!severity && !own_list) return std::nullopt;
+    diagnostic found{.check = "synchronous", .severity = severity.value_or(severity_level::notice)};
+    if (own_list) {
+        found.text =
+            "the server's own synchronous_standby_names is still in force; no standby counts as a "
+            "holder of its commits, so automatic failover is disabled";
+        found.hint =
+            "Join the standbys that it lists. repld replaces it once its own rule protects the "
+            "same commits.";
+        return found;
+    }
+    found.text = confirming == 0
+                     ? "no synchronous standby is available; acknowledged commits may exist only "
+                       "on the primary, so automatic failover is disabled"
+                     : fmt::format("commits are confirmed by only {} of the {} required standbys",
+                                   confirming, wanted);
+    if (found.severity == severity_level::problem)
+        found.hint =
+            "A standby becomes synchronous when it has caught up; \"replctl cluster watch\" shows "
+            "its lag.";
+    if (found.severity == severity_level::critical)
+        found.hint = fmt::format(
+            "Start or join a standby; synchronous replication then resumes automatically. To {}, "
+            "run \"replctl cluster settings synchronous {}\".",
+            confirming == 0 ? "accept that a failover can lose commits" : "require fewer",
+            confirming);
+    return found;
 }
 
 void check_history(health_monitor& health, const cluster_state& state, node_id self,

@@ -7,6 +7,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "advice/snapshot.hpp"
 #include "checks/server_disks.hpp"
 #include "core/cluster_state.hpp"
 #include "core/server.hpp"
@@ -16,10 +17,11 @@
 
 namespace repld {
 
-// After each observation: do commits wait for as many standbys as `synchronous` says, and do these
-// stream? `led`: the cluster, if this node is its leader.
-void check_synchronous(health_monitor& health, const cluster_state* led,
-                       const server_observation& seen);
+// The primary's finding if commits wait for fewer standbys than `synchronous` says. It has no
+// grace period, and is a notice if the operator intends the absence of those standbys.
+[[nodiscard]] std::optional<diagnostic> judge_synchronous(const cluster_snapshot& now,
+                                                          const node_status& primary,
+                                                          const server_observation& seen);
 
 // After each observation: does the server hold this cluster's database, and can the WAL that a
 // backup tool streams from it be restored?

@@ -8,6 +8,7 @@
 #include "platform/host.hpp"
 #include "security/certificates.hpp"
 #include "services/reporting.hpp"
+#include "services/verdicts.hpp"
 #include "slots/slot_publisher.hpp"
 #include "status/http_answers.hpp"
 #include "status/metrics.hpp"
@@ -111,10 +112,12 @@ patroni_facts own_patroni(const http_context& c, const health_facts& own) {
 }
 
 metrics_facts::synchronous_counts count_synchronous(const cluster_state& s,
-                                                    const server_observation& seen) {
+                                                    const server_observation& seen,
+                                                    const node_status& own) {
     metrics_facts::synchronous_counts counts{s.settings.synchronous, 0, 0};
+    counts.degraded = std::ranges::count(own.troubles, "synchronous", &diagnostic::check) > 0;
     if (!s.sync) return counts;
-    counts.required = s.sync->slack();
+    counts.required = confirming_standbys(s, seen);
     for (const standby_seen& standby : seen.standbys)
         if (standby.connections == 1 && s.sync->members.contains(standby.id)) ++counts.present;
     return counts;
@@ -132,7 +135,7 @@ void add_cluster_metrics(const http_context& c, const cluster_state& s, metrics_
     if (const auto& loss = c.server->gave_up())
         m.gave_up_unacknowledged = lost_no_commit(loss->timeline);
     if (!c.cluster.leads()) return;
-    m.synchronous = count_synchronous(s, seen);
+    m.synchronous = count_synchronous(s, seen, c.peers.own_status());
     for (const member& other : s.members) {
         const node_status* last = c.board.find(other.id);
         // Only the summary knows of commits that bypassed the synchronous standbys and, after a

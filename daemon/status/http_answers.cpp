@@ -8,6 +8,7 @@
 #include <string_view>
 #include <utility>
 
+#include "core/sync_set.hpp"
 #include "core/units.hpp"
 #include "services/reporting.hpp"
 #include "status/page.hpp"
@@ -182,9 +183,9 @@ json document(const health_facts& f, const refusal& no) {
 
 sync_part sync_part_of(const cluster_state& state, node_id standby) {
     if (!state.sync || state.leader == standby || !state.sync->members.contains(standby) ||
-        state.sync->slack() == 0)
+        required_standbys(state) == 0)
         return sync_part::none;
-    const bool all = state.sync->slack() + 1 == state.sync->members.size();
+    const bool all = required_standbys(state) + 1 == state.sync->members.size();
     return all ? sync_part::each : sync_part::quorum;
 }
 

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/sync_set.hpp"
 #include "services/reporting.hpp"
 #include "version/version.hpp"
 
@@ -185,6 +186,9 @@ void add_primary(exposition& to, const metrics_facts& f) {
              f.synchronous->required);
     to.gauge("repld_synchronous_standbys", "Standbys that are streaming and can confirm commits.",
              f.synchronous->present);
+    to.gauge("repld_synchronous_degraded",
+             "1 if too few standbys confirm commits; 0 for a single node and during planned work.",
+             f.synchronous->degraded ? 1 : 0);
 }
 
 void add_standby(exposition& to, const metrics_facts& f) {
@@ -277,7 +281,7 @@ void add_members(exposition& to, const std::vector<api::member_report>& nodes) {
 }  // namespace
 
 std::uint64_t wal_left_behind(const cluster_state& state, const wal_position& last) {
-    const bool acknowledged = !state.sync || state.sync->slack() == 0;
+    const bool acknowledged = required_standbys(state) == 0;
     if (!acknowledged || state.timelines.empty() || state.timelines.back().restored) return 0;
     const lineage where = locate(state, last);
     if (where.is != lineage::relation::diverged || last.end <= where.counts.end) return 0;

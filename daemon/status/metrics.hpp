@@ -60,6 +60,7 @@ struct metrics_facts {
         std::size_t wanted = 0;
         std::size_t required = 0;
         std::size_t present = 0;
+        bool degraded = false;  // too few, and the operator does not intend that
     };
     std::optional<synchronous_counts> synchronous;
     // For the leader: WAL that only this member has, because the cluster went on without it, in

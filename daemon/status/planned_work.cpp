@@ -1,6 +1,7 @@
 #include "status/planned_work.hpp"
 
 #include "core/upstream.hpp"
+#include "services/commit_waits.hpp"
 
 namespace repld {
 
@@ -30,7 +31,8 @@ void planned_work::update(const cluster_state& state, const node_status& leader,
                        : node.id == state.leader || is_in_service(state, node)))
         present = planned_cause::switchover;
     if (!present) {
-        if (is_known && (is_suspended || is_in_service(state, node))) absences_.erase(known);
+        const bool is_back = is_in_service(state, node) && !is_due_as_synchronous(state, node.id);
+        if (is_known && (is_suspended || is_back)) absences_.erase(known);
         return;
     }
     const bool switches = present == planned_cause::switchover;

@@ -59,7 +59,7 @@ const std::vector<causation>& causations() {
         {{"operation"},
          cluster,
          {"lease", "server", "streaming", "upstream", "connections", "replication connections",
-          "metadata", "redundancy", "PostgreSQL versions"}},
+          "metadata", "redundancy", "synchronous", "PostgreSQL versions"}},
         {{"primary"}, cluster, {"upstream", "lease"}},
 
         {{"links"}, same_connection, {"peer ports"}},

@@ -9,11 +9,13 @@
 
 #include "advice/advice.hpp"
 #include "api/status.hpp"
+#include "core/sync_set.hpp"
 #include "core/units.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "services/gather.hpp"
 #include "services/reporting.hpp"
 #include "services/verdicts.hpp"
+#include "status/guarantees.hpp"
 #include "version/version.hpp"
 #include "whatif/whatif.hpp"
 
@@ -59,7 +61,9 @@ std::string why_not_streaming(const node_view& v, const std::string& server_reas
 void add_unmanaged_list(const cluster_state& state, const postgres::observation& seen,
                         node_status& s) {
     const std::string& list = seen.synchronous_standby_names;
-    if (state.settings.synchronous > 0 || list.empty() || postgres::is_own_rule(list)) return;
+    const bool managed =
+        state.settings.synchronous > 0 && !(state.sync && state.sync->keeps_owners_list);
+    if (managed || list.empty() || postgres::is_own_rule(list)) return;
     std::size_t able = 0;
     std::size_t needed = 0;
     for (const postgres::sender_facts& sender : seen.senders) {
@@ -276,6 +280,9 @@ void status_exchange::add_verdicts(const node_view& v, node_status& s) const {
         return;
     }
     s.commits = why_no_commits(facts);
+    s.continues_alone = required_standbys(state) > 0 && confirming_standbys(state, facts.seen) == 0;
+    if (auto degraded = judge_synchronous(snapshot_of(cluster_, peers_, &s), s, facts.seen))
+        (degraded->is_problem() ? s.troubles : s.notices).push_back(std::move(*degraded));
     // As a trouble it also reaches older peers and repld.status. Commits wait briefly all the time.
     const bool persists = blocked_since_ && now - *blocked_since_ >= health_monitor::grace;
     for (const api::obstacle& each : *s.commits) {

@@ -12,6 +12,7 @@
 #include "core/placement.hpp"
 #include "core/quorum.hpp"
 #include "core/spans.hpp"
+#include "core/sync_set.hpp"
 #include "core/units.hpp"
 #include "services/reporting.hpp"
 
@@ -31,6 +32,10 @@ node_set unreachable_members(const forecast_input& input) {
     for (const member& m : input.current.value.members)
         if (!input.nodes.contains(m.id)) ids.insert(m.id);
     return ids;
+}
+
+bool has_standby_member(const cluster_state& state) {
+    return std::ranges::count(state.members, node_role::data, &member::role) > 1;
 }
 
 class row_writer {
@@ -122,10 +127,7 @@ void row_writer::explain_synchronous_set() {
     if (!state_.sync) return;
     const synchronous_set& set = *state_.sync;
     if (set.slack() == 0)
-        detail(
-            fmt::format("Synchronous mode is degraded: only {} is certain to have every "
-                        "acknowledged commit.",
-                        name(state_.leader)));
+        detail(describe_sole_holder(state_));
     else
         detail(
             fmt::format("A commit is acknowledged once it is on {} of {}, so it may be on none "
@@ -135,7 +137,9 @@ void row_writer::explain_synchronous_set() {
     for (const member& m : state_.members)
         if (m.role == node_role::data) standbys.insert(m.id);
     if (suggest_return(standbys)) return;
-    if (set.slack() < state_.settings.synchronous)
+    if (may_continue_alone(state_) && required_standbys(state_) > 0)
+        suggest("Run \"replctl cluster resume\".");
+    else if (set.slack() < state_.settings.synchronous)
         suggest("Run \"replctl cluster show\" to see why too few standbys are synchronous.");
     else if (is_location())
         suggest_placement();
@@ -205,6 +209,12 @@ void row_writer::explain_obstacle() {
                 suggest("Run \"replctl cluster explain\" to see the state of each standby.");
             return;
         case loss_obstacle::too_few_standbys:
+            if (state_.sync && state_.sync->keeps_owners_list) {
+                detail(
+                    "Too few standbys would remain for the primary's own "
+                    "synchronous_standby_names, which is still in force.");
+                return suggest("Join the standbys that it lists.");
+            }
             if (state_.settings.synchronous == 0) {
                 detail(
                     "Too few standbys would remain for the primary's synchronous_standby_names, "
@@ -355,6 +365,18 @@ diagnostic whatif_warning(const api::whatif_row& row) {
 
 }  // namespace
 
+std::string describe_sole_holder(const cluster_state& state) {
+    const char* why = "Synchronous mode is degraded";
+    if (state.sync->keeps_owners_list)
+        why = "The server's own synchronous_standby_names is still in force";
+    else if (required_standbys(state) > 0)
+        why = "In a pause the primary may continue without its synchronous standbys";
+    else if (!has_standby_member(state))
+        why = "Synchronous mode begins when a standby joins";
+    return fmt::format("{}: only {} is certain to have every acknowledged commit.", why,
+                       quoted_name(&state, state.leader));
+}
+
 api::whatif_response describe_cluster(const forecast_input& input) {
     const cluster_state& state = input.current.value;
     api::whatif_response response{state.cluster};
@@ -384,8 +406,10 @@ api::whatif_response describe_cluster(const forecast_input& input) {
         response.notes.emplace_back(
             "No prediction is possible, because this node's cluster state is out of date. Try "
             "again, or run the command on the primary.");
-    if (const unsigned guaranteed = state.sync ? state.sync->slack() : 0;
-        guaranteed < state.settings.synchronous)
+    if (state.sync && state.sync->slack() == 0)
+        response.notes.push_back(describe_sole_holder(state));
+    else if (const unsigned guaranteed = required_standbys(state);
+             guaranteed < state.settings.synchronous)
         response.notes.push_back(fmt::format(
             "Synchronous mode is degraded: {} of {} required standbys have every commit.",
             guaranteed, state.settings.synchronous));
@@ -439,8 +463,12 @@ void add_side_effects(const forecast_input& input, const loss_scenario& scenario
     if (!row.is_survived()) return;
     if (predicted.degrades)
         row.stops_working.push_back(
-            fmt::format("commits would continue with fewer synchronous standbys than required ({})",
-                        state.settings.synchronous));
+            state.settings.synchronous == 1
+                ? std::string(
+                      "commits would continue without a synchronous standby until one returns")
+                : fmt::format(
+                      "commits would continue with fewer synchronous standbys than required ({})",
+                      state.settings.synchronous));
     if (leaves_a_replica(input, {}, 0) &&
         !leaves_a_replica(input, scenario.lost, predicted.successor))
         row.stops_working.emplace_back("no standby would be left for reads or another failover");

@@ -31,4 +31,8 @@ void add_side_effects(const forecast_input& input, const loss_scenario& scenario
 void add_whatif_findings(const cluster_state& state, const std::vector<api::whatif_row>& rows,
                          std::vector<diagnostic>& findings);
 
+// Why only the primary is certain to have every acknowledged commit, as a sentence.
+// Precondition: synchronous mode, without slack.
+[[nodiscard]] std::string describe_sole_holder(const cluster_state& state);
+
 }  // namespace repld

@@ -97,6 +97,14 @@ def write_wal(host):
     host.sql("select pg_logical_emit_message(true, 'test', ''), pg_switch_wal()", deadline=30)
 
 
+def set_delay(host, delay):
+    text = settings.repld_text(host).replace("postgres:\n", f"postgres:\n  standby: {{recovery_min_apply_delay: {delay}}}\n")
+    settings.write_file(host.config, text)
+    host.stop_daemon()
+    host.lab.start_daemon(host)
+    wait_for(lambda: host.value("show recovery_min_apply_delay") == delay, 30, "the delay is in effect")
+
+
 def reconnect(lab):
     lab["n1"].sql("select pg_terminate_backend(pid) from pg_stat_activity where client_addr = %s", (lab["n2"].address,))
 

@@ -8,19 +8,11 @@ import time
 import pytest
 
 from conftest import PATIENT
-from hints import edited, wait_gone, warnings, write_wal
+from hints import edited, set_delay, wait_gone, warnings, write_wal
 from hosts import events
-from lab import manual, prometheus, settings
+from lab import manual, prometheus
 from lab.lab import wait_for
 from lab.sql import Connection
-
-
-def set_delay(host, delay):
-    text = settings.repld_text(host).replace("postgres:\n", f"postgres:\n  standby: {{recovery_min_apply_delay: {delay}}}\n")
-    settings.write_file(host.config, text)
-    host.stop_daemon()
-    host.lab.start_daemon(host)
-    wait_for(lambda: host.value("show recovery_min_apply_delay") == delay, 30, "the delay is in effect")
 
 
 def with_delayed(new_lab, data, **values):

@@ -446,3 +446,21 @@ tests:
             exp_annotations:
               summary: Cluster b failed over from n1 to n2, and may have lost commits. Run "replctl cluster explain".
               docs: docs/recover.md
+
+  - name: a degraded pair fires, and a single node does not
+    interval: 1m
+    input_series:
+      - {series: 'repld_synchronous_wanted{cluster="a",node="n1"}', values: 1x20}
+      - {series: 'repld_synchronous_standbys{cluster="a",node="n1"}', values: 0x20}
+      - {series: 'repld_synchronous_degraded{cluster="a",node="n1"}', values: 1x20}
+      - {series: 'repld_synchronous_wanted{cluster="b",node="n1"}', values: 1x20}
+      - {series: 'repld_synchronous_standbys{cluster="b",node="n1"}', values: 0x20}
+      - {series: 'repld_synchronous_degraded{cluster="b",node="n1"}', values: 0x20}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: RepldFewSynchronous
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: a, node: n1}
+            exp_annotations:
+              summary: "Cluster a: fewer synchronous standbys are available (0) than the synchronous setting requires."
+              docs: docs/recover.md#commits-wait

@@ -21,7 +21,7 @@ void add_cluster_restart(CLI::App* group, command& chosen) {
     app->add_flag("--pending", request->pending,
                   "only the nodes with parameter changes that need a restart");
     app->add_flag("--allow-degraded", request->allow_degraded,
-                  "Restart a standby even if too few synchronous standbys remain meanwhile.");
+                  "With strict, restart a standby even if commits block meanwhile.");
     app->add_flag("-F,--force", request->force,
                   "override checks that report \"blocked\", and skip unavailable standbys");
     app->add_flag("--dry-run", request->dry_run, "show the checks and the order, change nothing");

@@ -109,10 +109,11 @@ std::string quorum_line(const api::cluster_report& report, colours use) {
 std::string synchronous_line(const api::cluster_report& report) {
     if (!report.synchronous) return {};
     const api::synchronous_report& mode = *report.synchronous;
-    const std::string rule = mode.required == 0
-                                 ? "no synchronous standby"
-                                 : fmt::format("commits wait for {} of {}", mode.required,
-                                               fmt::join(mode.standbys, ", "));
+    const std::string rule =
+        mode.own_list        ? "the server's own list is in force; no standby counts as a holder"
+        : mode.required == 0 ? "no synchronous standby"
+                             : fmt::format("commits wait for {} of {}", mode.required,
+                                           fmt::join(mode.standbys, ", "));
     return fmt::format("Synchronous: {} (synchronous {}, strict {})\n", rule, mode.wanted,
                        mode.strict ? "on" : "off");
 }

@@ -18,6 +18,7 @@
 #include "parameters/diff.hpp"
 #include "security/proofs.hpp"
 #include "security/secret_changes.hpp"
+#include "services/commit_waits.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
@@ -445,6 +446,27 @@ task<void> await_voters(cluster_service& cluster, const request_context& call) {
     co_await cluster.changes.until(settled, platform::boot_now() + limit);
 }
 
+// Nothing if the link is short, or commits never wait for this node.
+std::optional<std::string> describe_commit_cost(const join_context& ctx) {
+    const cluster_state* const state = ctx.cluster.state();
+    const member* const own = ctx.cluster.find(ctx.cluster.id());
+    if (own == nullptr || state->settings.synchronous == 0 || !own->may_be_synchronous() ||
+        own->id == state->leader)
+        return std::nullopt;
+    const auto trip = ctx.cluster.core().speeds().round_trip(state->leader);
+    if (trip == duration::zero()) return std::nullopt;
+    const auto others = std::ranges::count_if(state->members, [&](const member& m) {
+        return m.id != own->id && m.id != state->leader && m.may_be_synchronous();
+    });
+    const bool is_needed = std::cmp_less(others, state->settings.synchronous);
+    return fmt::format(
+        "each commit{} takes about {} ms longer, the round trip to {}; to avoid that at the risk "
+        "of losing commits in a failover to this node, run \"replctl cluster settings synchronous "
+        "0\"",
+        is_needed ? "" : " that waits for this standby", trip / std::chrono::milliseconds(1),
+        ctx.cluster.quoted_name(state->leader));
+}
+
 task<join_reply> run_join(const join_context& ctx, node_role role, const api::join_options& request,
                           const request_context& call) {
     if (ctx.cluster.is_member()) {
@@ -461,6 +483,8 @@ task<join_reply> run_join(const join_context& ctx, node_role role, const api::jo
     ctx.peers.publish_status();
     if (!reply || request.dry_run) co_return reply;
     co_await await_voters(ctx.cluster, call);
+    co_await await_synchronous(ctx, ctx.cluster.id(), call.progress);
+    if (auto cost = describe_commit_cost(ctx)) reply.notices.push_back(std::move(*cost));
     if (lacks_voters(ctx.cluster.state()))
         reply.notices.emplace_back(
             "no failover is possible yet, because fewer than three members vote; check with "

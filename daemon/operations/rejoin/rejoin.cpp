@@ -20,6 +20,7 @@
 #include "postgres/rewind/rewind.hpp"
 #include "postgres/rewind/rewind_run.hpp"
 #include "server/server_repair.hpp"
+#include "services/commit_waits.hpp"
 #include "services/join_state.hpp"
 #include "services/limits.hpp"
 
@@ -357,6 +358,7 @@ task<rejoin_reply> execute_rejoin(const rejoin_context& ctx, api::rejoin_respons
         }
         co_await cluster.changes.next(deadline);
     }
+    co_await await_synchronous(ctx, cluster.id(), call.progress);
     response.text = streaming_text(ctx);
     response.steps.emplace();
     if (response.done) response.steps->push_back(*response.done);
@@ -458,6 +460,8 @@ task<rejoin_reply> run_rejoin(const rejoin_context& ctx, rejoin_command command,
     }
     const bool in_order = found.next == rejoin_method::none && streams_as_agreed(ctx);
     if (in_order) response.steps.reset();
+    if (in_order && !request.dry_run)
+        co_await await_synchronous(ctx, ctx.cluster.id(), call.progress);
     if (in_order || request.dry_run) {
         const char* method =
             wire_names(response.method).at(static_cast<std::size_t>(response.method));
@@ -557,6 +561,7 @@ task<api::reply<api::rejoin_response>> follow_chosen_upstream(const node_service
         bool streams = status.streaming && status.upstream == from && from != 0;
         if (streams) streams = co_await walreceiver_survives(*ctx.server);
         if (streams) {
+            co_await await_synchronous(ctx, cluster.id(), call.progress);
             response.text = fmt::format("{} is streaming from {}", own, cluster.quoted_name(from));
             co_return response;
         }
@@ -612,10 +617,10 @@ std::optional<error> commits_would_wait(const cluster_service& cluster, const pe
     const node_status own = peers.own_status();
     if (!commits_depend_on(snapshot_of(cluster, peers, &own), cluster.id())) return std::nullopt;
     return error{errc::refused, "cannot clone this node now",
-                 fmt::format("Commits wait for {} synchronous standby(s), and too few would remain "
-                             "without this one.",
+                 fmt::format("Commits would block: strict is on, and fewer than {} synchronous "
+                             "standby(s) would remain without this one.",
                              cluster.state()->settings.synchronous),
-                 "Lower \"synchronous\" first, or use --force."};
+                 "Run \"replctl cluster settings strict off\" first, or use --force."};
 }
 
 void add_rejoin_commands(command_table& table, const rejoin_context& ctx) {

@@ -30,7 +30,7 @@ task<api::reply<api::rejoin_response>> clone_standby(const rejoin_context& ctx,
                                                      const api::clone_request& request,
                                                      const request_context& call);
 
-// Why synchronous commits would wait while this node's server is down.
+// Why commits would block while this node's server is down.
 [[nodiscard]] std::optional<error> commits_would_wait(const cluster_service& cluster,
                                                       const peer_service& peers);
 

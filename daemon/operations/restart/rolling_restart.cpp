@@ -11,6 +11,7 @@
 #include "operations/paused_server.hpp"
 #include "operations/refusal.hpp"
 #include "poolers/pooler_coordinator.hpp"
+#include "services/commit_waits.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
@@ -152,7 +153,7 @@ node_set rolling_restart::streaming_standbys() const {
     return ids;
 }
 
-// Waits until every expected standby streams.
+// Waits until every expected standby streams, and is synchronous again if it is about to be.
 // `catching_up` (0: none) is stopped next: it must have replayed the WAL so far, which may lower
 // its limits, and commits must not depend on it.
 task<result<void>> rolling_restart::wait_for_standbys(node_id catching_up) {
@@ -169,8 +170,9 @@ task<result<void>> rolling_restart::wait_for_standbys(node_id catching_up) {
         for (const standby_seen& each : node_.server->last().core.standbys) direct.insert(each.id);
         std::string obstacle;
         std::string reason;
-        if (!journal_.force && !journal_.allow_degraded &&
-            !commits_survive_without(*node_.cluster.state(), direct, catching_up))
+        const absence_effect effect =
+            effect_of_absence(*node_.cluster.state(), direct, catching_up);
+        if (effect == absence_effect::blocks && !journal_.force && !journal_.allow_degraded)
             obstacle = fmt::format("commits depend on {}", node_.cluster.quoted_name(catching_up));
         for (const node_id id : expected_) {
             const node_status* status = node_.peers.status(id);
@@ -185,11 +187,13 @@ task<result<void>> rolling_restart::wait_for_standbys(node_id catching_up) {
             if (std::exchange(replayed[id], replay) < replay)
                 deadline = platform::boot_now() + standby_stall_limit;
         }
-        if (obstacle.empty()) co_return result<void>();
+        if (obstacle.empty()) break;
         if (platform::boot_now() >= deadline) co_return error{errc::timed_out, obstacle, reason};
         report(fmt::format("waiting because {}", obstacle));
         co_await async::delay(standby_poll_interval);
     }
+    co_await await_synchronous_standbys(node_);
+    co_return check_may_continue();
 }
 
 task<result<void>> rolling_restart::restart_standby(node_id id) {

@@ -5,6 +5,8 @@
 #include "operations/paused_server.hpp"
 #include "operations/restore/in_place.hpp"
 #include "operations/restore/reports.hpp"
+#include "services/commit_waits.hpp"
+#include "services/limits.hpp"
 #include "services/releases.hpp"
 
 namespace repld {
@@ -152,6 +154,10 @@ task<restore_reply> restore_in_place(restore_context& context, const api::restor
              fmt::format("{} is restoring the cluster to {}", call.by, describe(options->target)));
     const auto done = co_await in_place_restore::run(context, *options, call.progress);
     if (!done) co_return done.error();
+    // Commits wait for the former synchronous standbys until these turn out to need a clone.
+    if (const cluster_settings settings = context.cluster.state()->settings; !settings.strict)
+        co_await await_commits(context,
+                               platform::boot_now() + settings.degrade_delay + commit_limit);
     co_return describe_restored(context, *done);
 }
 

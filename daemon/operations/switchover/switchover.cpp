@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "api/failover.hpp"
 #include "api/names.hpp"
 #include "archive/archive_monitor.hpp"
 #include "checks/server_facts.hpp"
@@ -16,6 +17,7 @@
 #include "poolers/pooler_coordinator.hpp"
 #include "postgres/server/start_gate.hpp"
 #include "server/server_host.hpp"
+#include "services/commit_waits.hpp"
 #include "services/limits.hpp"
 #include "services/verdicts.hpp"
 #include "slots/slot_publisher.hpp"
@@ -110,7 +112,7 @@ private:
     std::vector<std::string> lines_;
 };
 
-// Waits until another node is writable. Returns how long writes were interrupted.
+// Waits until another node is writable. Returns how long there was no writable primary.
 task<result<duration>> wait_for_handover(const switchover_context& ctx, node_id to, nonce id,
                                          wait_limit& limit, step_log& steps) {
     using phase = switchover_plan::phase;
@@ -125,7 +127,7 @@ task<result<duration>> wait_for_handover(const switchover_context& ctx, node_id 
         const node_view view = cluster.view();
         if (view.leader != 0 && view.leader != cluster.id() && view.writable) {
             steps.enter("writable",
-                        fmt::format("{} is accepting writes", cluster.quoted_name(view.leader)));
+                        fmt::format("{} is writable", cluster.quoted_name(view.leader)));
             co_return now - stopping.value_or(steps.begun());
         }
         if (!cluster.leads() && plan && plan->at != phase::handing_over) {
@@ -171,6 +173,25 @@ task<result<duration>> wait_for_handover(const switchover_context& ctx, node_id 
     }
 }
 
+// How much longer commits waited on the new primary, which has just become writable. Nothing: they
+// still do.
+task<std::optional<duration>> wait_for_commits(const node_services& ctx, node_id to,
+                                               boot_time deadline, step_log& steps) {
+    const boot_time begun = platform::boot_now();
+    const api::await_commits_request request;
+    duration asked_after{};
+    for (;;) {
+        const auto reply = co_await ctx.peers.call(to, request, commit_limit);
+        // An older release does not know the request.
+        if (!reply && reply.answered) co_return duration::zero();
+        if (reply && reply->waited) co_return asked_after + *reply->waited;
+        if (!reply || ctx.cluster.leader() != to || platform::boot_now() >= deadline)
+            co_return std::nullopt;
+        steps.enter("commits", "waiting for a synchronous standby to confirm commits");
+        asked_after = platform::boot_now() - begun;
+    }
+}
+
 task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id to,
                                         api::switchover_response response, wait_limit limit,
                                         const request_context& call) {
@@ -187,6 +208,7 @@ task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id t
                                     cluster.quoted_name(cluster.leader())),
                         fmt::format("{} was not elected.", target),
                         "See \"replctl cluster explain\"."};
+    const auto blocked = co_await wait_for_commits(ctx, to, limit.at(), steps);
     const auto has_vote = [&cluster] { return !single_vote_is_moving(*cluster.state()); };
     bool vote_stays = false;  // a primary of an older release does not move it
     if (!has_vote()) {
@@ -211,11 +233,17 @@ task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id t
                                               : fmt::format("The primary is {}.",
                                                             cluster.quoted_name(cluster.leader())),
                         "See \"replctl cluster explain\"."};
+    if (!missing.contains(cluster.id())) co_await await_synchronous_standbys(ctx);
     response.operation = json(fmt::to_string(id));
-    response.interrupted = in_milliseconds(*interrupted);
+    if (blocked) response.interrupted = in_milliseconds(*interrupted + *blocked);
     response.steps = steps.lines();
-    response.text = fmt::format("{} is the primary; writes were interrupted for about {} ms",
-                                target, response.interrupted->count());
+    response.text = blocked
+                        ? fmt::format("{} is the primary; writes were interrupted for about {} ms",
+                                      target, response.interrupted->count())
+                        : fmt::format(
+                              "{} is the primary, but has not acknowledged a commit yet; see "
+                              "\"replctl cluster show\"",
+                              target);
     switchover_reply reply = std::move(response);
     if (vote_stays)
         reply.notices.push_back(
@@ -229,6 +257,14 @@ task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id t
                                                 ? "; it will once its replay delay has passed"
                                                 : ""));
     co_return reply;
+}
+
+task<api::await_commits_response> report_commits(const node_services& ctx) {
+    api::await_commits_response response;
+    if (ctx.server == nullptr) co_return response;
+    const auto waited = co_await await_commits(ctx, platform::boot_now() + look_limit);
+    if (waited) response.waited = in_milliseconds(*waited);
+    co_return response;
 }
 
 error no_such_standby(const cluster_service& cluster, const std::string& name) {
@@ -389,6 +425,7 @@ task<switchover_reply> switch_over_for_restart(const switchover_context& ctx,
 void add_switchover_commands(command_table& table, const switchover_context& ctx) {
     table.add<api::switchover_request>(run_switchover, ctx, switchover_purpose::requested);
     table.before_forwarding<api::switchover_request>(complete_request, ctx);
+    table.add<api::await_commits_request>(report_commits, ctx);
     table.add<api::server_facts_request>(collect_server_facts, std::ref(ctx.host), ctx.server);
 }
 

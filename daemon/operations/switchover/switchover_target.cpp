@@ -11,6 +11,7 @@
 #include "checks/server_facts.hpp"
 #include "parameters/diff.hpp"
 #include "postgres/server/server_rule.hpp"
+#include "services/commit_waits.hpp"
 #include "services/limits.hpp"
 #include "services/verdicts.hpp"
 #include "slots/foreign_slots.hpp"
@@ -22,6 +23,8 @@ namespace {
 
 constexpr duration node_facts_limit = std::chrono::seconds(3);
 constexpr duration target_poll_interval = std::chrono::milliseconds(100);
+// For a target that has caught up to become a synchronous standby.
+constexpr duration admission_limit = std::chrono::seconds(10);
 constexpr duration replay_poll_interval = std::chrono::milliseconds(200);
 constexpr duration replay_stall_limit = std::chrono::seconds(15);
 constexpr duration replay_lag_wanted = std::chrono::milliseconds(400);
@@ -96,10 +99,11 @@ void report_wait(const node_services& ctx, asked_switchover& asked, const reques
 }
 
 // An operator may ask for a switchover right after the start of this daemon or of the target's, or
-// after a failover.
+// after a failover or the target's return.
 task<void> wait_for_target(const node_services& ctx, asked_switchover& asked, boot_time deadline,
                            const request_context& call) {
     const node_id to = asked.to;
+    const boot_time begun = platform::boot_now();
     std::optional<boot_time> started_at;
     std::optional<boot_time> linked_at;  // as seen here
     boot_time reported_at{};
@@ -126,7 +130,10 @@ task<void> wait_for_target(const node_services& ctx, asked_switchover& asked, bo
             now - *linked_at <
                 2 * view.state->settings.heartbeat_interval +
                     (view.to_streaming ? view.state->settings.lease_duration : duration::zero());
-        if (!answers_soon && !may_come_back(view, leading_for)) co_return;
+        const bool becomes_synchronous = view.to_streaming && now - begun < admission_limit &&
+                                         view.lag_bytes <= view.state->settings.max_lag_bytes &&
+                                         is_due_as_synchronous(*view.state, to);
+        if (!answers_soon && !becomes_synchronous && !may_come_back(view, leading_for)) co_return;
         if (now - reported_at >= switchover_report_interval) {
             report_wait(ctx, asked, call, "standby",
                         fmt::format("{} can take over", ctx.cluster.quoted_name(to)));

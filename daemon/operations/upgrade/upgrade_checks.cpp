@@ -70,10 +70,10 @@ private:
             add("synchronous", check_verdict::blocked,
                 "strict mode blocks all commits until a standby has been upgraded",
                 R"(Run "replctl cluster settings strict off" first, or use --force.)");
-        else if (state_.settings.synchronous > 0)
+        else if (state_.settings.synchronous > 0 &&
+                 std::ranges::count(state_.members, node_role::data, &member::role) > 1)
             add("synchronous", check_verdict::warning,
-                "commits wait for a standby to be upgraded, and become asynchronous after "
-                "degrade_delay");
+                "commits are asynchronous until a standby has been upgraded");
     }
 
     void old_server(const old_server_facts& old) {

@@ -225,10 +225,11 @@ private:
             std::chrono::duration_cast<std::chrono::milliseconds>(summary.interrupted);
         upgrade_reply reply(response_so_far());
         reply->text = fmt::format(
-            "upgraded to PostgreSQL {}; writes were interrupted for {} ms. The standbys are "
-            "upgraded one at a time",
-            request_.to, interrupted.count());
-        reply->interrupted = interrupted;
+            "upgraded to PostgreSQL {}; {}. The standbys are upgraded one at a time", request_.to,
+            summary.commits_blocked
+                ? "commits are still waiting for a synchronous standby"
+                : fmt::format("writes were interrupted for {} ms", interrupted.count()));
+        if (!summary.commits_blocked) reply->interrupted = interrupted;
         reply->logs = upgrade_logs(node_.host, "upgrade").string();
         reply->warnings = summary.warnings;
         for (const std::string& text : summary.warnings)

@@ -24,6 +24,7 @@
 #include "postgres/upgrade/upgrade_data.hpp"
 #include "postgres/upgrade/upgrade_logs.hpp"
 #include "process/runner.hpp"
+#include "services/commit_waits.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
@@ -666,6 +667,7 @@ task<result<void>> upgrade_operation::start_server(std::uint64_t system_identifi
     status_.owns_server = false;
     if (stopped_at_) summary_.interrupted = platform::boot_now() - *stopped_at_;
     co_await server_.observe();
+    acknowledged_at_start_ = commit_watch().acknowledges(server_.last());
     co_return result<void>();
 }
 
@@ -694,7 +696,20 @@ task<result<void>> upgrade_operation::resume_cluster() {
     }
     if (!paused_for_us()) done = result<void>();  // somebody else may have resumed it
     co_await node_.poolers.release_all();
+    if (done && stopped_at_ && !acknowledged_at_start_) co_await time_blocked_commits();
     co_return done;
+}
+
+// The new server may start with the old one's synchronous standbys.
+task<void> upgrade_operation::time_blocked_commits() {
+    const cluster_state& state = *node_.cluster.state();
+    const bool needs_standby = state.settings.synchronous > 0 && state.settings.strict;
+    const boot_time deadline =
+        platform::boot_now() +
+        (needs_standby ? duration::zero() : state.settings.degrade_delay + commit_limit);
+    const auto waited = co_await await_commits(node_, deadline);
+    summary_.interrupted = platform::boot_now() - *stopped_at_;
+    summary_.commits_blocked = !waited;
 }
 
 // --- finishing ----------------------------------------------------------------------------------

@@ -25,6 +25,7 @@ struct upgrade_options {
 
 struct upgrade_summary {
     duration interrupted{};               // how long no write was possible
+    bool commits_blocked = false;         // they still are
     std::vector<std::string> warnings{};  // of pg_upgrade
     std::vector<std::string> to_do{};     // what is left to the operator
 };
@@ -86,6 +87,7 @@ private:
     step start_new_server();
     step register_after_start();
     step resume_cluster();
+    task<void> time_blocked_commits();
     step analyze();
     step remove_journal();
 
@@ -135,6 +137,7 @@ private:
     };
     std::optional<old_server_end> old_end_;  // nothing: the standbys will be cloned
     std::optional<boot_time> stopped_at_;
+    bool acknowledged_at_start_ = false;  // commits did not wait for a standby
     std::optional<std::uint64_t> starting_;
     bool registered_ = false;
     bool rejected_unused_ = false;  // the cluster has refused the new data, and it is still staged

@@ -4,6 +4,7 @@ repld_unit(daemon
   asked_switchovers_test.cpp
   boot_timer_test.cpp
   certificates_test.cpp
+  commit_waits_test.cpp
   common_beat_test.cpp
   connection_matrix_test.cpp
   copy_inquiry_test.cpp

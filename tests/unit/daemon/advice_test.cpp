@@ -102,6 +102,9 @@ TEST_CASE_METHOD(advice_fixture, "advice: a restart gets the options that it nee
     CHECK(next("node service --action restart") ==
           R"("replctl node service --action restart" on "n2")");
     depend_on_n2();
+    CHECK(next("cluster restart") == R"("replctl cluster restart")");
+    CHECK_FALSE(repair_facts(snapshot(), 2).commits_need_it);
+    state.settings.strict = true;
     CHECK(next("cluster restart") == R"("replctl cluster restart --allow-degraded")");
     CHECK(next("node service --action restart") ==
           R"("replctl node service --action restart --force" on "n2")");

@@ -89,6 +89,8 @@ TEST_CASE_METHOD(restart_fixture, "restart: commits keep their synchronous stand
     state.sync.emplace().members = {1, 2, 3};
     CHECK_FALSE(blocks("synchronous"));
     view.nodes[3].upstream = 2;
+    CHECK_FALSE(blocks("synchronous"));
+    state.settings.strict = true;
     CHECK(blocks("synchronous"));
 }
 
