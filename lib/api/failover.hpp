@@ -31,8 +31,8 @@ struct failover_summary {
     std::string failed{};
     std::string promoted{};
     timeline_id timeline = 0;
-    std::string cause{};   // a clause: how the old primary's lease ended
-    std::string choice{};  // a clause: why this standby was elected
+    std::string cause{};        // a clause: how the old primary's lease ended
+    std::string choice{};       // a clause: why this standby was elected
     double outage_seconds = 0;  // until commits were acknowledged again
     // It began before the new primary's daemon started, or its end has not been seen.
     bool outage_is_minimum = false;

@@ -22,8 +22,8 @@ struct server_facts {
     bool in_recovery = false;
     bool rewindable = true;  // data checksums or wal_log_hints
     bool ssl = false;
-    int version = 0;         // 150004
-    int slots_free = 0;      // of max_replication_slots
+    int version = 0;     // 150004
+    int slots_free = 0;  // of max_replication_slots
     int timeline = 0;
     std::uint64_t system_identifier = 0;
     std::string started{};  // when; no two servers of a cluster have it in common

@@ -82,7 +82,7 @@ private:
     bool uncertain_ = false;   // a change was begun, or another daemon may have begun one
     bool seen_since_ = false;  // PostgreSQL was looked at after it came into effect
     lsn since_{};              // WAL end, read after it came into effect (L0)
-    boot_time not_before_{};               // after a failed change
+    boot_time not_before_{};   // after a failed change
     std::optional<unsigned> degraded_to_;  // announced last; nothing: it is not degraded
     bool local_told_ = false;              // R45
     bool fails_ = false;  // a change has failed, and the rule is not yet the intended one

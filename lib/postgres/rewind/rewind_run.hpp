@@ -22,7 +22,7 @@ struct rewind_outcome {
     bool needed = true;  // false: "no rewind required"
     bool succeeded = false;
     bool connected = false;  // it has logged in to the source
-    bool touched = true;  // the data directory may have been changed
+    bool touched = true;     // the data directory may have been changed
     // The last common checkpoint. pg_rewind reads the local WAL from its record on. 0: not printed.
     wal_position checkpoint{};
     std::string words{};  // why it failed

@@ -34,7 +34,7 @@ private:
     std::uint64_t slept_ = 0;  // how often its processes have gone to sleep
     boot_time woke_at_{};
     std::uint64_t newest_child_ = 0;  // its start time
-    lsn seen_end_{};  // the end of its WAL at the last look
+    lsn seen_end_{};                  // the end of its WAL at the last look
     struct {
         pid_t startup = 0;
         duration cpu{};
