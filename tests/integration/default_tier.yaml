@@ -82,6 +82,11 @@ synchronous:
 synchronous_standbys:
   - test_synchronous_standbys.py::test_an_emptied_list_lets_no_standby_without_the_commit_take_over
   - test_synchronous_standbys.py::test_a_newly_listed_standby_is_not_trusted_with_earlier_commits
+# Lost commits in the default pair: after a backlog, after the primary continued alone, and while a server is adopted.
+commit_waits:
+  - test_commit_waits.py::test_a_standby_with_a_backlog_is_admitted_once_it_has_caught_up
+  - test_commit_waits.py::test_a_primary_that_continued_alone_is_not_replaced
+  - test_commit_waits.py::test_the_servers_own_list_stays_until_a_member_confirms_commits
 file_edits:
   - test_file_edits.py::test_synchronous_mode_loses_nothing
 power:
