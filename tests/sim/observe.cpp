@@ -145,7 +145,7 @@ server_observation world::look_at(host& h) {
     seen.rule = commit_rule{{}, pg.names.hold ? 0 : pg.names.needed, pg.names.hold};
     for (node_id id = 1; id <= machines_max; ++id)
         if (pg.names.has(id)) seen.rule->standbys.insert(id);
-    if (pg.names.owners) seen.rule = commit_rule{.owners = true};
+    if (pg.names.owners) seen.rule = commit_rule{.standbys = {}, .owners = true};
     if (!pg.waiting.empty()) seen.longest_commit_wait = now_ - pg.waiting_since;
     for (const std::uint32_t i : pg.senders) {
         const wal_stream& s = streams_[i];

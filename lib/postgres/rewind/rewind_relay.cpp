@@ -21,6 +21,7 @@
 #include "postgres/client/silence.hpp"
 #include "postgres/server/repair_session.hpp"
 #include "postgres/server/server_base.hpp"
+#include "postgres/server/server_rule.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -390,7 +391,7 @@ task<result<rewind_outcome>> run_pg_rewind_relayed(local_server& server,
     if (!target) co_return std::move(target).error();
     target->set_default("dbname", "postgres");
     const std::string bounded = with_bounded_host_silence(std::move(*target)).to_string();
-    auto source = co_await open_on_walsender(bounded, relay_setup_limit);
+    auto source = co_await open_on_walsender(under_name(bounded, copy_name), relay_setup_limit);
     if (!source) co_return std::move(source).error();
 
     const std::filesystem::path directory = state_directory / "rewind-relay";

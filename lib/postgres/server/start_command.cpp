@@ -13,14 +13,14 @@
 namespace repld::postgres {
 namespace {
 
-constexpr duration command_poll_interval = std::chrono::milliseconds(5);
+constexpr duration start_command_poll_interval = std::chrono::milliseconds(5);
 constexpr duration command_find_limit = std::chrono::milliseconds(500);
 // pg_ctlcluster probes a server that has died under it for six seconds.
 constexpr duration command_patience = std::chrono::seconds(8);
 
 // `moment` may change meanwhile.
 task<void> until_moment(const boot_time& moment) {
-    while (!passed(moment)) co_await pause_for(command_poll_interval);
+    while (!passed(moment)) co_await pause_for(start_command_poll_interval);
 }
 
 // Kills the command of a start that fails or is cancelled.
@@ -70,7 +70,7 @@ task<result<void>> start_command::run(service_command what, progress_deadline& d
         if (found && found->has_value() && (*found)->file.status == postmaster_status::ready) break;
         co_await deadline.poll();
         if (passed(deadline.at())) co_return late;
-        co_await pause_for(command_poll_interval);
+        co_await pause_for(start_command_poll_interval);
     }
     running->in_background = true;
     running->kill_at = platform::boot_now() + limit;
@@ -81,14 +81,14 @@ task<void> start_command::wait() {
     const auto running = last_;
     const boot_time latest = platform::boot_now() + command_patience;
     while (running && !running->outcome && !passed(latest))
-        co_await pause_for(command_poll_interval);
+        co_await pause_for(start_command_poll_interval);
 }
 
 task<void> start_command::finish() {
     const auto running = last_;
     if (!running) co_return;
     running->kill_at = std::min(running->kill_at, platform::boot_now() + command_patience);
-    while (!running->outcome) co_await pause_for(command_poll_interval);
+    while (!running->outcome) co_await pause_for(start_command_poll_interval);
 }
 
 }  // namespace repld::postgres
