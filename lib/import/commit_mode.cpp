@@ -94,6 +94,8 @@ void keep_commit_mode(move_plan& plan, const std::optional<std::string>& text,
                         fmt::format("the primary has synchronous_standby_names = '{}'; repld will "
                                     "manage this parameter",
                                     *text));
+        for (const std::string& name : standbys)
+            if (!is_listed(list, name)) plan.unlisted.push_back(nearest_name(name, true));
     }
     cover_new_names(plan, list, standbys);
 }
@@ -124,6 +126,19 @@ std::optional<move_step> install_list(const move_plan& plan, std::string where,
         {fmt::format("{} -c {} -c 'SELECT pg_reload_conf()'", psql, shell_text(statement))},
         "A standby streams under its new name once it has joined, and commits would wait for the "
         "old one. If you roll back, restore the previous value."};
+}
+
+std::optional<move_step> exclude_unlisted(const move_plan& plan, std::string where) {
+    if (plan.unlisted.empty()) return std::nullopt;
+    move_step step{
+        "Keep the standbys that were not listed asynchronous",
+        std::move(where),
+        {},
+        "Otherwise they could confirm commits in place of the listed ones. They are then "
+        "not promoted automatically."};
+    for (const std::string& name : plan.unlisted)
+        step.commands.push_back(fmt::format("replctl node set {} synchronous=off", name));
+    return step;
 }
 
 }  // namespace repld::import

@@ -36,4 +36,7 @@ void cover_new_names(move_plan& plan, standby_list list, const std::vector<std::
 [[nodiscard]] std::optional<move_step> install_list(const move_plan& plan, std::string where,
                                                     const std::string& psql);
 
+// The step after the joins that keeps `plan.unlisted` asynchronous, if there are such nodes.
+[[nodiscard]] std::optional<move_step> exclude_unlisted(const move_plan& plan, std::string where);
+
 }  // namespace repld::import

@@ -56,6 +56,7 @@ struct move_plan {
     std::vector<host_file> files{};
     std::vector<chosen_setting> settings{};  // of `cluster create --set`
     std::string list_for_joins{};  // synchronous_standby_names with new node names; may be empty
+    std::vector<std::string> unlisted{};  // nodes that the source's commits never wait for
     std::vector<option_report> options{};
     std::vector<move_step> steps{};
     std::vector<std::string> warnings{};

@@ -149,6 +149,7 @@ std::vector<move_step> make_patroni_steps(const patroni_cluster& cluster, const 
                           fmt::format("replctl witness join {} --token TOKEN", address)},
                          "Use a third host with the package repld-witness, such as one of the DCS. "
                          "Without it two nodes cannot fail over."});
+    if (auto step = exclude_unlisted(plan, on_primary)) steps.push_back(*step);
     steps.push_back(apply_settings(cluster, on_primary));
     steps.insert(steps.end(), cascades.begin(), cascades.end());
     steps.push_back({"Remove Patroni's slots and other leftovers",

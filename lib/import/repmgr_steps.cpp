@@ -71,9 +71,16 @@ std::vector<move_step> join_all(const move_plan& plan, const host_file* primary)
                  source + ", then the other, for each",
                  {"replctl cluster token", "replctl node join " + address + " --token TOKEN"},
                  joins_with_data}};
-    for (const bool witnesses : {false, true}) {
+    // The first standbys to join take over from the primary's own list.
+    enum class turn { listed, unlisted, witness };
+    const auto turn_of = [&plan](const host_file& file) {
+        if (file.role == repmgr_role::witness) return turn::witness;
+        return std::ranges::count(plan.unlisted, file.node) > 0 ? turn::unlisted : turn::listed;
+    };
+    for (const turn now : {turn::listed, turn::unlisted, turn::witness}) {
+        const bool witnesses = now == turn::witness;
         for (const auto& file : plan.files) {
-            if (&file == primary || (file.role == repmgr_role::witness) != witnesses) continue;
+            if (&file == primary || turn_of(file) != now) continue;
             if (file.former_primary) {
                 list.push_back(
                     {fmt::format("Rejoin the former primary \"{}\" as a standby", file.node),
@@ -217,6 +224,7 @@ std::vector<move_step> make_steps(const repmgr_conf& conf, const std::vector<rep
     if (auto step = install_list(plan, on_primary, "psql -d postgres")) list.push_back(*step);
     list.push_back(create_cluster(plan, primary));
     for (auto& step : join_all(plan, primary)) list.push_back(std::move(step));
+    if (auto step = exclude_unlisted(plan, on_primary)) list.push_back(*step);
     for (auto& step : cascade(nodes, plan, primary)) list.push_back(std::move(step));
     for (auto& step : ask_before_start(conf)) list.push_back(std::move(step));
     list.push_back(

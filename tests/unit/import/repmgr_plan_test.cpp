@@ -189,6 +189,23 @@ TEST_CASE("the plan keeps the mode of commits") {
     CHECK(value_of(*plan_move(conf_of(), {}, check), "synchronous") == "0");
 }
 
+TEST_CASE("a standby that the list does not name joins last, and stays asynchronous") {
+    auto nodes = three();
+    nodes[2].role = repmgr_role::standby;
+    nodes[2].name = "far";
+    nodes[2].facts->in_recovery = true;
+    nodes[0].facts->synchronous_standby_names = "far";
+    const auto plan = plan_move(conf_of(), nodes, check);
+    REQUIRE(plan.has_value());
+    std::vector<std::string> order;
+    for (const move_step& step : plan->steps) {
+        if (says(step.commands, "node join")) order.push_back(step.where);
+        if (says(step.commands, "node set")) order.push_back(step.commands.at(0));
+    }
+    CHECK(order == std::vector<std::string>{"n1, then far", "n1, then n2",
+                                            "replctl node set n2 synchronous=off"});
+}
+
 TEST_CASE("a standby that is renamed is on the list under both names") {
     auto nodes = three();
     nodes[1].name = "db.two";
