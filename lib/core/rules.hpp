@@ -121,6 +121,8 @@ enum class rule {
     pause_asks_all,                // R34 Pause: it takes the first step of R21
     paused_continues_alone,        // R34 Pause: so that the second one needs no majority
     owners_list_kept,              // R57 Adoption never weakens a server
+    stall_is_no_hang,              // R42 Progress: a stalled server gets all of recovery_limit
+    hung_standby_restarted,        // R15 Position: also while no election waits for it
     learns_committed_only,  // R9 Wait after a start: meanwhile it takes only committed values
     count_
 };

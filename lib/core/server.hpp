@@ -142,6 +142,7 @@ struct server_observation {
     // R42: it does not answer because it waits for its disk, or for a lock whose holder does. Never
     // set together with `hangs`.
     bool stalled = false;
+    bool waits_for_disk = false;  // stalled, and one of its processes is seen to wait for a disk
 };
 
 // As messages carry it.

@@ -85,6 +85,12 @@ server_observation world::look_at(host& h) {
         seen.hangs = true;
         return seen;
     }
+    if (has_quirk(h, quirk::stalled_disk) && pg.runs()) {
+        seen.state = server_state::unknown;
+        seen.reason = "it is waiting for its disk";
+        seen.stalled = seen.waits_for_disk = true;
+        return seen;
+    }
     // A server that nobody lets go when its node is removed stays fenced, as the mark demands.
     if (h.arranged.marked && h.drill == nullptr && h.daemon.core &&
         h.daemon.core->durable().in_cluster())

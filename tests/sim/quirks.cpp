@@ -39,6 +39,7 @@ void world::begin_quirk(host& h, quirk which, duration end) {
             [[fallthrough]];
         case quirk::delayed:
         case quirk::restores:
+        case quirk::stalled_disk:
         case quirk::refused_as_standby:
         case quirk::address_taken: h.quirk_ends[which] = end; return;
         case quirk::cannot_start:

@@ -134,6 +134,7 @@ enum class quirk {
     cannot_start,    // it dies, or is shut down if it is the primary, and every start fails
     volume_missing,  // it dies, and its data directory cannot be read or written
     start_hangs,     // it dies, and its next start does not advance
+    stalled_disk,    // repld's queries wait, as for a lock that is held across an fsync
     count_
 };
 

@@ -129,6 +129,8 @@ constexpr auto server_rules = std::to_array<rule_name>({
     {rule::pause_asks_all, "pause_asks_all"},
     {rule::paused_continues_alone, "paused_continues_alone"},
     {rule::owners_list_kept, "owners_list_kept"},
+    {rule::stall_is_no_hang, "stall_is_no_hang"},
+    {rule::hung_standby_restarted, "hung_standby_restarted"},
     {rule::learns_committed_only, "learns_committed_only"},
 });
 

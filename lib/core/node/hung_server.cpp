@@ -58,7 +58,8 @@ hang_remedy remedy_for_hang(const own_server& postgres, const others& heard,
     if (hung == duration::zero()) return hang_remedy::none;
     const server_observation& seen = postgres.seen();
     const cluster_state& state = *durable.state();
-    if (seen.stalled && hung < disk_stall_limit(state.settings).value_or(duration::max()))
+    if (postgres.was_stalled(hang_patience) &&
+        hung < disk_stall_limit(state.settings).value_or(duration::max()))
         return hang_remedy::none;
 
     // Each patience grows with the outage, so that a start with a long silent phase can finish.
@@ -74,7 +75,11 @@ hang_remedy remedy_for_hang(const own_server& postgres, const others& heard,
         });
         return is_asked ? hang_remedy::kill_to_vote : hang_remedy::restart;
     }
-    // A start that only waits, as for WAL, is no reason to kill.
+    // A restart does nothing for a start that waits for WAL, or for a server that waits for its
+    // disk.
+    if (postgres.waited_for_disk(unhurried_hang_patience) ||
+        !in_force(rule::hung_standby_restarted))
+        return hang_remedy::none;
     const duration patience =
         std::clamp(postgres.unavailable_for() / 2, unhurried_hang_patience, hang_patience_max);
     return (seen.hangs || seen.stalled) && hung >= patience ? hang_remedy::restart

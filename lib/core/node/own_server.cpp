@@ -39,6 +39,9 @@ void own_server::see(const server_observation& seen, bool leads) {
     const bool finds_gap = seen.confirmed_past_gap && !seen_.confirmed_past_gap;
     std::vector<standby_seen> streamed = std::exchange(seen_, seen).standbys;
     if (seen_.fault == error_kind::data_damaged) seen_.fit = fitness::unfit;  // R37
+    if (seen.stalled) stalled_at_ = out_.now();
+    if (seen.waits_for_disk) disk_wait_at_ = out_.now();
+    wal_end_ = seen.position ? seen.position->end : lsn{};
     // The list is unknown, not empty: no synchronous standby is given up for it, and none is
     // counted as having caught up.
     if (seen_.without_session && seen_.state == server_state::primary) {
@@ -84,6 +87,15 @@ void own_server::see(const server_observation& seen, bool leads) {
         seen_.state == server_state::standby ||
         (by_itself && known != nullptr && known->sync && known->sync->slack() > 0);
     if (confirms && seen_.position && is_record_end(last_worth_->end)) note_flushed(*last_worth_);
+}
+
+bool own_server::was_stalled(duration within) const {
+    return stalled_at_ && (seen_.stalled || out_.now() - *stalled_at_ < within) &&
+           in_force(rule::stall_is_no_hang);
+}
+
+bool own_server::waited_for_disk(duration within) const {
+    return disk_wait_at_ && (seen_.waits_for_disk || out_.now() - *disk_wait_at_ < within);
 }
 
 void own_server::note_flushed(const wal_position& end) {

@@ -51,6 +51,11 @@ public:
     [[nodiscard]] duration start_stalled_for() const { return out_.now() - start_advanced_at_; }
     // Since it was last seen as a standby or a primary.
     [[nodiscard]] duration unavailable_for() const { return out_.now() - ran_at_; }
+    // R42: whether it has been seen stalled, or waiting for its disk, within that time.
+    [[nodiscard]] bool was_stalled(duration within) const;
+    [[nodiscard]] bool waited_for_disk(duration within) const;
+    // Of a primary, also where that is no position that could count as confirmed. 0: unknown.
+    [[nodiscard]] lsn wal_end() const { return wal_end_; }
     // The task that has ended; nothing when a newer task had already replaced it.
     [[nodiscard]] std::optional<server_task> end(const server_task_done& e);
     void abandon();
@@ -164,6 +169,8 @@ private:
     std::function<void()> before_tasks_;
     boot_time left_to_person_until_{}, stays_down_until_{}, votes_until_{}, advanced_at_{};
     boot_time task_begun_at_{}, start_advanced_at_{}, disk_full_until_{};
+    std::optional<boot_time> stalled_at_, disk_wait_at_;
+    lsn wal_end_{};
     boot_time ran_at_ = out_.now();
     boot_time reads_wal_until_{};  // after a hang: the time allowed for finding the end of its WAL
     std::optional<std::string> foreign_;  // why its data is not this cluster's

@@ -45,7 +45,7 @@ primary::primary(const node_config& config, outbox& out, standing& role, own_ser
       switchover_(switchover) {}
 
 void primary::begin() {
-    unknown_since_ = recovering_since_ = advanced_at_ = stalled_at_ = away_since_ = {};
+    unknown_since_ = recovering_since_ = advanced_at_ = away_since_ = {};
     requested_ = standing_.is_asked();
     promoted_at_ = reign_.is(reign::phase::leading) ? now_ : boot_time{};
     fork_ = {};
@@ -138,7 +138,6 @@ bool primary::look() {
     }
     if (server_.state != server_state::unknown) unknown_since_ = {};
     if (server_.advances) advanced_at_ = now_;
-    if (server_.stalled) stalled_at_ = now_;
     switch (server_.state) {
         case server_state::none: break;
         case server_state::starting: await_recovery(); break;
@@ -176,9 +175,11 @@ void primary::await_answer() {
     const duration waited = now_ - unknown_since_;
     if (waited < patience) return;
     // R42: a stall is no hang, and the server needs a moment to answer after one.
-    if (stalled_at_ != boot_time{} && now_ - stalled_at_ < patience) {
+    if (postgres_.was_stalled(patience)) {
         const auto limit = disk_stall_limit(settings);
-        if (limit && waited >= *limit && fastest_alternative(std::nullopt))
+        // A restart ends a wait for a lock, but not one for the disk.
+        if (limit && waited >= *limit &&
+            (!postgres_.waited_for_disk(*limit) || fastest_alternative(std::nullopt)))
             reign_.stop(fmt::format("PostgreSQL has not responded for {} (recovery_limit): {}",
                                     describe_duration(*limit), server_.reason),
                         now_);

@@ -68,7 +68,6 @@ private:
     bool retries_ = false;      // the promotion waits until the register has that number
     bool asks_archive_ = true;
     boot_time unknown_since_{};  // since when it does not answer; 0: it does
-    boot_time stalled_at_{};     // when it was last seen to wait for its disk or a lock
     boot_time
         recovering_since_{};   // since when it recovers from a crash of its own; 0: it does not
     boot_time advanced_at_{};  // when its recovery or shutdown was last seen to advance

@@ -5,6 +5,8 @@ namespace repld::postgres {
 namespace {
 
 constexpr life_verdict verdict_lives{.lives = true};
+constexpr life_verdict verdict_waits_for_disk{
+    .stalled = true, .disk_wait = true, .why = "it is waiting for its disk"};
 
 constexpr life_verdict verdict_hangs(std::string_view why) {
     return {.why = why};
@@ -25,7 +27,7 @@ life_verdict judge_life(const life_signs& signs) noexcept {
                          (signs.answer == postmaster_answer::silent && signs.forks);
     if (accepts && signs.login != login_process::none && signs.login != login_process::stands)
         return verdict_lives;
-    if (signs.disk_wait) return verdict_stalled("it is waiting for its disk");
+    if (signs.disk_wait) return verdict_waits_for_disk;
     if (accepts)
         return verdict_stalled(signs.login == login_process::none
                                    ? "the monitoring query is waiting, and no WAL is being written"
@@ -41,7 +43,7 @@ life_verdict judge_work(const work_signs& signs) noexcept {
     if (signs.still_for < still_counts_after) return verdict_lives;
     if (signs.held)
         return verdict_hangs("one of its processes is stopped by a signal or a debugger");
-    if (signs.disk_wait) return verdict_stalled("it is waiting for its disk");
+    if (signs.disk_wait) return verdict_waits_for_disk;
     switch (signs.in) {
         // It has clients, and not every wait for a disk shows as one.
         case work_signs::phase::standby: return verdict_stalled("its walreceiver is blocked");
@@ -55,6 +57,7 @@ life_verdict judge_work(const work_signs& signs) noexcept {
 void note_verdict(const life_verdict& verdict, server_observation& seen) {
     if (verdict.lives) return;
     seen.stalled = verdict.stalled;
+    seen.waits_for_disk = verdict.disk_wait;
     seen.hangs = !verdict.stalled;
     seen.reason = seen.reason.empty() ? std::string(verdict.why)
                                       : std::string(verdict.why) + " (" + seen.reason + ")";

@@ -52,6 +52,7 @@ struct life_signs {
 struct life_verdict {
     bool lives = false;
     bool stalled = false;    // neither this nor `lives`: it hangs
+    bool disk_wait = false;  // the cause of the stall
     std::string_view why{};  // for people; empty if it lives
 };
 [[nodiscard]] life_verdict judge_life(const life_signs& signs) noexcept;

@@ -165,7 +165,7 @@ task<result<timeline_id>> inside_view::replayed_timeline(const observation& seen
         // "database": the pg_hba lines of that database match such a connection. "true" would need
         // a line for "replication".
         where->set("replication", "database");
-        identity_ = login_attempt::begin(server_.executor, where->to_string(), {});
+        identity_ = login_attempt::begin(server_.executor, where->to_string(), {}, false);
     }
     const auto attempt = identity_;
     if (!co_await login_attempt::wait(attempt,

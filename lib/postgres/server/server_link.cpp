@@ -55,6 +55,7 @@ void kept_link::drop() {
     std::erase_if(abandoned_, [](const process_life& backend) { return !lives(backend); });
     if (link_ && lives(backend_)) {
         abandoned_.push_back(backend_);
+        abandoned_at_ = platform::boot_now();
         static_cast<void>(signal_process(server_.executor, backend_, SIGTERM).has_value());
     }
     backend_ = {};
@@ -142,6 +143,11 @@ task<result<void>> kept_link::open(boot_time deadline) {
         retry_at_ = {};
     }
     if (!login_) {
+        // A backend that waits for a lightweight lock ignores SIGTERM and keeps its connection
+        // slot.
+        const auto stuck = std::min<std::size_t>(abandoned_.size(), 16);
+        if (stuck > 2 && !passed(abandoned_at_ + (1U << stuck) * 500ms))
+            co_return time_is_up("query PostgreSQL", "Earlier statements have not returned.");
         // If repld cannot log in, files tell enough. Callers do not wait for the next refusal.
         if (last_failure_ &&
             (retry_at_ > deadline || (server_.is_shut_out() && !passed(retry_at_))))
@@ -150,7 +156,7 @@ task<result<void>> kept_link::open(boot_time deadline) {
         auto where = co_await target(deadline);
         if (!where) co_return std::move(where).error();
         if (elsewhere_until_) where->set("dbname", other_database);
-        login_ = login_attempt::begin(server_.executor, where->to_string(), session_sql());
+        login_ = login_attempt::begin(server_.executor, where->to_string(), session_sql(), true);
     }
     const boot_time patience = std::min(deadline, login_->begun() + login_patience);
     if (!co_await login_attempt::wait(login_, patience)) co_return login_under_way();
@@ -176,6 +182,7 @@ task<result<void>> kept_link::open(boot_time deadline) {
 void kept_link::keep(std::unique_ptr<connection> opened, bool uses_walsender) {
     server_.shut_out = {};
     walsender_until_.reset();
+    ordinary_.reset();
     if (uses_walsender) walsender_until_ = platform::boot_now() + walsender_for;
     link_ = std::move(opened);
     if (const auto backend = process::look_up(link_->backend_pid()))
@@ -191,7 +198,7 @@ task<bool> kept_link::change_database(boot_time deadline) {
         auto where = co_await target(deadline);
         if (!where) co_return false;
         if (!elsewhere_until_) where->set("dbname", other_database);
-        change_ = login_attempt::begin(server_.executor, where->to_string(), session_sql());
+        change_ = login_attempt::begin(server_.executor, where->to_string(), session_sql(), true);
     }
     // The way back is not urgent.
     const duration patience = elsewhere_until_ ? duration::zero() : login_patience;
@@ -209,6 +216,24 @@ task<bool> kept_link::change_database(boot_time deadline) {
     co_return true;
 }
 
+// The walsender is given up only for an open session, or a client could take its slot.
+// Precondition: this coroutine has the turn.
+task<void> kept_link::leave_walsender(boot_time deadline) {
+    if (!ordinary_) {
+        auto where = co_await target(deadline);
+        if (!where) co_return;
+        if (elsewhere_until_) where->set("dbname", other_database);
+        ordinary_ =
+            login_attempt::begin(server_.executor, where->to_string(), session_sql(), false);
+    }
+    if (!ordinary_->has_outcome()) co_return;
+    auto opened = std::exchange(ordinary_, nullptr)->take();
+    walsender_until_ = platform::boot_now() + walsender_for;
+    if (!opened) co_return;
+    drop();
+    keep(std::move(*opened), false);
+}
+
 task<result<void>> kept_link::check_login(duration limit) {
     const boot_time deadline = platform::boot_now() + limit;
     if (login_) co_return login_under_way();
@@ -216,7 +241,7 @@ task<result<void>> kept_link::check_login(duration limit) {
     if (!trial_) {
         auto where = co_await target(deadline);
         if (!where) co_return std::move(where).error();
-        trial_ = login_attempt::begin(server_.executor, where->to_string(), {});
+        trial_ = login_attempt::begin(server_.executor, where->to_string(), {}, false);
         trial_of_ = server_.last_postmaster;
     }
     const auto trial = trial_;
@@ -249,8 +274,8 @@ task<result<row_set>> kept_link::statement_until(std::string sql, boot_time dead
 
 // Precondition: this coroutine has the turn.
 task<result<row_set>> kept_link::run(std::string sql, boot_time deadline) {
-    // Only before a look, which can be repeated if the next login fails.
-    if (is_open() && walsender_until_ && passed(*walsender_until_) && is_observe_sql(sql)) drop();
+    if (is_open() && walsender_until_ && passed(*walsender_until_))
+        co_await leave_walsender(deadline);
     if (is_open() && elsewhere_until_ && passed(*elsewhere_until_))
         co_await change_database(deadline);
     // Twice: the first failure may only mean that the connection was ended since its last use (a
@@ -277,16 +302,18 @@ login_attempt::login_attempt(const asio::any_io_executor& executor)
     : ended_(executor), begun_(platform::boot_now()) {}
 
 std::shared_ptr<login_attempt> login_attempt::begin(const asio::any_io_executor& executor,
-                                                    std::string conninfo, std::string first) {
+                                                    std::string conninfo, std::string first,
+                                                    bool or_walsender) {
     std::shared_ptr<login_attempt> made(new login_attempt(executor));
-    asio::co_spawn(executor, run(made, std::move(conninfo), std::move(first)), asio::detached);
+    asio::co_spawn(executor, run(made, std::move(conninfo), std::move(first), or_walsender),
+                   asio::detached);
     return made;
 }
 
 task<void> login_attempt::run(std::shared_ptr<login_attempt> self, std::string conninfo,
-                              std::string first) {
+                              std::string first, bool or_walsender) {
     auto opened = co_await connection::open(conninfo, login_given_up);
-    if (!opened && !first.empty() && opened.error().kind == error_kind::too_many_connections) {
+    if (!opened && or_walsender && opened.error().kind == error_kind::too_many_connections) {
         auto walsender = co_await open_on_walsender(std::move(conninfo), login_given_up);
         self->uses_walsender_ = walsender.has_value();
         if (walsender) opened = std::move(walsender);

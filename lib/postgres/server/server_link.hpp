@@ -89,11 +89,11 @@ private:
 
 class login_attempt {
 public:
-    // `first`: a statement that every use of the connection needs; empty: none. With one, it is a
-    // kept session, which takes a walsender if the server has no free connection.
+    // `first`: a statement that every use of the connection needs; empty: none. `or_walsender`: it
+    // takes a walsender if the server has no free connection.
     [[nodiscard]] static std::shared_ptr<login_attempt> begin(const asio::any_io_executor& executor,
                                                               std::string conninfo,
-                                                              std::string first);
+                                                              std::string first, bool or_walsender);
 
     // True if it has an outcome by then. One coroutine at a time.
     [[nodiscard]] static task<bool> wait(std::shared_ptr<login_attempt> attempt, boot_time until);
@@ -107,7 +107,7 @@ public:
 private:
     explicit login_attempt(const asio::any_io_executor& executor);
     [[nodiscard]] static task<void> run(std::shared_ptr<login_attempt> self, std::string conninfo,
-                                        std::string first);
+                                        std::string first, bool or_walsender);
 
     asio::steady_timer ended_;
     boot_time begun_;
@@ -135,6 +135,7 @@ public:
 
     // False: the next statement logs in first.
     [[nodiscard]] bool is_open() const { return link_ && link_->usable(); }
+    [[nodiscard]] bool uses_walsender() const { return walsender_until_.has_value(); }
     // As 150004; 0: not known.
     [[nodiscard]] int server_version() const { return is_open() ? link_->server_version() : 0; }
     // The postmaster at the last attempt to open the connection.
@@ -148,6 +149,7 @@ private:
     task<result<void>> wait_for_abandoned(boot_time deadline);
     task<result<void>> open(boot_time deadline);
     task<bool> change_database(boot_time deadline);
+    task<void> leave_walsender(boot_time deadline);
     void keep(std::unique_ptr<connection> opened, bool uses_walsender);
 
     server_base& server_;
@@ -158,6 +160,8 @@ private:
     process_life backend_{};  // serves the connection
     // Set while the session is on a walsender: when to try an ordinary connection again.
     std::optional<boot_time> walsender_until_{};
+    std::shared_ptr<login_attempt> ordinary_{};  // that attempt
+    boot_time abandoned_at_{};
     // Backends of broken connections. A delayed one may still read and run its last statement.
     std::vector<process_life> abandoned_{};
     std::shared_ptr<login_attempt> login_{};  // the current one, also while no caller waits for it

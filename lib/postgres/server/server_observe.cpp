@@ -277,6 +277,12 @@ task<observation> local_server::state::without_answer(postmaster_process alive, 
     if (seen.core.state == server_state::starting) seen.replaying = unanswered_work.segment();
     if (seen.shutting_down || seen.core.state == server_state::starting)
         co_await judge_transition(seen, std::move(alive), std::move(failure));
+    if (seen.core.state == server_state::standby) {
+        const auto startup = find_child(life.pid, server_role::startup);
+        const pid_t startup_pid = startup ? startup->pid : 0;
+        note_verdict(judge_work(work_pace.of_standby(life, startup_pid, seen.walreceiver)),
+                     seen.core);
+    }
     co_return seen;
 }
 
@@ -345,6 +351,7 @@ task<observation> local_server::state::observe_server(boot_time deadline, bool& 
     halts.has_opened();
     observation seen = std::move(**answered);
     last_senders = seen.senders;
+    seen.session_is_walsender = link.uses_walsender();
     if (!seen.writes_wal || seen.wal_end != last_wal_end) flush_stalled_since.reset();
     if (seen.writes_wal && !flush_stalled_since) flush_stalled_since = platform::boot_now();
     if (flush_stalled_since) seen.core.flush_stall = platform::boot_now() - *flush_stalled_since;

@@ -380,7 +380,7 @@ task<observation> outside_view::look(postmaster_process alive, error failure, bo
     const auto verdict = judge_life(signs);
     server_.shut_out = verdict.lives ? server_.last_postmaster : process_life{};
     if (verdict.lives) {
-        seen.core.stalled = files_unread && signs.disk_wait;
+        seen.core.stalled = seen.core.waits_for_disk = files_unread && signs.disk_wait;
         co_return seen;
     }
     observation silent;

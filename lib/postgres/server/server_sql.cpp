@@ -198,10 +198,6 @@ std::string observe_sql(const std::string& started_at, std::uint64_t system_iden
                        static_cast<std::int64_t>(system_identifier));
 }
 
-bool is_observe_sql(std::string_view sql) {
-    return sql.starts_with("EXECUTE repld_observe");
-}
-
 result<std::vector<sender_facts>> read_senders(const row_set& rows, std::string_view column) {
     auto list = rows_of(rows, column);
     if (!list) return std::move(list).error();

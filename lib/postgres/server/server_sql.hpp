@@ -19,7 +19,6 @@ namespace repld::postgres {
 // `started_at` and `system_identifier` are from an earlier answer, or empty and 0.
 [[nodiscard]] std::string observe_sql(const std::string& started_at,
                                       std::uint64_t system_identifier);
-[[nodiscard]] bool is_observe_sql(std::string_view sql);
 
 struct server_answer {
     observation seen{};  // the caller sets core.state, position and reason

@@ -144,6 +144,7 @@ struct server_parameters {
     bool data_checksums = false;
     std::uint64_t wal_segment_size = 0;  // bytes
     int max_wal_senders = 0;
+    bool session_is_walsender = false;  // repld's own, which is not in `senders`
     int max_replication_slots = 0;
     std::string wal_level{};
     std::string primary_conninfo{};  // may hold a password: never log it

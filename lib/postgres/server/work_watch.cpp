@@ -68,21 +68,30 @@ work_signs work_watch::end_sample(bool still) {
     return signs_;
 }
 
+void work_watch::add_children(pid_t postmaster) {
+    for (const auto& child :
+         process::children_of(postmaster).value_or(std::vector<process::process_info>()))
+        add_process(child.pid);
+}
+
 work_signs work_watch::of_start(process_life postmaster, bool advances) {
     if (!begin_sample(postmaster, work_signs::phase::start, advances)) return signs_;
     signs_.busy = add_process(postmaster.pid) == process_wait::running;
+    // Recovery may wait for a lock that another process holds.
+    add_children(postmaster.pid);
     // Until there is a startup process, the postmaster does the work.
     const auto startup = find_child(postmaster.pid, server_role::startup);
-    return end_sample(!startup || stays_in_call(startup->pid));
+    return end_sample(!startup || stays_in_call(startup->pid) || signs_.held || signs_.disk_wait);
 }
 
 work_signs work_watch::of_shutdown(process_life postmaster, bool advances) {
     if (!begin_sample(postmaster, work_signs::phase::shutdown, advances)) return signs_;
     add_process(postmaster.pid);
-    for (const auto& child :
-         process::children_of(postmaster.pid).value_or(std::vector<process::process_info>()))
-        add_process(child.pid);
-    return end_sample(true);
+    add_children(postmaster.pid);
+    // A wait for a session, a replication client or archive_command is legitimate.
+    const auto checkpointer = find_child(postmaster.pid, server_role::checkpointer);
+    return end_sample(stays_in_call(checkpointer ? checkpointer->pid : postmaster.pid) ||
+                      signs_.held || signs_.disk_wait);
 }
 
 work_signs work_watch::of_standby(process_life postmaster, pid_t startup, pid_t walreceiver) {

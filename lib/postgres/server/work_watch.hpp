@@ -32,6 +32,7 @@ private:
     // False if the last signs are recent enough. A change of the phase discards them.
     bool begin_sample(process_life postmaster, work_signs::phase phase, bool advances);
     process_wait add_process(pid_t pid);
+    void add_children(pid_t postmaster);
     // Whether the process has slept in one call since the last sample.
     bool stays_in_call(pid_t pid);
     work_signs end_sample(bool still);

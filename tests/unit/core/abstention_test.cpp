@@ -92,6 +92,20 @@ TEST_CASE("R42 a standby that waits for its disk gets all of recovery_limit") {
     CHECK(n.last_task<fence_server>() != nullptr);
 }
 
+TEST_CASE("R42 no server is killed for a disk stall unless that helps") {
+    script w({.data = 2, .witnesses = 1});
+    begin_with_standbys(w, 0);
+    // The primary has no alternative, and the standby has a primary.
+    REQUIRE(w.set("failover", "manual"));
+    const node_id stalled = GENERATE(1U, 2U);
+    w.inflict({.kind = sim::fault_kind::server_quirk,
+               .a = stalled,
+               .lasts = 150s,
+               .amount = static_cast<int>(sim::quirk::stalled_disk)});
+    CHECK_FALSE(w.run_until([&] { return !w.at(stalled).pg.runs(); }, 160s));
+    CHECK_SAFE(w);
+}
+
 TEST_CASE("R15 a standby that hangs may have more WAL than it last showed") {
     script w({.data = 3});
     begin_with_standbys(w, 0);

@@ -30,6 +30,7 @@ repld_unit(postgres
   upgrade_trial_test.cpp
   wal_file_test.cpp
   wal_scan_test.cpp
+  walsender_room_test.cpp
 )
 # Without PostgreSQL only some cases run. If they pass it is a skip, otherwise a failure.
 set_tests_properties(unit.postgres PROPERTIES SKIP_REGULAR_EXPRESSION "skipped: no PostgreSQL.*All tests passed")
