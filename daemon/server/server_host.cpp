@@ -123,13 +123,15 @@ bool reads_lost_rows(const postgres::observation& seen) {
     return seen.core.state == server_state::starting && seen.core.borrowed && seen.postmaster == 0;
 }
 
-// This node leads, and a data node that it is in contact with has no replication connection.
+// This node leads, its commits wait without a time limit, and a data node that it is in contact
+// with could end that by connecting.
 bool awaits_standby(const server_host_context& context, const server_observation& seen) {
     const cluster_state* const state = context.cluster.state();
-    if (state == nullptr || !context.cluster.leads() || state->paused) return false;
+    if (state == nullptr || !context.cluster.leads() || state->paused || !state->settings.strict ||
+        seen.standbys.size() >= state->settings.synchronous)
+        return false;
     return std::ranges::any_of(state->members, [&](const member& m) {
-        return m.role == node_role::data && m.id != context.cluster.id() &&
-               context.is_linked(m.id) &&
+        return m.may_be_synchronous() && m.id != context.cluster.id() && context.is_linked(m.id) &&
                std::ranges::count(seen.standbys, m.id, &standby_seen::id) == 0;
     });
 }
@@ -613,15 +615,20 @@ task<void> server_host::after_promotion() {
                 "could not reset primary_slot_name on the primary: {}", reset.error().message));
     }
     // Only the checkpointer can release commits that wait for a lost standby, and it does not
-    // during an immediate checkpoint. No node that is away needs that checkpoint yet.
-    const auto waits_alone = [this] {
+    // during an immediate checkpoint. No node that is away needs that checkpoint yet, and one that
+    // is in contact gets a moment to report that it cannot confirm commits (R56).
+    const boot_time reports_due = platform::boot_now() + std::chrono::milliseconds(1500);
+    const auto waits_alone = [this, reports_due] {
         const cluster_state* const state = context_.cluster.state();
-        return !stopped_ && state != nullptr && context_.cluster.leads() &&
-               last_.core.commits_wait &&
-               std::ranges::none_of(state->members, [&](const member& m) {
-                   return m.role == node_role::data && m.id != context_.cluster.id() &&
-                          context_.is_linked(m.id);
-               });
+        if (stopped_ || state == nullptr || !context_.cluster.leads() || !last_.core.commits_wait)
+            return false;
+        if (!state->settings.strict && last_.core.standbys.empty() &&
+            platform::boot_now() < reports_due)
+            return true;
+        return std::ranges::none_of(state->members, [&](const member& m) {
+            return m.role == node_role::data && m.id != context_.cluster.id() &&
+                   context_.is_linked(m.id);
+        });
     };
     while (waits_alone()) {
         pause.expires_after(interval);

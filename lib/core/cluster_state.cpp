@@ -9,6 +9,10 @@
 
 namespace repld {
 
+bool cluster_state::has_standby() const {
+    return std::ranges::count(members, node_role::data, &member::role) > 1;
+}
+
 const member* cluster_state::find(node_id id) const {
     const auto it =
         std::find_if(members.begin(), members.end(), [id](const member& m) { return m.id == id; });

@@ -200,6 +200,8 @@ struct cluster_state {
         return upgraded ? upgraded->system_identifier : system_identifier;
     }
 
+    // It has a second data node.
+    [[nodiscard]] bool has_standby() const;
     [[nodiscard]] const member* find(node_id id) const;
     [[nodiscard]] const member* find(const std::string& name) const;
     [[nodiscard]] bool is_voter(node_id id) const {

@@ -29,10 +29,10 @@ void flush_progress::see(lsn flushed, lsn end, boot_time at, duration waited) {
     seen_at_ = at;
 }
 
-void lag_watch::see(lsn reached, lsn end, boot_time at) {
-    // A standby that has only now reached an old sample still lags by the age of that sample.
-    lag_ = reached >= end || !owed_.valid() ? duration::zero() : at - since_;
+void reach_watch::see(lsn reached, lsn end, boot_time at) {
+    reached_earlier_ = reached_;
     if (reached < owed_) return;
+    reached_ = reached >= end ? at : since_;
     owed_ = end;
     since_ = at;
 }

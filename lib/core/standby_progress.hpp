@@ -32,16 +32,17 @@ private:
     bool stalled_ = false;
 };
 
-// How long ago the primary was where a standby is now, by samples.
-class lag_watch {
+// The last moment whose WAL a standby is known to have reached, by samples.
+class reach_watch {
 public:
     void see(lsn reached, lsn end, boot_time at);
-    [[nodiscard]] duration lag() const { return lag_; }
+    // As of the look before the last, so that the primary has had time to act on it. 0: unknown.
+    [[nodiscard]] boot_time reached_earlier() const { return reached_earlier_; }
 
 private:
     lsn owed_{};  // the primary's end at `since_`
     boot_time since_{};
-    duration lag_{};
+    boot_time reached_{}, reached_earlier_{};
 };
 
 // Whether a streaming standby has nearly caught up: at its present rate it would flush its backlog

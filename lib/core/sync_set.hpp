@@ -61,6 +61,7 @@ struct standby_choice {
     bool cascades = false;   // it is to stream from another standby (R27)
     bool remote = false;     // R45: `survive = location`, and it is not in the primary's location
     bool lags = false;       // it streams more than max_lag behind
+    bool caught_up = false;
 };
 
 // The standbys that should be synchronous now, for `synchronous = wanted` (> 0). Members of the

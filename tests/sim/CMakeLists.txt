@@ -112,7 +112,8 @@ add_test(NAME sim.disasters COMMAND repld_sim --from 1 --schedules 2000 --mix di
 foreach(mix sites site_outage drained_outage servers_down down_outage damaged_wal stopped_holder slow_failover slow_changes too_slow)
   add_test(NAME sim.${mix} COMMAND repld_sim --from 1 --schedules 1000 --mix ${mix} --quiet)
 endforeach()
-foreach(mix backlog steady_lag slow_standby unable_standby failed_primary replacement switchover_copies lonely_pause adoption)
+foreach(mix backlog steady_lag slow_standby unable_standby failed_primary replacement switchover_copies lonely_pause adoption
+    disk_stall hung_standby)
   add_test(NAME sim.${mix} COMMAND repld_sim --from 1 --schedules 200 --mix ${mix} --jobs 1 --quiet)
   set_tests_properties(sim.${mix} PROPERTIES LABELS sim TIMEOUT 300)
 endforeach()

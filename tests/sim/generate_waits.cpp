@@ -72,7 +72,8 @@ void aim_at_slow_standby(schedule& s, dice& d) {
 void aim_at_unable_standby(schedule& s, dice& d) {
     use_default_mode(s);
     fail_start(s, d.ms(1000, 2000), 2);
-    expect_commits(s, 1s, 8s, 1500ms);
+    // It is noticed within a look, and restarted a second later.
+    expect_commits(s, 1s, 8s, 2s);
 }
 
 void aim_at_failed_primary(schedule& s, dice& d) {
@@ -118,19 +119,42 @@ void aim_at_lonely_pause(schedule& s, dice& d) {
     expect_commits(s, 1s, 20s, long_delay + 1s);
 }
 
-// The owner's standby is excluded at first, as if it had not joined yet.
+// The owner's standby is excluded at first, as if it had not joined yet. A third node has joined,
+// and returns with a backlog.
 void aim_at_adoption(schedule& s, dice& d) {
     use_default_mode(s);
     s.settings.synchronous = 0;
+    const bool has_third = s.hosts.at(2).data;
     put(s, 500ms, k::owners_list, 2);
     put(s, 500ms, k::exclude_node, 2).lasts = 10s;
-    put(s, 2s, k::set_synchronous, 0, d.percent(50) ? 1 : 0).amount = 1;
-    const duration at = d.ms(2000, 5000);
+    put(s, 2s, k::set_synchronous, 0, has_third && d.percent(50) ? 1 : 0).amount = 1;
+    if (has_third) {
+        put(s, 500ms, k::cut_stream, 1, 3).lasts = 8s;
+        put(s, 500ms, k::narrow_stream, 3).amount = 2 * written_kb;
+    }
+    const duration at = d.ms(2500, 5000);
     if (d.percent(30))
         put(s, at, k::kill_daemon, 1).amount = d.between(5, 200);
-    else if (d.percent(40))
+    else if (!has_third && d.percent(40))
         put(s, at + 1s, k::kill_postmaster, 1);
+    else
+        expect_commits(s, 1s, 14s, 1s);
     put_until(s, k::expect_copies, 1500ms, 14s);
+}
+
+// After a failover, the pair's new primary would commit without a second copy.
+void aim_at_disk_stall(schedule& s, dice& d) {
+    use_default_mode(s);
+    fault& stall = put(s, d.ms(1000, 2000), k::server_quirk, 1);
+    stall.amount = static_cast<int>(quirk::stalled_disk);
+    stall.lasts = d.ms(5000, 25000);
+    put_until(s, k::expect_copies, 1s, 30s);
+}
+
+void aim_at_hung_standby(schedule& s, dice& d) {
+    use_default_mode(s);
+    put(s, d.ms(1000, 2000), k::hang_postgres, 2).lasts = 60s;
+    put_until(s, k::expect_copies, 42s, 44s);
 }
 
 mix aimed(std::string_view name, std::string_view meaning, std::vector<topology> on,
@@ -176,8 +200,12 @@ std::vector<mix> wait_mixes() {
         aimed("switchover_copies", "a pair switches over and back", pair, aim_at_switchover_copies),
         aimed("lonely_pause", "a paused primary loses all other members", small,
               aim_at_lonely_pause),
-        aimed("adoption", "repld takes over a server's own list of standbys", pair,
-              aim_at_adoption)};
+        aimed("adoption", "repld takes over a server's own list of standbys", small,
+              aim_at_adoption),
+        aimed("disk_stall", "the primary's disk stalls for less than recovery_limit", pair,
+              aim_at_disk_stall),
+        aimed("hung_standby", "a standby hangs under a healthy primary", pair,
+              aim_at_hung_standby)};
 }
 
 }  // namespace repld::sim

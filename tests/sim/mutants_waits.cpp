@@ -1,4 +1,4 @@
-// Mutants of R56, R57, and the commit rule in a pause (R34).
+// Mutants of R56, R57, the commit rule in a pause (R34), and hung servers (R15, R42).
 #include "mutants_rows.hpp"
 
 namespace repld::sim {
@@ -29,6 +29,10 @@ std::vector<mutant> wait_mutants() {
             rule::paused_continues_alone, "lonely_pause"),
         row("owners_list_emptied", "R57: a server's own list stays in force",
             rule::owners_list_kept, "adoption"),
+        row("stall_is_a_hang", "R42: a stalled disk gets all of recovery_limit",
+            rule::stall_is_no_hang, "disk_stall"),
+        row("hung_standby_stays", "R15: a hung standby is restarted under a healthy primary",
+            rule::hung_standby_restarted, "hung_standby"),
     };
 }
 

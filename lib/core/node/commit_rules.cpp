@@ -25,10 +25,6 @@ commit_rule asynchronous_rule(bool hold) {
     return rule;
 }
 
-bool is_single_node(const cluster_state& state) {
-    return std::ranges::count(state.members, node_role::data, &member::role) == 1;
-}
-
 }  // namespace
 
 commit_rules::commit_rules(const node_config& config, outbox& out, own_server& postgres,
@@ -210,9 +206,8 @@ void commit_rules::look() {
     watch_stuck();
     if (server_.state != server_state::primary) return;
     rounds_.see_rule(rounds_.sent_value().sync && server_.rule && !is_edited());
-    if (!server_.position) return;
-    standbys_.look(in_effect_);
-    find_confirmed();
+    if (postgres_.wal_end().valid()) standbys_.look(in_effect_, postgres_.wal_end());
+    if (server_.position) find_confirmed();
 }
 
 // R42. Only a session shows that commits wait. If it is lost later, the standbys' reports show
@@ -345,7 +340,8 @@ void commit_rules::keep() {
     if (agreed.sync && (undo_edit() || readmit_voided())) return;
     const bool adopts = !agreed.sync || agreed.sync->keeps_owners_list;
     synchronous_set set = agreed.sync.value_or(synchronous_set{{config_.id}, 1, {}});
-    if (!in_effect_ || has_outdated_names()) {
+    // A hold from asynchronous mode ends with that mode.
+    if (!in_effect_ || has_outdated_names() || (in_effect_->hold && set.keeps_owners_list)) {
         if (adopts) return begin_change(asynchronous_rule(false));
         const commit_rule rule = matching_rule(set, config_.id, least_needed(agreed));
         if (server_.rule && rule.needed < server_.rule->needed) announce_degradation(rule);
@@ -373,9 +369,8 @@ bool commit_rules::keep_owners_list(const std::vector<standby_choice>& choices) 
     if (!seen_since_ || !server_.rule || in_effect_->hold) return true;
     const cluster_state& agreed = *rounds_.committed();
     const unsigned needed = std::min(server_.owners_needed, agreed.settings.synchronous);
-    if (std::cmp_greater_equal(std::ranges::count(choices, true, &standby_choice::streaming),
-                               needed))
-        return false;
+    const auto is_ready = [](const standby_choice& c) { return c.streaming && c.caught_up; };
+    if (std::cmp_greater_equal(std::ranges::count_if(choices, is_ready), needed)) return false;
     if (agreed.sync) return true;
     cluster_state next = agreed;
     next.sync = synchronous_set{{config_.id}, 1, {}, true};
@@ -425,7 +420,7 @@ void commit_rules::announce_degradation(const commit_rule& rule) {
     const cluster_state& agreed = *rounds_.committed();
     const unsigned wanted = agreed.settings.synchronous;
     // A single node has nothing to lose.
-    if (rule.needed >= wanted || is_single_node(agreed)) return degraded_to_.reset();
+    if (rule.needed >= wanted || !agreed.has_standby()) return degraded_to_.reset();
     if (std::exchange(degraded_to_, rule.needed).value_or(wanted) <= rule.needed) return;
     out_.say(
         severity::warning, "synchronous_degraded",

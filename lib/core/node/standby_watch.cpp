@@ -14,6 +14,8 @@ constexpr duration look_slack = std::chrono::milliseconds(5);
 // While too few standbys confirm: how often the server is observed, and their daemons are asked.
 constexpr duration shortage_look_interval = std::chrono::milliseconds(250);
 constexpr duration shortage_round_interval = std::chrono::milliseconds(100);
+// The server dates a wait by its own clock, before the observation arrives here.
+constexpr duration wait_dating_error = std::chrono::milliseconds(50);
 // How long a commit waits for the replay of WAL from before a standby's admission.
 constexpr duration old_replay_limit = std::chrono::seconds(1);
 
@@ -30,7 +32,8 @@ standby_watch::standby_watch(const node_config& config, outbox& out, const own_s
 
 void standby_watch::begin() {
     records_.clear();
-    commit_due_ = next_look_ = {};
+    commit_due_ = next_look_ = sampled_at_ = {};
+    end_ = end_before_reports_ = sampled_end_ = {};
 }
 
 void standby_watch::succeed(const cluster_state& previous) {
@@ -56,7 +59,9 @@ void standby_watch::wake(alarm& next) const {
     next.at(next_look_);
     for (const auto& [id, its] : records_) {
         if (its.away_since) next.at(silent_since(id, its) + delay);
-        if (its.progress.is_stalled()) next.at(*its.progress.owes_since() + delay);
+        if (!its.progress.is_stalled()) continue;
+        next.at(*its.progress.owes_since() + delay / 2 + look_slack);
+        next.at(*its.progress.owes_since() + delay);
     }
 }
 
@@ -73,10 +78,15 @@ std::optional<standby_seen> standby_watch::find_sender(node_id id) const {
     return found != server_.standbys.end() ? std::optional(*found) : std::nullopt;
 }
 
-void standby_watch::look(const std::optional<commit_rule>& in_effect) {
+void standby_watch::look(const std::optional<commit_rule>& in_effect, lsn end) {
     const cluster_state& value = rounds_.sent_value();
-    const lsn end = server_.position->end;
     looked_at_ = now_;
+    end_ = end;
+    if (!sampled_end_.valid()) sampled_end_ = end;
+    if (now_ - sampled_at_ >= 3 * value.settings.heartbeat_interval / 2) {
+        end_before_reports_ = std::exchange(sampled_end_, end);
+        sampled_at_ = now_;
+    }
     std::erase_if(records_, [&](const auto& entry) { return value.find(entry.first) == nullptr; });
     for (const member& m : value.members) {
         if (m.id == config_.id || m.role != node_role::data) continue;
@@ -88,8 +98,8 @@ void standby_watch::look(const std::optional<commit_rule>& in_effect) {
             continue;
         }
         its.progress.see(its.seen->flushed, end, now_, server_.longest_commit_wait);
-        its.link.flush.see(its.seen->flushed, end, now_);
-        its.link.replay.see(its.seen->replayed, end, now_);
+        its.link.flushed.see(its.seen->flushed, end, now_);
+        if (its.seen->replayed.valid()) its.link.replay_backlog.see(its.seen->replayed, end, now_);
         its.link.replayed.see(its.seen->replayed, end, now_, server_.longest_commit_wait);
         // A standby that falls silent has to show its rate again.
         if (!its.seen->flushed.valid() || server_.without_session ||
@@ -102,39 +112,41 @@ void standby_watch::look(const std::optional<commit_rule>& in_effect) {
 }
 
 // With remote_apply a commit waits for replay. PostgreSQL does not tell what a commit waits for, so
-// replay is blamed only if enough standbys keep up with flushing. A standby then blocks commits if
-// its replay has stopped, or if it was admitted with WAL that it still has not replayed.
+// replay is blamed only if enough standbys have flushed that commit. A standby then blocks commits
+// if its replay has stopped, or if it was admitted with WAL that it still has not replayed.
 void standby_watch::find_blocked_replay(const std::optional<commit_rule>& in_effect) {
-    const duration delay = rounds_.sent_value().settings.degrade_delay;
+    const cluster_settings& settings = rounds_.sent_value().settings;
     const duration waited = server_.longest_commit_wait;
-    const duration slow = std::max<duration>(delay / 2, look_slack);
-    const duration early = std::min(old_replay_limit, delay);
-    const duration limit = waited < early ? early : delay;
-    commit_due_ = waited > duration::zero() && waited < limit ? now_ + limit - waited + look_slack
-                                                              : boot_time{};
+    const duration early = std::min(old_replay_limit, settings.degrade_delay);
     const auto is_listed = [&](node_id id) {
         return in_effect && in_effect->standbys.contains(id);
     };
-    const auto flushes_within = [&](duration lag) {
-        const auto count = std::ranges::count_if(records_, [&](const auto& entry) {
-            return entry.second.seen && is_listed(entry.first) &&
-                   entry.second.link.flush.lag() < lag;
-        });
-        return in_effect && !in_effect->hold && waited > duration::zero() &&
-               std::cmp_greater_equal(count, in_effect->needed);
-    };
-    const bool overdue = waited >= delay && flushes_within(slow);
-    const bool is_strict = rounds_.sent_value().settings.strict;
-    const bool is_late = !is_strict && waited >= early && flushes_within(early / 2);
+    unsigned flushing = 0;
+    unsigned flushed = 0;
+    for (const auto& [id, its] : records_) {
+        if (!its.seen || !is_listed(id)) continue;
+        if (!its.progress.is_stalled()) ++flushing;
+        // The commit was written after `now_ - waited`, and before the next look.
+        if (its.link.flushed.reached_earlier() > now_ - waited + wait_dating_error) ++flushed;
+    }
+    const bool waits = waited > duration::zero() && in_effect && !in_effect->hold;
+    const bool waits_for_replay = waits && flushed >= in_effect->needed;
+    commit_due_ = {};
+    if (waits && waited < early)
+        commit_due_ = now_ + early - waited + look_slack;
+    else if (waits && flushing >= in_effect->needed)
+        commit_due_ = now_ + shortage_look_interval;
     for (auto& [id, its] : records_) {
-        if (!its.seen) continue;
+        if (!its.seen || !its.seen->replayed.valid()) continue;
         connection& link = its.link;
         const bool has_old_backlog = its.seen->replayed < its.admitted_at;
-        if (link.blocks)
-            link.blocks = link.replay.lag() >= std::min(slow, early / 2) || has_old_backlog;
-        else if (is_listed(id))
-            link.blocks =
-                (overdue && link.replayed.silent_for(slow)) || (is_late && has_old_backlog);
+        if (link.blocks) {
+            link.blocks = has_old_backlog || !link.replay_backlog.has_caught_up(early / 2);
+        } else if (is_listed(id) && waits_for_replay) {
+            const bool has_stopped = waited >= settings.degrade_delay &&
+                                     link.replayed.silent_for(settings.degrade_delay / 2);
+            link.blocks = has_stopped || (has_old_backlog && waited >= early && !settings.strict);
+        }
     }
 }
 
@@ -160,24 +172,23 @@ boot_time standby_watch::silent_since(node_id id, const record& its) const {
 sync_facts standby_watch::gather_facts(node_id id, record& its) {
     const cluster_state& agreed = *rounds_.committed();
     const cluster_settings& settings = agreed.settings;
-    const auto is_near = [&](lsn at) {
-        return !server_.position ||
-               server_.position->end.value <= at.value + settings.max_lag_bytes;
+    const auto is_near = [&](lsn at, lsn end) {
+        return end.value <= at.value + settings.max_lag_bytes;
     };
     sync_facts f;
     f.listed = agreed.sync && agreed.sync->members.contains(id) && !its.left_out;
     f.streams = its.seen && its.seen->connections == 1 && its.seen->flushed.valid() &&
                 rounds_.data_counts(id);
     f.caught_up = its.link.backlog.has_caught_up(settings.degrade_delay);
-    f.lags = f.streams && !is_near(its.seen->flushed);
+    f.lags = f.streams && !is_near(its.seen->flushed, end_);
     f.blocks = its.link.blocks;
     f.stops = server_.shutting_down.contains(id);
     if (rounds_.answered_lately(id)) {
         const rounds::standby_report report = rounds_.report_of(id);
-        f.is_standby = report.is_standby;
+        f.is_standby = report.is_standby || report.position.has_value();
         f.cannot_confirm = report.cannot_confirm;
         f.withholds = report.withholds;
-        f.is_near = report.position && is_near(report.position->end);
+        f.is_near = report.position && is_near(report.position->end, end_before_reports_);
     }
     if (f.streams) {
         its.away_since = its.inherited = std::nullopt;
@@ -185,6 +196,7 @@ sync_facts standby_watch::gather_facts(node_id id, record& its) {
         // Only the time between observations counts.
         if (its.progress.is_stalled()) {
             f.silent_for = looked_at_ - *its.progress.owes_since();
+            look_at(*its.progress.owes_since() + settings.degrade_delay / 2 + look_slack);
             look_at(*its.progress.owes_since() + settings.degrade_delay);
         }
         return f;
@@ -218,7 +230,8 @@ std::vector<standby_choice> standby_watch::judge(const commit_rule& in_effect) {
              .priority = m.priority,
              .cascades = wished_upstream(agreed, m.id) != 0,
              .remote = agreed.settings.survive == failure_domain::location && is_remote(agreed, m),
-             .lags = facts.back().lags});
+             .lags = facts.back().lags,
+             .caught_up = facts.back().caught_up});
     }
     const std::vector<sync_verdict> verdicts = judge_standbys(agreed.settings, facts);
     node_set failing;
@@ -230,8 +243,7 @@ std::vector<standby_choice> standby_watch::judge(const commit_rule& in_effect) {
         record& its = records_[c.id];
         c.streaming = verdicts[i] == sync_verdict::confirms;
         c.gone = its.left_out = verdicts[i] == sync_verdict::left_out;
-        if (c.streaming && !facts[i].listed && server_.position)
-            its.admitted_at = server_.position->end;
+        if (c.streaming && !facts[i].listed) its.admitted_at = end_;
         if (c.streaming)
             ++confirming;
         else

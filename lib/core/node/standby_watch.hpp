@@ -23,8 +23,8 @@ public:
     void begin();
     // After begin(), if the lead was won in an election that adopted the value `previous`.
     void succeed(const cluster_state& previous);
-    // Precondition: the server is a primary and has a position.
-    void look(const std::optional<commit_rule>& in_effect);
+    // Precondition: the server is a primary, and its WAL ends at `end`.
+    void look(const std::optional<commit_rule>& in_effect, lsn end);
     // The input of choose_target(). Precondition: a value is committed.
     [[nodiscard]] std::vector<standby_choice> judge(const commit_rule& in_effect);
     [[nodiscard]] bool is_stalled(node_id standby) const;
@@ -32,8 +32,8 @@ public:
 
 private:
     struct connection {
-        backlog_watch backlog;
-        lag_watch flush, replay;
+        backlog_watch backlog, replay_backlog;
+        reach_watch flushed;
         flush_progress replayed;
         bool blocks = false;  // as in sync_facts
     };
@@ -65,6 +65,10 @@ private:
 
     std::map<node_id, record> records_;
     boot_time looked_at_{};
+    lsn end_{};
+    // Earlier ends of the primary's WAL. A standby's report is no older than the first one.
+    lsn end_before_reports_{}, sampled_end_{};
+    boot_time sampled_at_{};
     boot_time look_requested_{};
     boot_time commit_due_{};  // when the oldest waiting commit reaches a limit; 0: none waits
     boot_time next_look_{};   // while a standby is catching up or awaited; 0: none is

@@ -1,5 +1,7 @@
 #include "core/node/upstream_link.hpp"
 
+#include <algorithm>
+
 #include "core/assert.hpp"
 
 namespace repld {
@@ -54,7 +56,9 @@ upstream_choice upstream_link::choose() const {
     view.leader_since = leader_since_;
     view.leader_alive = others_.leader_claims() && others_.claims() == leader_->leader;
     view.present = server_.upstream;
-    view.needed_there = needed_since_ && now_ - *needed_since_ >= patience_of(s.settings);
+    // R56: it has to stream from the primary well within degrade_delay.
+    const duration patience = std::min(patience_of(s.settings), s.settings.degrade_delay / 5);
+    view.needed_there = needed_since_ && now_ - *needed_since_ >= patience;
     view.now = now_;
     return choose_upstream(view, watch_);
 }

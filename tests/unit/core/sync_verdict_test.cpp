@@ -106,12 +106,40 @@ TEST_CASE("R56 with remote_apply, a standby's old backlog does not block commits
     begin_default_pair(w);
     w.cut_stream(1, 2);
     REQUIRE(w.run_until([&] { return required_standbys(w.value(1)) == 0; }));
-    w.inflict({.kind = fault_kind::pause_replay, .a = 2, .lasts = 20s});
+    w.inflict({.kind = sim::fault_kind::pause_replay, .a = 2, .lasts = 20s});
     w.heal();
     REQUIRE(w.run_until([&] { return w.at(1).pg.commits_wait; }));
     CHECK(w.run_until([&] { return !w.at(1).pg.commits_wait; }, 1500ms));
     CHECK_FALSE(w.run_until([&] { return w.at(1).pg.commits_wait; }, 10s));
     CHECK(w.run_until([&] { return required_standbys(w.value(1)) == 1; }));
+    CHECK_SAFE(w);
+}
+
+TEST_CASE("R56 a commit that waits for a slow flush is not blamed on replay") {
+    script w({.data = 2, .witnesses = 1, .settings = new_cluster_settings()});
+    begin_default_pair(w);
+    w.cut_stream(1, 2);
+    REQUIRE(w.run_until([&] { return required_standbys(w.value(1)) == 0; }));
+    w.inflict({.kind = sim::fault_kind::pause_replay, .a = 2, .lasts = 60s});
+    w.heal();
+    REQUIRE(w.run_until([&] { return required_standbys(w.value(1)) == 1; }));
+    if (GENERATE(false, true))
+        w.inflict({.kind = sim::fault_kind::narrow_stream, .a = 2, .lasts = 60s, .amount = 1});
+    else
+        w.inflict({.kind = sim::fault_kind::cut_stream, .a = 1, .b = 2, .lasts = 3s});
+    CHECK_FALSE(w.run_until([&] { return !w.at(1).pg.commits_wait; }, 15s));
+    CHECK_SAFE(w);
+}
+
+TEST_CASE("R56 at default timings a cascading standby steps in before degrade_delay") {
+    script w({.data = 3, .settings = new_cluster_settings()});
+    w.create_and_join_all();
+    w.inflict({.kind = sim::fault_kind::choose_upstream, .a = 3, .b = 2});
+    REQUIRE(w.run_until([&] { return w.value(1).sync->members == node_set{1, 2}; }));
+    w.run_for(5s + GENERATE(0ms, 300ms, 600ms));
+    w.cut_stream(1, 2);
+    CHECK_FALSE(w.run_until([&] { return !w.at(1).pg.commits_wait; }, 15s));
+    CHECK(w.value(1).sync->members.contains(3));
     CHECK_SAFE(w);
 }
 
@@ -121,7 +149,7 @@ TEST_CASE("R34 only an operator's pause raises q, and only without strict") {
     script w({.data = 2, .witnesses = 1, .settings = new_cluster_settings()});
     begin_default_pair(w);
     REQUIRE(w.set("strict", strict ? "on" : "off"));
-    w.ask(1, pause_cluster{{.by = "an operator", .work = work}});
+    w.ask(1, pause_cluster{{.by = "an operator", .reason = "", .work = work}});
     REQUIRE(w.run_until([&] { return w.value(2).paused.has_value(); }));
     const unsigned quorum = strict || work != 0 ? 1 : 2;
     CHECK(w.value(2).sync->quorum == quorum);
@@ -141,7 +169,7 @@ TEST_CASE("R34 only an operator's pause raises q, and only without strict") {
 TEST_CASE("R34 a standby is not elected without the WAL of a primary that was paused") {
     script w({.data = 2, .witnesses = 1, .settings = new_cluster_settings()});
     begin_default_pair(w);
-    w.ask(1, pause_cluster{{.by = "an operator"}});
+    w.ask(1, pause_cluster{{.by = "an operator", .reason = ""}});
     REQUIRE(w.run_until([&] { return w.value(2).paused.has_value(); }));
     w.cut(1);
     w.run_for(10s);
