@@ -35,13 +35,13 @@ expect lost 0
    8.964s  n2    no synchronous standby is available; commits are asynchronous and automatic failover is disabled until one returns
    8.964s  n2    commits wait for no standby
    8.969s  n2    archives 00000002.history
-   9.392s  n1    not promoting this node yet: no majority (1 of 3 voters agree)
+   9.391s  n1    not promoting this node yet: no majority (1 of 3 voters agree)
   12.226s  n1    rejoining this node: its WAL (0/30E06C4 on timeline 1) has diverged from the cluster at 0/30D59B7 on timeline 1
-  12.484s  n1    throws away its WAL from 0/30E06C4 on timeline 1, is now at 0/3130CCD on timeline 2
-  12.527s  n1    was rewound
-  12.813s  n2    failover needs both n1 and n2 to respond
-  12.816s  n2    commits wait for n1
+  12.829s  n1    throws away its WAL from 0/30E06C4 on timeline 1, is now at 0/3139770 on timeline 2
+  12.892s  n1    was rewound
   13.000s  world all faults end
-  13.166s  n2    synchronous replication is active: commits wait for n1
-  14.700s  world healed
+  13.167s  n2    failover needs both n1 and n2 to respond
+  13.171s  n2    commits wait for n1
+  13.521s  n2    synchronous replication is active: commits wait for n1
+  15.100s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 0
