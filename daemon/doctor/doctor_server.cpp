@@ -288,7 +288,7 @@ void check_file_errors(const examined_node& n, const api::config_facts& config, 
 // In synchronous mode the health monitor reports subscriptions.
 void check_durability(const examined_node& n, const api::config_facts& config, finding_sink& out) {
     if (!n.leads()) return;
-    const bool synchronous = n.state().settings.synchronous > 0;
+    const bool synchronous = n.state().settings.synchronous > 0 && n.state().has_standby();
     if (synchronous && !config.local_commits.empty())
         out.warning("durability",
                     fmt::format("synchronous_commit is off or local for {}: a failover can lose "

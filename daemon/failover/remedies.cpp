@@ -93,7 +93,7 @@ std::string advice_for(const remedy& found, const node_reports& reports) {
             return fmt::format("To allow an election, run \"{}\" on {}.", command, at);
         case remedy_step::resume_by_force:
             if (const cluster_state& state = found.newest->value;
-                may_continue_alone(state) && state.leader != found.at)
+                may_continue_alone(state) && state.sync->slack() == 0 && state.leader != found.at)
                 return fmt::format(
                     "{0} may have acknowledged commits without a standby during the pause, so "
                     "bring it back if you can. Otherwise make sure that its PostgreSQL is stopped, "

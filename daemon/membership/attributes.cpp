@@ -219,6 +219,7 @@ task<member_reply> drain_primary(const node_services& ctx, const api::drain_requ
     const std::string cannot = fmt::format("cannot drain {}", ctx.cluster.quoted_name(change.id));
     error refusal{errc::refused, cannot, "It is the primary, and no standby can take over.",
                   "See \"replctl cluster show\"."};
+    co_await await_synchronous_standbys(ctx);
     co_await ctx.peers.refresh_statuses();
     const cluster_snapshot now = snapshot_of(ctx.cluster, ctx.peers);
     auto able = successors(now, handover::planned);

@@ -95,7 +95,7 @@ error cannot_remove(const member& target, const char* detail, const char* hint) 
 }
 
 error cannot_remove_primary(const cluster_state& state, const member& primary) {
-    const bool has_standby = std::ranges::count(state.members, node_role::data, &member::role) > 1;
+    const bool has_standby = state.has_standby();
     return cannot_remove(primary, "It is the primary.",
                          has_standby ? "Switch over to another node first."
                                      : "There is no other data node. To keep this server running "

@@ -252,7 +252,7 @@ task<api::reply<api::pause_response>> handle_pause(cluster_service& cluster,
                   "unavailable until it is back"}};
     cluster_state paused = *cluster.state();
     paused.paused = pause_note{};
-    if (may_continue_alone(paused) && paused.sync->members.size() > 1)
+    if (may_continue_alone(paused) && paused.has_standby())
         response.steps.emplace_back(
             "the primary continues without a synchronous standby that is lost for degrade_delay, "
             "even without a majority; so electing another node now needs the primary's WAL, or "

@@ -104,6 +104,11 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
         context.confirm_pause = [this] { return may_start_own(services); };
         context.find_unfit_standbys = [this] { return find_unfit_standbys(services); };
         maintenance.emplace(std::move(context), poolers, commands);
+        slots.promotion().announce_restart = [this] {
+            maintenance->stops.announce(stop_cause::restart);
+            return maintenance->stops.wait_until_dispensable();
+        };
+        slots.promotion().cancel_restart = [this] { maintenance->stops.cancel_announcement(); };
     }
     add_cluster_commands();
 }

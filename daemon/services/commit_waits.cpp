@@ -17,8 +17,8 @@ namespace {
 
 constexpr duration commit_poll_least = std::chrono::milliseconds(30);
 constexpr duration commit_poll_most = std::chrono::seconds(1);
-constexpr duration returning_standby_limit = std::chrono::seconds(20);
-// Within the time limit of a forwarded request.
+// Both are within the time limit of a forwarded request.
+constexpr duration returning_standby_limit = std::chrono::seconds(11);
 constexpr duration streaming_standby_limit = std::chrono::seconds(8);
 // For the start of a standby and its first connection.
 constexpr duration stream_start_limit = std::chrono::seconds(7);

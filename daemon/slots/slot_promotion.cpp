@@ -130,13 +130,20 @@ task<result<api::no_fields>> slot_promotion::restart_to_load() {
     if (!risk.empty())
         co_return error{errc::refused, fmt::format("the standby cannot be restarted: {}", risk)};
     co_await stage_own_mappings();
+    co_await announce_restart();
+    result<void> stopped;
     if (server_->last().core.state != server_state::standby || !server_->doing().empty() ||
-        cluster_.leads() || cluster_.state()->paused)
-        co_return error{errc::refused, "the standby cannot be restarted now"};
-    events_.record({severity::notice, "restart",
-                    "restarting PostgreSQL to load replication slots before the switchover"});
-    const auto stopped = co_await server_->stop(postgres::stop_mode::fast, start_limit, true);
-    if (!stopped) co_return stopped.error();
+        cluster_.leads() || cluster_.state()->paused) {
+        stopped = error{errc::refused, "the standby cannot be restarted now"};
+    } else {
+        events_.record({severity::notice, "restart",
+                        "restarting PostgreSQL to load replication slots before the switchover"});
+        stopped = co_await server_->stop(postgres::stop_mode::fast, start_limit, true);
+    }
+    if (!stopped) {
+        cancel_restart();
+        co_return stopped.error();
+    }
     // Nobody waits for the reply: the caller watches the server come up.
     cluster_.feed(operator_request{0, change_server{change_server::kind::start_standby}});
     co_return api::no_fields{};

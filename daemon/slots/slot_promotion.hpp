@@ -1,6 +1,8 @@
 // Hands a standby's copies to their consumers at a promotion, and reports the outcome (R48).
 #pragma once
 
+#include <functional>
+
 #include "slots/slot_follower.hpp"
 #include "slots/slot_outcome.hpp"
 
@@ -27,6 +29,10 @@ public:
     task<void> finish_promotion();
     // On a primary that archives: switches to a new segment, once after its promotion.
     task<void> leave_fork_segment();
+
+    // Tells the cluster of a restart, and returns when commits no longer wait for this standby.
+    std::function<task<void>()> announce_restart;
+    std::function<void()> cancel_restart;
 
 private:
     task<result<api::no_fields>> restart_to_load();

@@ -188,7 +188,8 @@ std::vector<api::finding> switchover_findings(const std::vector<api::slot_status
         if (preview && state == copy_state::restart_required) {
             found.hint =
                 "The switchover restarts the standby first, while the primary serves. If it is the "
-                "only synchronous standby, commits wait until it is back.";
+                "only synchronous standby, commits continue without it meanwhile, or wait with "
+                "strict.";
         } else if (preview && is_transient(state) && (group.all_active || !needs_consumer)) {
             found.hint = "The switchover waits for that while the primary serves.";
         } else if (blocks_switchover(group)) {

@@ -21,6 +21,9 @@ severity_level judge_absence(const cluster_snapshot& now, const node_status& pri
     if (m.drained || m.leaving) return severity_level::notice;
     const node_status* const status = now.status(m.id);
     if (status != nullptr && status->awaits_delay()) return severity_level::notice;
+    const bool is_candidate =
+        m.priority > 0 && (status == nullptr || status->replay_delay_seconds == 0);
+    if (m.no_sync) return is_candidate ? severity_level::critical : severity_level::notice;
     const auto planned = std::ranges::find(primary.planned, m.id, &planned_absence::node);
     const bool is_planned = planned != primary.planned.end();
     const bool stalled =
@@ -29,12 +32,10 @@ severity_level judge_absence(const cluster_snapshot& now, const node_status& pri
         });
     const bool catches_up = status != nullptr && status->streaming && !stalled;
     if (!is_planned && !catches_up) return severity_level::critical;
-    const bool is_candidate =
-        m.priority > 0 && (status == nullptr || status->replay_delay_seconds == 0);
     if (is_planned && !is_candidate) return severity_level::notice;
     // The finding about a standby that is away as planned says that it is missed.
-    const bool has_own_finding =
-        is_planned && !catches_up && planned->cause != planned_cause::switchover;
+    const bool has_own_finding = is_planned && (status == nullptr || !status->streaming) &&
+                                 planned->cause != planned_cause::switchover;
     return has_own_finding ? severity_level::notice : severity_level::problem;
 }
 
@@ -42,17 +43,28 @@ severity_level judge_absence(const cluster_snapshot& now, const node_status& pri
 std::optional<severity_level> judge_shortfall(const cluster_snapshot& now,
                                               const node_status& primary, unsigned confirming) {
     const cluster_state& state = now.state;
-    std::optional<severity_level> worst;
-    bool has_standby = false;
-    for (const member& m : state.members) {
-        if (m.role != node_role::data || m.id == primary.id) continue;
-        has_standby = true;
-        const bool confirms = confirming > 0 && state.sync->members.contains(m.id);
-        if (!confirms && !m.no_sync)
-            worst = std::max(worst, std::optional(judge_absence(now, primary, m)));
+    if (!state.has_standby()) return std::nullopt;
+    // A standby with synchronous=off matters only if no other one could end the shortfall.
+    for (const bool excluded : {false, true}) {
+        std::optional<severity_level> worst;
+        for (const member& m : state.members) {
+            if (m.role != node_role::data || m.id == primary.id || m.no_sync != excluded) continue;
+            const bool confirms = confirming > 0 && state.sync->members.contains(m.id);
+            if (!confirms) worst = std::max(worst, std::optional(judge_absence(now, primary, m)));
+        }
+        if (worst) return worst;
     }
-    // Otherwise the settings ask for more standbys than there can be.
-    return has_standby ? std::optional(worst.value_or(severity_level::critical)) : std::nullopt;
+    return severity_level::critical;  // the settings ask for more standbys than there are
+}
+
+std::string describe_way_to_standby(const cluster_state& state) {
+    const auto excluded = std::ranges::find_if(state.members, [&](const member& m) {
+        return m.role == node_role::data && m.id != state.leader && m.no_sync;
+    });
+    if (excluded == state.members.end()) return "Start or join a standby";
+    return fmt::format(
+        R"(Run "replctl node set {} synchronous=on", or start or join another standby)",
+        excluded->name);
 }
 
 const activity streamed_restore{"archive", "keep streamed WAL restorable", "", true};
@@ -119,8 +131,9 @@ std::optional<diagnostic> judge_synchronous(const cluster_snapshot& now, const n
             "its lag.";
     if (found.severity == severity_level::critical)
         found.hint = fmt::format(
-            "Start or join a standby; synchronous replication then resumes automatically. To {}, "
+            "{}; synchronous replication then resumes automatically. To {}, "
             "run \"replctl cluster settings synchronous {}\".",
+            describe_way_to_standby(state),
             confirming == 0 ? "accept that a failover can lose commits" : "require fewer",
             confirming);
     return found;
@@ -156,7 +169,7 @@ SELECT json_build_object(
 
 std::vector<diagnostic> judge_configuration(const nlohmann::json& facts,
                                             const std::vector<postgres::config_error>& disabled,
-                                            const cluster_settings& settings) {
+                                            const cluster_state& state) {
     std::vector<diagnostic> found;
     const auto file_errors =
         api::decode<api::config_file_errors>(facts).value_or(api::config_file_errors());
@@ -178,7 +191,7 @@ std::vector<diagnostic> judge_configuration(const nlohmann::json& facts,
                          postgres::disabled_mark),
              "files"});
     const std::string place = text_in(facts, "local_commits");
-    if (settings.synchronous > 0 && !place.empty())
+    if (state.settings.synchronous > 0 && state.has_standby() && !place.empty())
         found.push_back({fmt::format("synchronous_commit is off or local ({}), so commits on this "
                                      "server do not wait for a synchronous standby",
                                      place),

@@ -33,7 +33,7 @@ void check_history(health_monitor& health, const cluster_state& state, node_id s
 [[nodiscard]] std::string configuration_question();
 [[nodiscard]] std::vector<diagnostic> judge_configuration(
     const nlohmann::json& facts, const std::vector<postgres::config_error>& disabled,
-    const cluster_settings& settings);
+    const cluster_state& state);
 
 // A subscription has its own synchronous_commit, which defaults to off. Its worker then confirms
 // rows to the publisher that no standby has, and after a failover they are never sent again.

@@ -253,13 +253,14 @@ task<void> server_inquiry::check_configuration() {
     for (const auto& line : *disabled) faulty_files_.insert(line.file);
     for (const auto& line : postgres::read_config_errors(member_of(facts, "errors")))
         faulty_files_.insert(line.file);
-    events_.health.set("files", judge_configuration(facts, *disabled, cluster_.state()->settings));
+    events_.health.set("files", judge_configuration(facts, *disabled, *cluster_.state()));
 }
 
 // In a session of its own, because the catalog may be locked.
 task<void> server_inquiry::check_subscriptions() {
-    const bool synchronous =
-        cluster_.state() != nullptr && cluster_.state()->settings.synchronous > 0;
+    const bool synchronous = cluster_.state() != nullptr &&
+                             cluster_.state()->settings.synchronous > 0 &&
+                             cluster_.state()->has_standby();
     // A successor estimates the loss from its own answer too, since these catalogs are replicated.
     if (!synchronous) weak_commits_.clear();
     const bool matters = synchronous && postmaster() != 0;

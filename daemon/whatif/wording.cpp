@@ -34,10 +34,6 @@ node_set unreachable_members(const forecast_input& input) {
     return ids;
 }
 
-bool has_standby_member(const cluster_state& state) {
-    return std::ranges::count(state.members, node_role::data, &member::role) > 1;
-}
-
 class row_writer {
 public:
     row_writer(const forecast_input& input, const loss_scenario& scenario,
@@ -371,7 +367,7 @@ std::string describe_sole_holder(const cluster_state& state) {
         why = "The server's own synchronous_standby_names is still in force";
     else if (required_standbys(state) > 0)
         why = "In a pause the primary may continue without its synchronous standbys";
-    else if (!has_standby_member(state))
+    else if (!state.has_standby())
         why = "Synchronous mode begins when a standby joins";
     return fmt::format("{}: only {} is certain to have every acknowledged commit.", why,
                        quoted_name(&state, state.leader));

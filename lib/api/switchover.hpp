@@ -19,6 +19,7 @@ struct switchover_response {
     std::optional<json> operation{};
     std::optional<std::chrono::seconds> at{};  // since 1970, if it is scheduled
     std::optional<std::chrono::milliseconds> interrupted{};
+    bool commits_blocked = false;  // they still are, so `interrupted` is a minimum
     std::optional<std::vector<std::string>> steps{};
 
     void fields(auto& field) {
@@ -26,7 +27,7 @@ struct switchover_response {
         API_FIELDS_IF_SET(already_done);
         if (already_done) return;
         API_FIELDS(from, checks, dry_run);
-        API_FIELDS_IF_SET(refused, operation, steps);
+        API_FIELDS_IF_SET(refused, operation, steps, commits_blocked);
         field.if_set("at_seconds", at);
         field.if_set("interrupted_ms", interrupted);
     }

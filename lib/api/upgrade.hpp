@@ -176,6 +176,7 @@ struct upgrade_response {
     std::optional<refusal> refused{};
     // Only after an upgrade.
     std::optional<std::chrono::milliseconds> interrupted{};
+    bool commits_blocked = false;  // they still are, so `interrupted` is a minimum
     std::string logs{};
     std::vector<std::string> warnings{};
 
@@ -184,7 +185,7 @@ struct upgrade_response {
         API_FIELDS_IF_SET(steps);
         if (steps) return field("node", node);
         API_FIELDS(to, primary, checks);
-        API_FIELDS_IF_SET(measured, refused);
+        API_FIELDS_IF_SET(measured, refused, commits_blocked);
         field.if_set("interrupted_ms", interrupted);
         if (!interrupted) return;
         API_FIELDS(logs, warnings);

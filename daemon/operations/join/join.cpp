@@ -7,6 +7,7 @@
 #include "async/name_resolver.hpp"
 #include "checks/reach.hpp"
 #include "config/endpoint.hpp"
+#include "core/placement.hpp"
 #include "core/quorum.hpp"
 #include "membership/after_patroni.hpp"
 #include "membership/entry.hpp"
@@ -458,13 +459,23 @@ std::optional<std::string> describe_commit_cost(const join_context& ctx) {
     const auto others = std::ranges::count_if(state->members, [&](const member& m) {
         return m.id != own->id && m.id != state->leader && m.may_be_synchronous();
     });
-    const bool is_needed = std::cmp_less(others, state->settings.synchronous);
+    const bool is_needed =
+        std::cmp_less(others, state->settings.synchronous) ||
+        (state->settings.survive == failure_domain::location && is_remote(*state, *own));
+    const std::string cost =
+        fmt::format("takes about {} ms longer, the round trip to {}",
+                    trip / std::chrono::milliseconds(1), ctx.cluster.quoted_name(state->leader));
+    if (is_needed)
+        return fmt::format(
+            "each commit {}; \"replctl cluster settings synchronous 0\" avoids that, but a "
+            "failover "
+            "can then lose commits",
+            cost);
     return fmt::format(
-        "each commit{} takes about {} ms longer, the round trip to {}; to avoid that at the risk "
-        "of losing commits in a failover to this node, run \"replctl cluster settings synchronous "
-        "0\"",
-        is_needed ? "" : " that waits for this standby", trip / std::chrono::milliseconds(1),
-        ctx.cluster.quoted_name(state->leader));
+        "a commit that no nearer standby confirms {}; \"replctl node set {} synchronous=off\" "
+        "avoids "
+        "that, but this node is then not promoted automatically",
+        cost, own->name);
 }
 
 task<join_reply> run_join(const join_context& ctx, node_role role, const api::join_options& request,

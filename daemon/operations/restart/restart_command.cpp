@@ -11,6 +11,7 @@
 #include "operations/refusal.hpp"
 #include "operations/restart/rolling_restart.hpp"
 #include "platform/host.hpp"
+#include "services/commit_waits.hpp"
 #include "services/gather.hpp"
 #include "services/limits.hpp"
 #include "services/releases.hpp"
@@ -174,6 +175,7 @@ task<restart_reply> handle_restart(const switchover_context& ctx, api::restart_r
         progress_reporter progress(ctx.host.loop.get_executor(), call.progress);
         progress.copy_to(status->progress);
         progress.at("checks", "checking all nodes");
+        co_await await_synchronous_standbys(ctx);
         restart_view view = co_await examine_cluster(ctx, request.pending);
         if (!ctx.cluster.leads() || !view.nodes.contains(view.primary))
             co_return error{errc::refused, "the primary changed during the checks", "",

@@ -178,7 +178,11 @@ task<result<void>> rolling_restart::wait_for_standbys(node_id catching_up) {
             const node_status* status = node_.peers.status(id);
             if (node_.cluster.find(id) == nullptr || journal_.delayed.contains(id)) continue;
             const lsn replay = status != nullptr ? status->replay : lsn{};
-            const bool behind = id == catching_up && replay < wal_end && !journal_.force;
+            // It can confirm commits in place of the standby that is stopped next.
+            const bool steps_in = effect == absence_effect::degrades &&
+                                  is_due_as_synchronous(*node_.cluster.state(), id);
+            const bool behind =
+                (id == catching_up || steps_in) && replay < wal_end && !journal_.force;
             if (streaming.contains(id) && !behind) continue;
             obstacle = streaming.contains(id)
                            ? fmt::format("{} has not caught up", node_.cluster.quoted_name(id))

@@ -208,7 +208,9 @@ task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id t
                                     cluster.quoted_name(cluster.leader())),
                         fmt::format("{} was not elected.", target),
                         "See \"replctl cluster explain\"."};
+    const boot_time writable_at = platform::boot_now();
     const auto blocked = co_await wait_for_commits(ctx, to, limit.at(), steps);
+    const duration outage = *interrupted + blocked.value_or(platform::boot_now() - writable_at);
     const auto has_vote = [&cluster] { return !single_vote_is_moving(*cluster.state()); };
     bool vote_stays = false;  // a primary of an older release does not move it
     if (!has_vote()) {
@@ -235,7 +237,8 @@ task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id t
                         "See \"replctl cluster explain\"."};
     if (!missing.contains(cluster.id())) co_await await_synchronous_standbys(ctx);
     response.operation = json(fmt::to_string(id));
-    if (blocked) response.interrupted = in_milliseconds(*interrupted + *blocked);
+    response.interrupted = in_milliseconds(outage);
+    response.commits_blocked = !blocked;
     response.steps = steps.lines();
     response.text = blocked
                         ? fmt::format("{} is the primary; writes were interrupted for about {} ms",

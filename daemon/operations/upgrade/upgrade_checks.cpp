@@ -70,8 +70,7 @@ private:
             add("synchronous", check_verdict::blocked,
                 "strict mode blocks all commits until a standby has been upgraded",
                 R"(Run "replctl cluster settings strict off" first, or use --force.)");
-        else if (state_.settings.synchronous > 0 &&
-                 std::ranges::count(state_.members, node_role::data, &member::role) > 1)
+        else if (state_.settings.synchronous > 0 && state_.has_standby())
             add("synchronous", check_verdict::warning,
                 "commits are asynchronous until a standby has been upgraded");
     }

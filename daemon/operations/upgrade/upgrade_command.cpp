@@ -229,7 +229,8 @@ private:
             summary.commits_blocked
                 ? "commits are still waiting for a synchronous standby"
                 : fmt::format("writes were interrupted for {} ms", interrupted.count()));
-        if (!summary.commits_blocked) reply->interrupted = interrupted;
+        reply->interrupted = interrupted;
+        reply->commits_blocked = summary.commits_blocked;
         reply->logs = upgrade_logs(node_.host, "upgrade").string();
         reply->warnings = summary.warnings;
         for (const std::string& text : summary.warnings)

@@ -73,7 +73,7 @@ TEST_CASE("an outage lasts until a waiting commit is released") {
 
 TEST_CASE("an outage includes the wait for the server's own list") {
     postgres::observation seen = primary_needing_n2();
-    seen.core.rule = commit_rule{.owners = true};
+    seen.core.rule = commit_rule{.standbys = {}, .owners = true};
     seen.core.owners_needed = 1;
     CHECK_FALSE(commit_watch().acknowledges(seen));
 }

@@ -18,7 +18,7 @@ struct dispatch_fixture : test::fake_node {
         config.node.name = "n1";
         cluster.seen.writable = true;
         peers.statuses[1].id = 1;
-        add_settings_command(table, cluster, services.peers);
+        add_settings_command(table, services);
         add_member_commands(table, services);
     }
 
