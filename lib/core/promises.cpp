@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/rules.hpp"
+#include "core/sync_set.hpp"
 
 namespace repld {
 
@@ -49,6 +50,11 @@ unsigned turned_away_by(node_id id, const node_set& own,
 
 bool asks_for_all(const cluster_state& value) {
     return in_force(rule::unsure_asks_everybody) && value.sync && value.sync->slack() == 0;
+}
+
+bool unsure_data_counts(const cluster_state& value, node_id id, node_id candidate) {
+    return asks_for_all(value) &&
+           !(id == value.leader && id != candidate && may_continue_alone(value));
 }
 
 timeline_id next_timeline(const cluster_state& value,

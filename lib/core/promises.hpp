@@ -45,6 +45,9 @@ template <class Answer>
 // S guarantees only the leader's data. A member whose data went back still counts here, unlike in a
 // set with slack (R25): without it q could never be reached.
 [[nodiscard]] bool asks_for_all(const cluster_state& value);
+// R25, R34: whether a member of S whose data may have gone back still counts for `candidate`. A
+// paused primary does not, because its lost WAL may be the only record of commits.
+[[nodiscard]] bool unsure_data_counts(const cluster_state& value, node_id id, node_id candidate);
 
 // R26: the number after the highest that any node has shown. `promises` has the candidate's own.
 // `forced_on`: the candidate, if it forces a quorum.

@@ -140,7 +140,8 @@ step situation::step_with_majority(node_id at) const {
             return has(r.shrunk_from) && (!abstains(id) || (r.held_is_read && has(*r.held)));
         };
         const auto of_set = [&](node_id id) {
-            const bool yes = holds(id) && (!reports_.at(id).unsure || asks_for_all(value()));
+            const bool yes =
+                holds(id) && (!reports_.at(id).unsure || unsure_data_counts(value(), id, at));
             return yes ? ballot_answer::yes : ballot_answer::no;
         };
         const bool holds_everything = value().leader == at && !own.unsure && holds(at);

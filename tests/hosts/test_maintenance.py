@@ -103,16 +103,9 @@ def test_all_hosts_shut_down_at_once(cluster, synchronous):
 
 @with_all
 def test_minor_upgrade_of_one_host_after_another(cluster):
-<<<<<<< HEAD
     for host in (cluster.primary(), cluster.standby()):
         outcome = outcome_of(cluster, lambda: host.run(UPGRADE))
         assert outcome.lost == 0 and outcome.pause < SWITCHOVER and runs_installed_binary(host)
-=======
-    with setting(cluster, "synchronous", 1, 1):
-        for host in (cluster.primary(), cluster.standby()):
-            outcome = outcome_of(cluster, lambda: host.run(UPGRADE))
-            assert outcome.lost == 0 and outcome.pause < SWITCHOVER and runs_installed_binary(host)
->>>>>>> 57f0456e (wip)
 
 
 @with_all

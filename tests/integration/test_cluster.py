@@ -49,6 +49,7 @@ def test_answers_have_every_field_of_the_released_commit(trio):
     primary = trio.primary()
     hosts = [primary, *(host for host in trio.hosts.values() if host is not primary)]
     assert answers.problems(hosts) == []
+    trio.set_synchronous(0)   # the mode in which the codes were recorded
     assert answers.http_problems(hosts, http.ask) == []
 
 

@@ -30,21 +30,16 @@ def sync_states(primary):
     return [state for state, in primary.sql("select sync_state from pg_stat_replication")]
 
 
-def shut_down(host):
-    host.replctl("node", "service", "--action", "stop")
-    host.stop_daemon()
-
-
 def test_a_standby_with_a_backlog_is_admitted_once_it_has_caught_up(new_lab):
     lab = new_lab().build(data=2, settings_=NO_TIMEOUT)
     primary, standby = roles(lab)
     with lab.writers([primary]) as record:
-        shut_down(standby)
+        primary.replctl("node", "drain", standby.name)
+        standby.replctl("node", "service", "--action", "stop")
         write_megabytes(primary, 30)
         limit_link(standby, "24mbit")
         moment = time.monotonic_ns()
-        lab.start_daemon(standby)
-        standby.replctl("node", "service", "--action", "start", check=False)
+        primary.replctl("node", "undrain", standby.name)
         lab.wait_synchronous(90)
         writes_continue(record, 1)
         assert record.longest_gap(since=moment).seconds < 3
@@ -103,8 +98,8 @@ def test_a_primary_that_continued_alone_is_not_replaced(new_lab):
     lab.network.cut_port(primary.name, standby.name, primary.port)
     primary.sql("create table alone as select 1 as n", deadline=30)
     primary.power_off()
-    lab.network.heal()
     holds_for(15, lambda: not lab.primaries([standby]), "the standby lacks that commit")
+    lab.network.heal()
     lab.start_daemon(primary)
     assert lab.wait_healthy(90).sql("select n from alone") == [(1,)]
 

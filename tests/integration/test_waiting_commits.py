@@ -71,8 +71,8 @@ def diverge(lab):
     old.sql("set synchronous_commit = local; insert into lost values (1); commit; begin; delete from orders; rollback; checkpoint",
             deadline=60)
     old.power_off()
-    lab.network.heal()
     wait_for(lambda: lab.primaries([new]), 60, "n2 is promoted")
+    lab.network.heal()   # not earlier: the kernel still has the unsent WAL
     return old, new
 
 
@@ -98,7 +98,7 @@ def test_a_former_primary_is_rewound_while_waiting_commits_hold_every_connection
     assert old.value("select count(*) from lost") == 0
     assert old.value("select count(*) from visits") == len(outcomes)
     assert wait_for(lambda: events(new, "lost_rows"), 30, "the lost row is reported")
-    assert [each["status"] for each in old.replctl("cluster", "lost", form="json").json["reports"]] == ["complete"]
+    assert [each["status"] for each in old.replctl("cluster", "lost", form="json").json["incidents"]] == ["complete"]
 
 
 def test_a_standby_is_cloned_while_waiting_commits_hold_every_connection(new_lab):

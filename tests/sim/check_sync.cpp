@@ -45,12 +45,12 @@ void world::check_sync_set() {
 }
 
 // Commits wait for fewer standbys than before, or than the register names, only after an event
-// has said so, and never from the promotion on.
+// has said so, and never from the promotion on. A single node has nothing to announce.
 void world::check_rule(host& h, const commit_rule& rule) {
     if (rule.hold || copied_ || !register_.committed()) return;
     const cluster_state& value = register_.committed()->value;
     const unsigned before = std::exchange(h.daemon.needed, rule.needed);
-    if (!value.sync || value.leader != h.id) return;
+    if (!value.sync || value.leader != h.id || !value.has_standby()) return;
     const auto standbys = static_cast<unsigned>(value.sync->members.size() - 1);
     const bool promoted = h.pg.is == condition::primary;
     const unsigned least =

@@ -29,6 +29,10 @@ bool vouches(const cluster_state& newest_value, const candidacy& c, const Answer
            locate(newest_value, c.position).counts;
 }
 
+bool is_discounted(const cluster_state& value, node_id id, node_id candidate, bool unsure) {
+    return unsure && asks_for_all(value) && !unsure_data_counts(value, id, candidate);
+}
+
 struct backing {
     ballot_answer says = ballot_answer::none;
     bool unsure = false;  // its data went back, or may have
@@ -75,8 +79,9 @@ vote_count::verdict vote_count::synchronous_agree(const candidacy& c, const clus
         const ballot_answer says = counts ? opinion_of(c, id, late) : ballot_answer::no;
         if (says != ballot_answer::yes) return says;
         if (id == config_.id) return has_shrunk(known) ? ballot_answer::no : says;
-        // A node whose server is down has not compared the positions (R15).
         const prevote_answer& o = c.opinions.at(id);
+        if (is_discounted(known, id, config_.id, o.unsure)) return ballot_answer::no;
+        // A node whose server is down has not compared the positions (R15).
         const bool has_compared = o.can_serve && !o.shrunk_from.end.valid();
         return has_compared || vouches(known, c, o) ? says : ballot_answer::no;
     });
@@ -133,6 +138,8 @@ ballot_answer vote_count::counts_for_sync(const cluster_state& newest_value, con
     const promise_answer& p = it->second;
     if (!p.promised || may_follow_renumbered(newest_value, p)) return ballot_answer::no;
     if (p.voided != 0 && !asks_for_all(newest_value)) return ballot_answer::no;
+    if (is_discounted(newest_value, id, config_.id, p.unsure || p.voided != 0))
+        return ballot_answer::no;
     if (!in_force(rule::candidate_measures_itself)) return ballot_answer::yes;
     return vouches(newest_value, c, p) ? ballot_answer::yes : ballot_answer::no;
 }

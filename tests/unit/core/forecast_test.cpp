@@ -91,9 +91,10 @@ TEST_CASE("forecast: degrade_delay runs during the failover, but only for a lost
     REQUIRE(w.run_until([&] { return w.value(1).sync && w.value(1).sync->slack() == 2; }));
     w.run_for(1s);
     forecast_input input = readiness_of_all(w);
-    CHECK(forecast_loss(input, {1}).downtime == 10s);
+    CHECK(forecast_loss(input, {1}).downtime == 6s);  // a failed primary is not waited for (R56)
+    CHECK(forecast_loss(input, {1, 3}).downtime == 10s);
     input.current.value.settings.degrade_delay = 3s;
-    CHECK(forecast_loss(input, {1}).downtime == 6s);
+    CHECK(forecast_loss(input, {1, 3}).downtime == 6s);
     input.nodes[2].cannot_follow = {3};
     input.nodes[3].cannot_follow = {2};
     CHECK(forecast_loss(input, {1}).downtime == 9s);

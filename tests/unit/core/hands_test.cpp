@@ -217,6 +217,12 @@ TEST_CASE("R28 commits are held while the beginning of synchronous mode finds no
         const auto* sent = n.last<accept>(1);
         return sent != nullptr && sent->value.sync.has_value();
     };
+    // R57: it begins once the server has shown that it has no list of its own.
+    server_observation seen;
+    seen.state = server_state::primary;
+    seen.position = at_lsn(5000, n.daemon.state()->last_timeline());
+    seen.rule = commit_rule{};
+    n.see(seen);
     for (int i = 0; i < 5 && !begins(); ++i) n.grant_as(1);
     // The first value with a synchronous set is on its way, and nobody answers any more.
     REQUIRE(begins());

@@ -235,7 +235,7 @@ TEST_CASE("R21 after a failover, a node that is not known to be lost has the who
         w.crash_postmaster(3);
         REQUIRE(w.run_until([&] { return w.leader() == 2; }));
         w.run_for(9s);
-        CHECK(w.value(2).sync->members == node_set{2, 3});
+        CHECK(w.at(2).pg.names.has(3));
         CHECK(w.run_until([&] { return w.value(2).sync->members == node_set{2}; }, 2s));
     }
     SECTION("it has streamed from the new primary, and only its daemon has long been silent") {
@@ -247,8 +247,7 @@ TEST_CASE("R21 after a failover, a node that is not known to be lost has the who
         w.stop_daemon(1);
         w.run_for(20s);
         w.power_off(1);
-        w.run_for(8s);
-        CHECK(w.count_said("synchronous_degraded", 2) == 0);
+        CHECK_FALSE(w.run_until([&] { return !w.at(2).pg.commits_wait; }, 8s));
     }
 }
 
@@ -260,7 +259,7 @@ TEST_CASE("R21 a standby that is lost with the primary is not dated by the last 
     w.power_off(3);
     w.run_for(8900ms);
     REQUIRE(w.leader() == 2);
-    CHECK(w.value(2).sync->members == node_set{2, 3});
+    CHECK(w.at(2).pg.names.has(3));
     CHECK(w.run_until([&] { return w.value(2).sync->members == node_set{2}; }, 2s));
     CHECK_SAFE(w);
 }

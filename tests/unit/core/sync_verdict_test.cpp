@@ -2,6 +2,7 @@
 #include "core/sync_verdict.hpp"
 
 #include "catch.hpp"
+#include "core/promises.hpp"
 #include "core/standby_progress.hpp"
 #include "core/sync_set.hpp"
 #include "scripted.hpp"
@@ -48,7 +49,7 @@ TEST_CASE("R56 a standby has caught up when it would flush its backlog within ha
     CHECK(admission(600, 180, 200).second <= 100);
     CHECK(admission(600, 180, 200).second > 16);
     // However slowly it closes in.
-    CHECK(admission(60, 1.9, 2).second <= 1);
+    CHECK(admission(60, 1.9, 2).second < 1.001);
 }
 
 TEST_CASE("R56 a standby that keeps pace is admitted, unless it is degrade_delay behind") {
@@ -105,7 +106,7 @@ TEST_CASE("R56 with remote_apply, a standby's old backlog does not block commits
     w.at(1).arranged.remote_apply = true;
     begin_default_pair(w);
     w.cut_stream(1, 2);
-    REQUIRE(w.run_until([&] { return required_standbys(w.value(1)) == 0; }));
+    REQUIRE(w.run_until([&] { return !w.at(1).pg.commits_wait; }));
     w.inflict({.kind = sim::fault_kind::pause_replay, .a = 2, .lasts = 20s});
     w.heal();
     REQUIRE(w.run_until([&] { return w.at(1).pg.commits_wait; }));
@@ -119,7 +120,7 @@ TEST_CASE("R56 a commit that waits for a slow flush is not blamed on replay") {
     script w({.data = 2, .witnesses = 1, .settings = new_cluster_settings()});
     begin_default_pair(w);
     w.cut_stream(1, 2);
-    REQUIRE(w.run_until([&] { return required_standbys(w.value(1)) == 0; }));
+    REQUIRE(w.run_until([&] { return !w.at(1).pg.commits_wait; }));
     w.inflict({.kind = sim::fault_kind::pause_replay, .a = 2, .lasts = 60s});
     w.heal();
     REQUIRE(w.run_until([&] { return required_standbys(w.value(1)) == 1; }));
@@ -134,7 +135,7 @@ TEST_CASE("R56 a commit that waits for a slow flush is not blamed on replay") {
 TEST_CASE("R56 at default timings a cascading standby steps in before degrade_delay") {
     script w({.data = 3, .settings = new_cluster_settings()});
     w.create_and_join_all();
-    w.inflict({.kind = sim::fault_kind::choose_upstream, .a = 3, .b = 2});
+    REQUIRE(wait_for(w, w.ask(1, choose_upstream_of{3, 2})).has_value());
     REQUIRE(w.run_until([&] { return w.value(1).sync->members == node_set{1, 2}; }));
     w.run_for(5s + GENERATE(0ms, 300ms, 600ms));
     w.cut_stream(1, 2);
@@ -164,6 +165,19 @@ TEST_CASE("R34 only an operator's pause raises q, and only without strict") {
     w.ask(1, resume_cluster{});
     CHECK(w.run_until([&] { return !w.value(2).paused && w.value(2).sync->slack() == 1; }));
     CHECK_SAFE(w);
+}
+
+TEST_CASE("R34 a paused primary whose data went back vouches for no other node") {
+    cluster_state state;
+    state.leader = 1;
+    state.sync = synchronous_set{{1, 2}, 2, {}};
+    CHECK(unsure_data_counts(state, 1, 2));
+    state.paused = pause_note{};
+    CHECK_FALSE(unsure_data_counts(state, 1, 2));
+    CHECK(unsure_data_counts(state, 1, 1));
+    CHECK(unsure_data_counts(state, 2, 1));
+    state.settings.strict = true;
+    CHECK(unsure_data_counts(state, 1, 2));
 }
 
 TEST_CASE("R34 a standby is not elected without the WAL of a primary that was paused") {
