@@ -122,8 +122,8 @@ std::vector<move_step> make_patroni_steps(const patroni_cluster& cluster, const 
     // The first standby that joins is synchronous until the tags are applied.
     std::vector<std::size_t> order(plan.files.size());
     std::iota(order.begin(), order.end(), 0);
-    std::ranges::stable_partition(
-        order, [&](std::size_t i) { return !tags_of(cluster.members[i].conf).nosync; });
+    std::stable_partition(order.begin(), order.end(),
+                          [&](std::size_t i) { return !tags_of(cluster.members[i].conf).nosync; });
     for (const std::size_t i : order) {
         const patroni_member& m = cluster.members[i];
         if (m.is_primary) continue;

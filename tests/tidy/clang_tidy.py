@@ -21,7 +21,7 @@ import time
 
 from tree import CPP, skipped
 
-BASE = "958a9687"
+BASE = "e932b505"
 MAJOR = 14
 SECONDS = 1800
 # The analyzer doubles the time, and clang 14 misjudges coroutines with it; whole builds run it. A batch includes .cpp files.

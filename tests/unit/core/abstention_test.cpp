@@ -98,10 +98,7 @@ TEST_CASE("R42 no server is killed for a disk stall unless that helps") {
     // The primary has no alternative, and the standby has a primary.
     REQUIRE(w.set("failover", "manual"));
     const node_id stalled = GENERATE(1U, 2U);
-    w.inflict({.kind = sim::fault_kind::server_quirk,
-               .a = stalled,
-               .lasts = 150s,
-               .amount = static_cast<int>(sim::quirk::stalled_disk)});
+    w.at(stalled).quirk_ends[sim::quirk::stalled_disk] = w.now() + 150s;
     CHECK_FALSE(w.run_until([&] { return !w.at(stalled).pg.runs(); }, 160s));
     CHECK_SAFE(w);
 }

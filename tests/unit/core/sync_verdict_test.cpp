@@ -107,7 +107,7 @@ TEST_CASE("R56 with remote_apply, a standby's old backlog does not block commits
     begin_default_pair(w);
     w.cut_stream(1, 2);
     REQUIRE(w.run_until([&] { return !w.at(1).pg.commits_wait; }));
-    w.inflict({.kind = sim::fault_kind::pause_replay, .a = 2, .lasts = 20s});
+    w.at(2).pg.replay_paused_until = w.now() + 20s;
     w.heal();
     REQUIRE(w.run_until([&] { return w.at(1).pg.commits_wait; }));
     CHECK(w.run_until([&] { return !w.at(1).pg.commits_wait; }, 1500ms));
@@ -121,13 +121,18 @@ TEST_CASE("R56 a commit that waits for a slow flush is not blamed on replay") {
     begin_default_pair(w);
     w.cut_stream(1, 2);
     REQUIRE(w.run_until([&] { return !w.at(1).pg.commits_wait; }));
-    w.inflict({.kind = sim::fault_kind::pause_replay, .a = 2, .lasts = 60s});
+    w.at(2).pg.replay_paused_until = w.now() + 60s;
     w.heal();
     REQUIRE(w.run_until([&] { return required_standbys(w.value(1)) == 1; }));
-    if (GENERATE(false, true))
-        w.inflict({.kind = sim::fault_kind::narrow_stream, .a = 2, .lasts = 60s, .amount = 1});
-    else
-        w.inflict({.kind = sim::fault_kind::cut_stream, .a = 1, .b = 2, .lasts = 3s});
+    SECTION("the link is slow") {
+        w.at(2).wal_per_second = 5000;
+        w.at(2).narrow_until = w.now() + 60s;
+    }
+    SECTION("the standby reconnects") {
+        w.cut_stream(1, 2);
+        w.run_for(3s);
+        w.heal();
+    }
     CHECK_FALSE(w.run_until([&] { return !w.at(1).pg.commits_wait; }, 15s));
     CHECK_SAFE(w);
 }
