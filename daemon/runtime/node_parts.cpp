@@ -28,6 +28,7 @@
 #include "parameters/parameter_command.hpp"
 #include "parameters/sync.hpp"
 #include "probes/limit_overrides.hpp"
+#include "probes/reconnect.hpp"
 #include "security/secret_commands.hpp"
 #include "status/http.hpp"
 #include "whatif/whatif.hpp"
@@ -171,6 +172,7 @@ void node_parts::start_loops() {
     run(slots.run());
     run(watch_patroni_slots({services, slots}));
     run(upstream.run());
+    run(hasten_reconnects(services));
     run(watch_planned_switchovers(services));
     run(trials.run());
     run(own_fitness.run());

@@ -33,9 +33,11 @@ const node_status* status_now(const node_services& node, node_id id, const node_
 
 bool may_become_synchronous(const node_services& node, node_id standby, duration waited) {
     const cluster_state* const state = node.cluster.state();
-    if (node.host.stopped() || state == nullptr || node.cluster.leader() == 0 ||
-        !is_due_as_synchronous(*state, standby))
-        return false;
+    if (node.host.stopped() || state == nullptr || node.cluster.leader() == 0) return false;
+    // R25: the primary has yet to learn of a clone or rewind, and will then readmit this node.
+    const bool is_void = standby == node.cluster.id() && node.cluster.durable().voided != 0 &&
+                         state->sync && state->sync->members.contains(standby);
+    if (!is_void && !is_due_as_synchronous(*state, standby)) return false;
     if (state->sync && state->sync->keeps_owners_list && waited >= own_list_limit) return false;
     const node_status own = node.peers.own_status();
     const node_status* const status = status_now(node, standby, own);

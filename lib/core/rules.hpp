@@ -102,7 +102,7 @@ enum class rule {
     repairs_bounded,               // R25 Void data: a repair that has not helped is not repeated
     limits_follow_pace,            // R53 Limits follow measured speed
     grants_while_writing,          // R6 Granting a lease: it does not wait for a new value
-    delay_spans_failover,          // R21 Three steps: degrade_delay does not start again
+    delay_spans_failover,          // R56 Who is waited for: degrade_delay does not start again
     guard_shuts_down,              // R30 Guard: a fast shutdown first, if no daemon runs
     held_wal_kept,                 // R43 An exit from every state: WAL within reach is kept
     confirmed_wal_required,        // R54 Confirmed WAL: no candidate without it
@@ -121,8 +121,8 @@ enum class rule {
     pause_asks_all,                // R34 Pause: it takes the first step of R21
     paused_continues_alone,        // R34 Pause: so that the second one needs no majority
     owners_list_kept,              // R57 Adoption never weakens a server
-    stall_is_no_hang,              // R42 Progress: a stalled server gets all of recovery_limit
-    hung_standby_restarted,        // R15 Position: also while no election waits for it
+    stall_is_no_hang,              // R42 Deadlines follow progress: a stall gets recovery_limit
+    hung_standby_restarted,        // R15 Position known: also while no election waits for it
     learns_committed_only,  // R9 Wait after a start: meanwhile it takes only committed values
     count_
 };

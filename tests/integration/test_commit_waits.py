@@ -92,6 +92,15 @@ def test_a_failed_primary_is_not_waited_for(new_lab, failure):
     assert record.lost(new) == []
 
 
+def test_commits_do_not_wait_for_the_standbys_next_attempt_after_a_restart_in_place(new_lab):
+    lab = new_lab().build(data=2, settings_=NO_TIMEOUT, options={"postgres": {"wal_retrieve_retry_interval": "100s"}})
+    primary, _ = roles(lab)
+    primary.replctl("cluster", "pause")
+    primary.replctl("node", "service", "--action", "restart", limit=120)
+    primary.sql("create table confirmed (n int)", deadline=20)
+    assert sync_states(primary) == ["quorum"]
+
+
 def test_a_primary_that_continued_alone_is_not_replaced(new_lab):
     lab = new_lab().build(data=2, settings_=PATIENT)
     primary, standby = roles(lab)

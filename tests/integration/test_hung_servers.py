@@ -38,6 +38,10 @@ def stop_walreceiver(host):
     processes.send(process(host, "walreceiver"), signal.SIGSTOP)
 
 
+def stop_checkpointer(host):
+    processes.send(process(host, "checkpointer"), signal.SIGSTOP)
+
+
 def hang_in_shutdown(host):
     processes.send(process(host, "checkpointer"), signal.SIGSTOP)
     processes.send(host.postmaster(), signal.SIGINT)
@@ -55,7 +59,7 @@ def hang_before_listening(host):
     host.lab.start_daemon(host)
 
 
-HANGS = [stop_postmaster, stop_walreceiver, hang_in_shutdown, hang_before_listening]
+HANGS = [stop_postmaster, stop_walreceiver, stop_checkpointer, hang_in_shutdown, hang_before_listening]
 
 
 @pytest.mark.parametrize("hang", HANGS)

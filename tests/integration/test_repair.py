@@ -307,6 +307,7 @@ def test_a_node_votes_during_a_long_repair(new_lab, restarted):
         os.unlink(gate + ".waits")
         lab.start_daemon(slow)
         wait_for(lambda: os.path.exists(gate + ".waits"), 30, "the command runs again")
+    wait_for(lambda: lab.glance(lab["n2"])["synchronous"]["standbys"] == ["n2"], 30, "n2 has the commits that n3 has given up")
     lab["n1"].power_off()
     wait_for(lambda: lab.primaries([lab["n2"]]), 30, "a failover")
     settings.write_file(gate, "")

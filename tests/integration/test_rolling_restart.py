@@ -119,9 +119,9 @@ def test_raised_and_lowered_at_once_with_strict_synchronous_commits(trio):
     (connections,), (locks,) = values(trio, "max_connections"), values(trio, "max_locks_per_transaction")
     primary.replctl("cluster", "settings", "synchronous", "2")
     try:
+        primary.replctl("cluster", "settings", "strict", "on")
         wait_for(lambda: "synchronous" in primary.replctl("cluster", "restart", "--dry-run", check=False).err, 30, "it is refused")
         primary.replctl("cluster", "settings", "synchronous", "1")
-        primary.replctl("cluster", "settings", "strict", "on")
         primary.replctl("cluster", "parameter", "max_connections", str(connections + 5))
         primary.replctl("cluster", "parameter", "max_locks_per_transaction", str(locks - 5))
         with known_to_repld(trio, primary) as pooler, Load(trio, pooler) as load:

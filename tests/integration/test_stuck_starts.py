@@ -253,7 +253,7 @@ def test_a_pid_reused_by_a_thread_of_repld_does_not_prevent_a_start(duo):
 
 def test_a_rewind_that_never_began_does_not_keep_the_server_down(new_lab):
     lab = new_lab()
-    lab.build(data=2, settings_={**PATIENT, "max_lag": "10GB"})
+    lab.build(data=2, settings_={**PATIENT, "max_lag": "10GB", "synchronous": "0"})   # a list would need the checkpointer
     old, new = paired.roles(lab)
     # Without a checkpoint on the new timeline, the rewind waits.
     os.kill(new.value("select pid from pg_stat_activity where backend_type = 'checkpointer'"), signal.SIGSTOP)

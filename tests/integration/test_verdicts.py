@@ -130,11 +130,13 @@ def test_a_read_only_target_blocks_a_switchover(new_lab):
 
 def test_stalled_replay_is_reported(new_lab):
     lab = pair(new_lab)
+    lab["n1"].replctl("cluster", "pause")   # or the hung standby is restarted
     startup = lab["n2"].value("select pid from pg_stat_activity where backend_type = 'startup'")
     processes.send(startup, signal.SIGSTOP)
     lab["n1"].sql("insert into kept values (2)")
     wait_for(lambda: [each for each in lab.glance(lab["w"])["warnings"] if each["check"] == "replay"], 120, "a warning")
     processes.send(startup, signal.SIGCONT)
+    lab["n1"].replctl("cluster", "resume")
     lab.wait_healthy(60)
 
 

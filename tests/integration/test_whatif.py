@@ -131,7 +131,8 @@ def test_the_outage_includes_the_wait_for_a_synchronous_standby(new_lab):
         waited = time.monotonic() - lost
     for host in (n2, w):
         reported = wait_for(lambda host=host: summary(host).get("commit_outage_seconds"), 20, f"{host.name} knows the outage")
-        assert abs(reported - waited) < 2 and reported > summary(host)["outage_seconds"] + 1
+        assert abs(reported - waited) < 2 and reported > summary(host)["promotion_seconds"] + 1
+        assert summary(host)["outage_seconds"] == reported
 
 
 def test_explain_does_not_call_blocked_commits_writable(trio):

@@ -45,7 +45,7 @@ void world::check_sync_set() {
 }
 
 // Commits wait for fewer standbys than before, or than the register names, only after an event
-// has said so, and never from the promotion on. A single node has nothing to announce.
+// has said so, and before the promotion only with q = |S|. A single node has nothing to announce.
 void world::check_rule(host& h, const commit_rule& rule) {
     if (rule.hold || copied_ || !register_.committed()) return;
     const cluster_state& value = register_.committed()->value;
@@ -56,7 +56,7 @@ void world::check_rule(host& h, const commit_rule& rule) {
     const unsigned least =
         std::min(value.settings.synchronous, std::max(standbys, promoted ? before : 0));
     if (rule.needed >= value.settings.synchronous) h.daemon.is_degraded = false;
-    if (rule.needed < least && !(h.daemon.is_degraded && promoted))
+    if (rule.needed < least && !(h.daemon.is_degraded && (promoted || value.sync->slack() == 0)))
         find(checker::invariant_sync_set,
              h.name + " lets commits wait for " + std::to_string(rule.needed) +
                  " standbys instead of " + std::to_string(least) + ", unannounced");

@@ -83,8 +83,20 @@ void commit_rules::begin_change(const commit_rule& rule) {
 bool commit_rules::fits_promotion() {
     const cluster_state& value = *rounds_.committed();
     const bool manages = value.sync && !value.sync->keeps_owners_list;
-    const commit_rule wanted = manages ? matching_rule(*value.sync, config_.id, least_needed(value))
-                                       : asynchronous_rule(false);
+    commit_rule wanted = manages ? matching_rule(*value.sync, config_.id, least_needed(value))
+                                 : asynchronous_rule(false);
+    // Without a session, a list cannot be seen in effect. If it would be emptied right after the
+    // promotion anyway, the first two steps of R21 come before it.
+    if (manages && server_.without_session && standbys_.leaves_out_only_standby()) {
+        if (rounds_.proposal()) return false;
+        if (value.sync->slack() > 0) {
+            cluster_state next = value;
+            next.sync->quorum += next.sync->slack();
+            rounds_.propose(std::move(next), {});
+            return false;
+        }
+        wanted = {};
+    }
     if (!in_force(rule::rule_before_promotion)) return true;
     if (in_effect_ == wanted) return true;
     if (!manages && !uncertain_) {

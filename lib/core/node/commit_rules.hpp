@@ -33,6 +33,8 @@ public:
     // R20: a promoted server acknowledges commits by its configuration, so that must be right
     // before. False: it is being changed.
     [[nodiscard]] bool fits_promotion();
+    // A change has begun, and has not been seen in effect.
+    [[nodiscard]] bool is_changing() const { return uncertain_; }
     // True when the new rule is in effect.
     bool done(const set_commit_rule& task, const server_task_done& e);
     // Asynchronous mode: commits wait for nothing, or all of them are held.

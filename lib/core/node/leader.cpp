@@ -205,7 +205,8 @@ void leader::check_lease() {
         std::max<duration>(elect_limit, rounds_.sent_value().settings.lease_duration);
     if (reign_.is(reign::phase::electing) && !writable && (quiet || patient)) {
         // Nothing is writable, so nothing has to be fenced; the ballot is given back.
-        if (!patient)
+        const bool holds_lease = end && now_ < *end;
+        if (!patient && !(holds_lease && primary_.outwaits_rule_change(overdue)))
             end_election();
         else if (!rounds_.committed() && overdue > elect_limit && in_force(rule::prepare_again))
             next_.ask();  // R11, second half

@@ -83,6 +83,15 @@ void primary::promote_when_safe() {
                                  knows_file ? written->archived : "", reach_});
 }
 
+// A checkpointer that is syncing applies no list. Another election would only add to that wait.
+bool primary::outwaits_rule_change(duration waited) const {
+    if (!rounds_.committed() || !rules_.is_changing() || server_.state != server_state::standby ||
+        server_.hangs)
+        return false;
+    const auto limit = disk_stall_limit(rounds_.sent_value().settings);
+    return waited < limit.value_or(promote_limit) && !fastest_alternative(std::nullopt);
+}
+
 bool primary::promoted(const server_task_done& e) {
     if (!reign_.is(reign::phase::promoting)) return false;
     timeline_ = e.timeline;

@@ -26,6 +26,9 @@ public:
     [[nodiscard]] const wal_position& fork() const { return fork_; }
     [[nodiscard]] timeline_id timeline() const { return timeline_; }
 
+    // R42: a promotion that has waited so long for its commit rule is not abandoned yet.
+    [[nodiscard]] bool outwaits_rule_change(duration waited) const;
+
     // After each look at it. True when it is the writable primary that it should be.
     bool look();
     void started_again(const server_task_done& e);

@@ -214,6 +214,21 @@ sync_facts standby_watch::gather_facts(node_id id, record& its) {
     return f;
 }
 
+bool standby_watch::leaves_out_only_standby() {
+    const cluster_state& agreed = *rounds_.committed();
+    record* former = nullptr;
+    for (const member& m : agreed.members) {
+        if (m.id == config_.id || !m.may_be_synchronous()) continue;
+        former = &records_[m.id];
+        if (former->was_primary != sync_facts::predecessor::failed) return false;
+        record trial = *former;  // the delay does not begin yet
+        const auto verdicts = judge_standbys(agreed.settings, {gather_facts(m.id, trial)});
+        if (agreed.settings.strict || verdicts.front() != sync_verdict::left_out) return false;
+    }
+    if (former != nullptr) former->left_out = true;
+    return former != nullptr;
+}
+
 std::vector<standby_choice> standby_watch::judge(const commit_rule& in_effect) {
     const cluster_state& agreed = *rounds_.committed();
     std::vector<standby_choice> choices;

@@ -27,6 +27,8 @@ public:
     void look(const std::optional<commit_rule>& in_effect, lsn end);
     // The input of choose_target(). Precondition: a value is committed.
     [[nodiscard]] std::vector<standby_choice> judge(const commit_rule& in_effect);
+    // Before a promotion: true if the only standby is a failed primary, and R56 leaves it out.
+    [[nodiscard]] bool leaves_out_only_standby();
     [[nodiscard]] bool is_stalled(node_id standby) const;
     void wake(alarm& next) const;
 

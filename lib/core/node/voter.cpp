@@ -503,6 +503,13 @@ void voter::hear(const envelope& from, const accept& m) {
                             fmt::format("it already has version {} of the cluster state",
                                         durable_.accepted->value.version));
     last_round_ = {m.under, m.round};
+    // R25: a later proposal shows that the value which records this node's loss is committed.
+    if (const auto& last = durable_.accepted; last && last->under == m.under && last->value.sync &&
+                                              last->value.version < m.value.version) {
+        const auto& readmitted = last->value.sync->readmitted;
+        if (const auto known = readmitted.find(config_.id); known != readmitted.end())
+            postgres_.forget_void(last->value, known->second);
+    }
     accept_value(m);
     note_contact(from, m.under, m.report, 0);
     grant(from.from, m.under, m.round, m.token, now_, accepted_sequence_);

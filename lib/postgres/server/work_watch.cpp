@@ -34,6 +34,7 @@ bool work_watch::begin_sample(process_life postmaster, work_signs::phase phase, 
         signs_.still_for = {};
         still_since_ = {};
     }
+    if (postmaster != postmaster_) checkpointer_ = 0;
     postmaster_ = postmaster;
     signs_.in = phase;
     const boot_time now = platform::boot_now();
@@ -98,8 +99,14 @@ work_signs work_watch::of_standby(process_life postmaster, pid_t startup, pid_t 
     if (!begin_sample(postmaster, work_signs::phase::standby, false)) return signs_;
     // Replay has many reasons to wait, and a standby confirms commits meanwhile.
     const bool replay_held = add_process(startup) == process_wait::held;
+    // It has to apply the commit rule before a promotion.
+    if (checkpointer_ == 0 || !rest_of(checkpointer_)) {
+        const auto found = find_child(postmaster.pid, server_role::checkpointer);
+        checkpointer_ = found ? found->pid : 0;
+    }
+    const bool checkpointer_held = add_process(checkpointer_) == process_wait::held;
     const bool receiver_blocked = stays_in_call(walreceiver);
-    return end_sample(replay_held || receiver_blocked);
+    return end_sample(replay_held || checkpointer_held || receiver_blocked);
 }
 
 }  // namespace repld::postgres

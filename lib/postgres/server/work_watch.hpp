@@ -41,6 +41,7 @@ private:
     work_signs signs_{};
     boot_time sampled_at_{};
     boot_time still_since_{};  // zero: the work advances
+    pid_t checkpointer_ = 0;
     pid_t sleeper_ = 0;
     std::uint64_t sleeps_ = 0;
 };

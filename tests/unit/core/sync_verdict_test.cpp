@@ -149,6 +149,29 @@ TEST_CASE("R56 at default timings a cascading standby steps in before degrade_de
     CHECK_SAFE(w);
 }
 
+TEST_CASE("R56 a standby without a session is promoted without a list") {
+    script w({.data = 2, .witnesses = 1, .settings = new_cluster_settings()});
+    begin_default_pair(w);
+    w.at(2).pg.shut_out_until = w.now() + 1h;
+    w.power_off(1);
+    REQUIRE(w.run_until([&] { return w.at(2).pg.writes(); }));
+    CHECK_FALSE(w.at(2).pg.commits_wait);
+    CHECK(w.value(2).sync->slack() == 0);
+    CHECK(w.count_said("synchronous_degraded", 2) == 1);
+    CHECK_SAFE(w);
+}
+
+TEST_CASE("R25 a readmitted standby can take over as soon as the cluster state says so") {
+    script w({.data = 2, .witnesses = 1, .settings = new_cluster_settings()});
+    begin_default_pair(w);
+    w.ask(2, rejoin_now{.afresh = true});
+    REQUIRE(w.run_until([&] { return w.value(2).sync->slack() == 0; }));
+    REQUIRE(w.run_until([&] { return w.value(2).sync->slack() == 1; }));
+    w.power_off(1);
+    CHECK(w.run_until([&] { return w.leader() == 2; }));
+    CHECK_SAFE(w);
+}
+
 TEST_CASE("R34 only an operator's pause raises q, and only without strict") {
     const bool strict = GENERATE(false, true);
     const nonce work = GENERATE(0U, 7U);
