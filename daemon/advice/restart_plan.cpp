@@ -137,9 +137,10 @@ private:
         const absence_effect effect = effect_of_absence(state_, streaming, id);
         if (effect == absence_effect::degrades)
             add("synchronous", finding_verdict::warning,
-                fmt::format("commits continue with fewer than {} synchronous standby(s) while {} "
-                            "restarts",
-                            state_.settings.synchronous, name(id)));
+                fmt::format("commits continue {} while {} restarts",
+                            state_.settings.synchronous == 1 ? "without a synchronous standby"
+                                                             : "with too few synchronous standbys",
+                            name(id)));
         if (effect == absence_effect::blocks) {
             add("synchronous",
                 view_.allow_degraded ? finding_verdict::warning : finding_verdict::blocked,

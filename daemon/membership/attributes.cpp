@@ -93,10 +93,13 @@ std::vector<std::string> lost_protection(const cluster_state& before, const clus
     const auto synchronous = [](const member& m) { return m.may_be_synchronous(); };
     const std::size_t left = count_standbys(after, synchronous);
     if (left < after.settings.synchronous && left < count_standbys(before, synchronous))
-        notices.push_back(fmt::format(
-            "\"synchronous\" is {}, but only {} nodes can be synchronous standbys; commits {}",
-            after.settings.synchronous, left,
-            after.settings.strict ? "block" : "continue with fewer"));
+        notices.push_back(
+            fmt::format("\"synchronous\" is {}, but {} can be synchronous; commits {}",
+                        after.settings.synchronous,
+                        left == 0 ? "no standby" : fmt::format("only {} of the standbys", left),
+                        after.settings.strict ? "block"
+                        : left == 0           ? "continue without one"
+                                              : "continue with fewer"));
     if (const auto gap = similar_locations(after)) notices.push_back(gap->text);
     for (const placement_gap& gap : topology_gaps(after)) notices.push_back(gap.text);
     return notices;

@@ -67,6 +67,25 @@ def test_a_slow_standby_stays_synchronous_and_a_silent_one_does_not(new_lab):
     assert primary.replctl("cluster", "show", check=False).code == 25
 
 
+def test_a_standby_that_returns_briefly_and_is_lost_again_is_not_waited_for(new_lab):
+    """After https://github.com/patroni/patroni/issues/3468."""
+    lab = new_lab().build(data=3, settings_=PATIENT)
+    lab.set_synchronous(2)
+    primary, flapping = lab["n1"], lab["n3"]
+    with lab.writers([primary]) as record:
+        for _ in range(2):
+            flapping.power_off()
+            primary.sql("select pg_logical_emit_message(true, 'lab', '')", deadline=DEGRADE_DELAY + 5)
+            lab.start_daemon(flapping)
+            wait_for(lambda: len(sync_states(primary)) == 2, 30, "it is connected")
+        flapping.power_off()
+        primary.sql("select pg_logical_emit_message(true, 'lab', '')", deadline=DEGRADE_DELAY + 5)
+        assert sync_states(primary) == ["quorum"]
+    lab.start_daemon(flapping)
+    lab.wait_healthy(60)
+    assert record.lost(lab["n2"]) == []
+
+
 def test_a_standby_that_cannot_start_is_not_waited_for(new_lab):
     lab = new_lab().build(data=2, settings_=NO_TIMEOUT)
     primary, standby = roles(lab)

@@ -187,7 +187,8 @@ def test_a_standby_receives_a_damaged_record_again(new_lab):
 
 
 def test_a_standby_whose_start_waits_for_missing_wal_does_not_prevent_a_failover(new_lab):
-    lab = build(new_lab, 3, SETTINGS)
+    """In synchronous mode it does, because the missing WAL may have been the only copy of a commit."""
+    lab = build(new_lab, 3, {**SETTINGS, "synchronous": "0"})
     old, new, short = lab.hosts.values()
     old.sql("checkpoint")
     old.sql("select pg_switch_wal()")

@@ -123,7 +123,9 @@ def test_the_outage_includes_the_wait_for_a_synchronous_standby(new_lab):
     wait_for(lambda: whatif(w, "--lose", "n1")["rows"][0]["verdict"] == "automatic", 30, "a failover is possible")
     with lab.writers() as record:
         wait_for(lambda: record.acknowledged("n1"), 20, "writes")
-        lab.network.cut_port(n2.name, n3.name, n2.port)
+        for host in (n1, n2):   # n3 must not be ahead of n2, which could not fetch its WAL
+            lab.network.cut_port(host.name, n3.name, host.port)
+        n1.sql("select pg_logical_emit_message(true, 'lab', '')")
         n1.power_off()
         lost = time.monotonic()
         wait_for(lambda: summary(w), 30, "the witness has the summary")
@@ -150,8 +152,10 @@ def test_explain_does_not_call_blocked_commits_writable(trio):
     primary.replctl("cluster", "settings", "synchronous", "1")
 
 
-def test_a_standby_with_a_full_data_disk_votes(new_lab):
-    lab = new_lab().build(data=3, witness=False, settings_=SETTINGS)
+@pytest.mark.parametrize("synchronous, predicted", [("0", "automatic"), ("1", "manual")])
+def test_a_standby_with_a_full_data_disk_votes(new_lab, synchronous, predicted):
+    """To vouch for commits it has to change a file in place, which a copy-on-write disk refuses. So that is not predicted."""
+    lab = new_lab().build(data=3, witness=False, settings_={**SETTINGS, "synchronous": synchronous})
     n1, n2, n3 = lab.hosts.values()
     with powered_off(n3):
         os.rename(n3.data, n3.data + ".moved")
@@ -166,7 +170,7 @@ def test_a_standby_with_a_full_data_disk_votes(new_lab):
         wait_for(lambda: verdict(n1) == "automatic", 30, "a failover is predicted")
         n3.run("dd", "if=/dev/zero", f"of={n3.data}/filler", "bs=1M", check=False)
         wait_for(lambda: any(each["check"] == "disk" for each in lab.show(n1)["warnings"]), 60, "the full disk is known")
-        assert (verdict(n1), verdict(n2)) == ("automatic", "not_needed")
+        assert (verdict(n1), verdict(n2)) == (predicted, "not_needed")
         n1.power_off()
         wait_for(lambda: lab.primaries([n2]), 30, "n2 is promoted")
         holds_for(3 * LEASE, lambda: lab.primaries([n2]), "n3 renews its lease")

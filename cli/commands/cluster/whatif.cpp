@@ -50,7 +50,7 @@ cell data_loss_cell(const api::whatif_row& row) {
         case commit_loss::none: return {"none", tint::good};
         case commit_loss::possible:
             if (!row.lag_bytes) return {"possible", tint::doubtful};
-            if (*row.lag_bytes == 0) return {"possible (commits in flight)", tint::doubtful};
+            if (*row.lag_bytes == 0) return {"possible (the latest commits)", tint::doubtful};
             return {fmt::format("possible (lag is {})",
                                 bytes_text(static_cast<double>(*row.lag_bytes))),
                     tint::doubtful};

@@ -91,6 +91,7 @@ std::optional<std::string> eligibility::why_not_candidate(bool asked) const {
     if (!server_.held_back.empty() && !needed && !asked && in_force(rule::delayed_stands_back))
         return server_.held_back;
     if (!server_.start_again.empty()) return server_.start_again;
+    if (server_.hangs) return "PostgreSQL hangs";
     if (!asked && standing_.steps_back())
         return "its last promotion failed, so other nodes go first";
     if (!asked && postgres_.cannot_detach()) return "its data disk is full";

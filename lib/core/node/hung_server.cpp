@@ -58,9 +58,8 @@ hang_remedy remedy_for_hang(const own_server& postgres, const others& heard,
     if (hung == duration::zero()) return hang_remedy::none;
     const server_observation& seen = postgres.seen();
     const cluster_state& state = *durable.state();
-    if (postgres.was_stalled(hang_patience) &&
-        hung < disk_stall_limit(state.settings).value_or(duration::max()))
-        return hang_remedy::none;
+    const bool may_resume = postgres.was_stalled(hang_patience) &&
+                            hung < disk_stall_limit(state.settings).value_or(duration::max());
 
     // Each patience grows with the outage, so that a start with a long silent phase can finish.
     const duration lease = state.settings.lease_duration;
@@ -73,8 +72,11 @@ hang_remedy remedy_for_hang(const own_server& postgres, const others& heard,
         const bool is_asked = std::ranges::any_of(state.members, [&](const member& m) {
             return m.id != durable.id && heard.silent_for(m.id).value_or(duration::max()) < lease;
         });
-        return is_asked ? hang_remedy::kill_to_vote : hang_remedy::restart;
+        // R42: a stall is waited out, unless another candidate waits for this node's vote.
+        if (is_asked) return hang_remedy::kill_to_vote;
+        return may_resume ? hang_remedy::none : hang_remedy::restart;
     }
+    if (may_resume) return hang_remedy::none;
     // A restart does nothing for a start that waits for WAL, or for a server that waits for its
     // disk.
     if (postgres.waited_for_disk(unhurried_hang_patience) ||

@@ -226,6 +226,11 @@ task<result<promotion>> server_controller::promote(timeline_id timeline, boot_ti
         now = co_await held->look(until(deadline));
     else
         co_return std::move(answered).error();
+    // Without a session the timeline is read from the WAL, which one look may not finish.
+    while (now.timeline == 0 && !passed(deadline)) {
+        co_await pause_for(between_conflicts);
+        now = co_await held->look(until(deadline));
+    }
     if (now.timeline < timeline) co_return took_another(timeline, now.timeline);
     timeline = now.timeline;
     std::function<result<lsn>()> last = [directory = held->settings.data_directory, timeline] {
