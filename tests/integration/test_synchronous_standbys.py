@@ -117,6 +117,7 @@ def test_an_emptied_list_lets_no_standby_without_the_commit_take_over(trio, host
 
 def test_a_newly_listed_standby_is_not_trusted_with_earlier_commits(trio, hosts):
     primary, holder, leaving, newcomer = hosts
+    primary.replctl("cluster", "settings", "strict", "on")   # otherwise a standby that lacks commits is not listed at all
     stop_streams(primary, [leaving, newcomer])
     primary.sql("insert into orders values (1)")
     # Nobody confirms anything from now on, so the change of the list cannot complete.
@@ -132,6 +133,7 @@ def test_a_newly_listed_standby_is_not_trusted_with_earlier_commits(trio, hosts)
         trio.start_daemon(host)
     assert trio.wait_healthy(90).sql("select id from orders") == [(1,)]
     change(holder, "synchronous=on")
+    trio.primary().replctl("cluster", "settings", "strict", "off")
 
 
 def test_a_switchover_never_goes_to_an_asynchronous_standby(trio, hosts):
