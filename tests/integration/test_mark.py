@@ -150,6 +150,7 @@ def test_a_stray_is_never_elected_and_keeps_nobody_from_it(trio):
         assert rogue.value("select count(*) from pg_stat_wal_receiver") == 0
         wait_mark(rogue, allowed="standby")
         assert mark(rogue)["strayed"] != "0"
+        wait_for(lambda: trio.glance(third)["synchronous"]["standbys"] == [third.name], 30, "no commit depends on the stray")
         fenced = time.monotonic_ns()
         primary.power_off()
         wait_for(lambda: record.reigns(since=fenced)[-1:] and record.reigns(since=fenced)[-1].node == third.name, 60,
