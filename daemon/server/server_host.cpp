@@ -593,7 +593,7 @@ task<server_task_done> server_host::one(promote_server t) {
     // pg_rewind of other nodes needs a checkpoint on the new timeline. It is written in the
     // background: clients come first.
     async::spawn(executor_, after_promotion());
-    server_task_done done{0, true, "", wal_position{parent, promoted->fork}};
+    server_task_done done{0, true, "", wal_position{promoted->parent, promoted->fork}};
     done.timeline = promoted->timeline;
     if (done.timeline != t.timeline) {
         checkpoint_.promised(done.timeline);
@@ -847,6 +847,8 @@ task<server_task_done> server_host::one(salvage_wal t) {
         salvage_stall_limit + context_.cluster.core().speeds().for_login(t.source);
     const auto report = co_await server_.salvage(t.target, std::move(give), stall_limit);
     if (!report) co_return failed(report.error());
+    // The promotion may follow at once, and must start from the new end of WAL.
+    if (report->bytes > 0) co_await look();
     co_return server_task_done{0, true, report->missing, report->position, false, report->bytes};
 }
 

@@ -253,14 +253,23 @@ result<std::vector<timeline_switch>> timeline_history(const fs::path& data_direc
     return parse_history(*text, timeline);
 }
 
-result<lsn> timeline_begin(const fs::path& data_directory, timeline_id timeline) {
+result<wal_position> timeline_fork(const fs::path& data_directory, timeline_id timeline) {
     const auto lines = timeline_history(data_directory, timeline);
     if (!lines) return lines.error();
     if (lines->empty()) {
         return error{errc::corrupt, fmt::format(R"(history file "{}" contains no timeline)",
                                                 history_name(timeline))};
     }
-    return lines->back().end;
+    // The history also names a timeline that recovery had only aimed at.
+    const lsn fork = lines->back().end;
+    const auto reaches_fork = [fork](const timeline_switch& each) { return each.end >= fork; };
+    return wal_position{std::ranges::find_if(*lines, reaches_fork)->timeline, fork};
+}
+
+result<lsn> timeline_begin(const fs::path& data_directory, timeline_id timeline) {
+    const auto fork = timeline_fork(data_directory, timeline);
+    if (!fork) return fork.error();
+    return fork->end;
 }
 
 }  // namespace repld::postgres

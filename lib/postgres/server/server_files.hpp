@@ -67,6 +67,9 @@ inline constexpr duration file_limit = std::chrono::seconds(10);
 // The content of the timeline's history file. Errors: refused (no file), corrupt, io.
 [[nodiscard]] result<std::vector<timeline_switch>> timeline_history(
     const std::filesystem::path& data_directory, timeline_id timeline);
+// The end of the last record before the timeline, by its history file. Errors: as above.
+[[nodiscard]] result<wal_position> timeline_fork(const std::filesystem::path& data_directory,
+                                                 timeline_id timeline);
 // The beginning of the timeline, by its history file. Errors: refused (no file), corrupt, io.
 [[nodiscard]] result<lsn> timeline_begin(const std::filesystem::path& data_directory,
                                          timeline_id timeline);

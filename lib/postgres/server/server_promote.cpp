@@ -233,16 +233,17 @@ task<result<promotion>> server_controller::promote(timeline_id timeline, boot_ti
     }
     if (now.timeline < timeline) co_return took_another(timeline, now.timeline);
     timeline = now.timeline;
-    std::function<result<lsn>()> last = [directory = held->settings.data_directory, timeline] {
+    std::function<result<wal_position>()> last = [directory = held->settings.data_directory,
+                                                  timeline] {
         // A file that is left would turn the next backend crash into a demotion.
         auto removed = remove_if_there(directory / "standby.signal");
-        if (!removed) return result<lsn>(removed.error());
-        return timeline_begin(directory, timeline);
+        if (!removed) return result<wal_position>(removed.error());
+        return timeline_fork(directory, timeline);
     };
     auto fork = co_await held->disk.run(std::move(last), std::max<duration>(until(deadline), 1s));
     if (!fork) co_return std::move(fork).error();
     held->promoting = {};
-    co_return promotion{timeline, *fork, now.wal_end};
+    co_return promotion{timeline, fork->timeline, fork->end, now.wal_end};
 }
 
 // A promotion does not wait for reports: it ends the sessions that hold up replay.

@@ -211,8 +211,9 @@ struct stop_report {
 // A promotion that succeeded.
 struct promotion {
     timeline_id timeline = 0;
-    lsn fork{};     // where the timeline begins: the switch point in its history file
-    lsn wal_end{};  // flushed, right after the promotion
+    timeline_id parent = 0;  // of the last record before the fork
+    lsn fork{};              // where the timeline begins: the switch point in its history file
+    lsn wal_end{};           // flushed, right after the promotion
 };
 
 // The result of a salvage.

@@ -148,6 +148,17 @@ TEST_CASE("timelines are reserved by placeholders, and the placeholders go again
     CHECK(testing::must(timeline_begin(data, 6)) == lsn{0x3000000});
 }
 
+TEST_CASE("a timeline forks from the one that has its last record") {
+    testing::test_group group;
+    const auto& data = group.path();
+    REQUIRE(std::filesystem::create_directory(data / "pg_wal"));
+    std::ofstream(data / "pg_wal/00000003.history") << "1\t0/3000000\tx\n2\t0/3000100\tx\n";
+    CHECK(testing::must(timeline_fork(data, 3)) == wal_position{2, lsn{0x3000100}});
+    // Recovery had aimed at timeline 2, but replayed nothing of it.
+    std::ofstream(data / "pg_wal/00000004.history") << "1\t0/3000000\tx\n2\t0/3000000\tx\n";
+    CHECK(testing::must(timeline_fork(data, 4)) == wal_position{1, lsn{0x3000000}});
+}
+
 TEST_CASE("a standby that was away for several promotions finds every number's history") {
     testing::test_group group;
     const auto& data = group.path();
